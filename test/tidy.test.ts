@@ -120,10 +120,7 @@ const SYNCHRONOUS_FILE_CALLS = {
     'adapters/process/identity.ts',
     'adapters/process/run.ts',
   ],
-  'in a directory store that has just answered': [
-    'adapters/archive/store-lock.ts',
-    'adapters/restic/cleanup-records.ts',
-  ],
+  'in a directory store that has just answered': ['adapters/archive/store-lock.ts'],
   'while the program starts': [
     'adapters/docker/api/endpoint.ts',
     'bootstrap/dependencies.ts',

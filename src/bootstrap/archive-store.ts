@@ -9,10 +9,10 @@ import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-o
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
+import type { ExternalRepository } from '../adapters/restic/external-repository.ts';
+import { CopiedTars } from '../adapters/restic/in-store/copied-tars.ts';
 import { StoreRepositories } from '../adapters/restic/in-store/store-repositories.ts';
-import type { ResticRepository } from '../adapters/restic/repository.ts';
 import { type OpenRepositoryFiles, openFolderFiles } from '../adapters/restic/repository-files.ts';
-import { StoreRepository } from '../adapters/restic/store-repository.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
 import type { StoreEncryption } from '../ports/archive-backend.ts';
@@ -25,7 +25,7 @@ export interface OpenStore {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
-  createCopier(source: ResticRepository): SnapshotCopier;
+  createCopier(source: ExternalRepository): SnapshotCopier;
 }
 
 export interface StoreOptions extends RemoteStoreDependencies {
@@ -60,12 +60,13 @@ export function openArchiveStore(
       }
     : openRemoteStore(place, { ...tools, holdsElsewhere });
   const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache') };
-  const openCopies = (openFiles: OpenRepositoryFiles): StoreRepository => {
+  const openCopies = (openFiles: OpenRepositoryFiles): CopiedTars => {
     const files = openFiles(RESTIC_FOLDER);
-    return new StoreRepository({
+    return new CopiedTars({
       ...sessions,
       files,
       directory: locateResticRecords(stateDir, 'restic-copies', files.url),
+      freeBytes: () => bare.freeBytes(),
     });
   };
   const openNodes = (openFiles: OpenRepositoryFiles, isEncrypted: boolean): StoreRepositories =>
@@ -77,7 +78,7 @@ export function openArchiveStore(
       beforeAdding,
       freeBytes: () => bare.freeBytes(),
     });
-  const current: StoreRepository = openCopies(currentFiles);
+  const current: CopiedTars = openCopies(currentFiles);
   const nodes: StoreRepositories = openNodes(currentFiles, place.kind !== 'dir' && place.encrypt);
   const wrapped = wrap(bare);
   const former = formerFiles.flatMap((openFiles) => [openCopies(openFiles), openNodes(openFiles, false)]);

@@ -15,12 +15,13 @@ import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { archivedFiles } from '../adapters/payload/archived-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
+import { ExternalRepository } from '../adapters/restic/external-repository.ts';
 import { openExternalRepositories } from '../adapters/restic/in-store/external-folder.ts';
-import { ResticRepository } from '../adapters/restic/repository.ts';
 import { readRange } from '../adapters/restic/repository-files.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-config.ts';
 import { countBytes } from '../core/async/count-bytes.ts';
+import { LOCAL_NODE } from '../core/state/placement.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
@@ -43,13 +44,18 @@ export function openArchiveBackend(
   const directory = (place?.kind === 'dir' ? place.directory : null) ?? join(stateDir, 'archives');
   const resticFolder = /^(?:local:\/?|\/)(.*)/.exec(options.restic?.repository ?? '')?.[1];
   const repository = options.restic
-    ? new ResticRepository({
+    ? new ExternalRepository({
         ...options.restic,
         ...(resticFolder && { beforeAdding: () => assertDurable(`/${resticFolder}`, stateDir) }),
         programs: { run, spawnStream },
         redactor,
         cacheDirectory: join(stateDir, 'restic-cache'),
-        directory: join(directory, 'restic'),
+        directory: join(
+          locateResticRecords(stateDir, 'restic-records', resticFolder ? `/${resticFolder}` : 'server'),
+          LOCAL_NODE,
+        ),
+        idDirectory: join(directory, 'restic'),
+        isFolder: Boolean(resticFolder),
       })
     : null;
   const folder =

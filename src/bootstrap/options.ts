@@ -2,7 +2,7 @@
 
 import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
 import type { SubmoduleAccess } from '../adapters/git/submodules/origins.ts';
-import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
+import type { ExternalRepositoryOptions } from '../adapters/restic/external-repository.ts';
 import type { RetentionPolicy } from '../core/archive/retention.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
@@ -129,7 +129,7 @@ export interface ArchiveOptions {
   /** The base64 public keys of other controllers whose archives are trusted. */
   readonly trustedKeys?: readonly string[];
   /** Default: restic uses the repositories inside the main store. */
-  readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'> & {
+  readonly restic?: Pick<ExternalRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'> & {
     /** If set, this repository gets no new backups, which go to the main store instead. */
     readonly isRetired?: boolean;
   };

@@ -103,14 +103,14 @@ export interface BlobWriter {
    * Absent if `archives.restic` is on a server, which only restic itself can reach.
    */
   readonly openNode?: (node: string, signal: AbortSignal) => Promise<NodeWriter>;
-  /** Lets the next backup write. Call it only after the manifest that references the new blobs is stored. */
+  /** Lets prunes run again. Call it only after the manifest that references the new blobs is stored. */
   close(): void | Promise<void>;
 }
 
 /** Every method may throw RESTIC_UNFIT, REPOSITORY_REFUSED, ARCHIVE_FAILED or CANCELLED. */
 export interface BlobRepository {
   /**
-   * Waits for earlier writers and checks that the repository is writable, so that a backup fails before it touches the
+   * Waits for a running prune and checks that the repository is writable, so that a backup fails before it touches the
    * stack. Initializes the repository on first use. Throws REPOSITORY_LOCKED or LOCK_HELD.
    */
   open(signal: AbortSignal): Promise<BlobWriter>;
@@ -119,7 +119,7 @@ export interface BlobRepository {
   contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean>;
   /**
    * Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the content is not `blob`.
-   * Takes no lock.
+   * It waits for a prune of this controller, but not for restic's own locks.
    */
   read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   /** Records that a stored manifest references these snapshots. */
@@ -142,8 +142,8 @@ export interface SnapshotReader extends Pick<BlobRepository, 'contains' | 'read'
   mayHold?(location: ResticLocation): boolean;
   readonly trees?: TreeReader;
   markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void>;
-  /** Tells cheaply whether the repository exists, which in most stores it does not. */
-  exists?(): Promise<boolean>;
+  /** Tells cheaply that the repository does not exist, as in most stores. */
+  isAbsent?(): Promise<boolean>;
 }
 
 export interface SnapshotBlob {

@@ -7,7 +7,7 @@ import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
-import { ResticRepository } from '../../src/adapters/restic/repository.ts';
+import { ExternalRepository } from '../../src/adapters/restic/external-repository.ts';
 import { encodeManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -26,8 +26,8 @@ afterEach(async () => {
   world.dispose();
 });
 
-function openRepository(): ResticRepository {
-  return new ResticRepository({
+function openRepository(): ExternalRepository {
+  return new ExternalRepository({
     programs: { run, spawnStream },
     redactor: { add() {} },
     repository: world.repository,
@@ -37,7 +37,7 @@ function openRepository(): ResticRepository {
   });
 }
 
-function open(repository: ResticRepository | null, directory = join(world.dir, 'archives')): ArchiveStore {
+function open(repository: ExternalRepository | null, directory = join(world.dir, 'archives')): ArchiveStore {
   const holdsElsewhere = async (place: NonNullable<PayloadRecord['restic']>) =>
     (await repository?.contains(place)) ?? false;
   const store = withRepository(new DirStore({ directory, holdsElsewhere }), repository);
@@ -48,7 +48,7 @@ function open(repository: ResticRepository | null, directory = join(world.dir, '
 const snapshots = (): number => (JSON.parse(world.restic('snapshots', '--json')) as unknown[]).length;
 
 /** Stores an archive with its volume in the repository and its small files in the store. */
-async function putArchive(store: ArchiveStore, repository: ResticRepository, tar: Uint8Array, madeAtMs = 1) {
+async function putArchive(store: ArchiveStore, repository: ExternalRepository, tar: Uint8Array, madeAtMs = 1) {
   for (const text of SAMPLE_TEXTS) if (text !== VOLUME_TEXT) await store.putBlob(chunksOf(text));
   const writer = await repository.open(signal);
   const put = await writer.put(chunksOf(tar), { stack: 'sso', signal });

@@ -9,9 +9,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
+import { ExternalRepository } from '../../src/adapters/restic/external-repository.ts';
 import { openExternalRepositories } from '../../src/adapters/restic/in-store/external-folder.ts';
 import { indexLeftoverPacks } from '../../src/adapters/restic/in-store/index-packs.ts';
-import { ResticRepository } from '../../src/adapters/restic/repository.ts';
 import { openFolderFiles, readRange } from '../../src/adapters/restic/repository-files.ts';
 import { RepositoryKey } from '../../src/adapters/restic/repository-key.ts';
 import { openArchiveStore } from '../../src/bootstrap/archive-store.ts';
@@ -153,7 +153,7 @@ it.each([
   onTestFinished(() => world.dispose());
   const { repository: path, passwordFile } = world;
   const shared = { programs, cacheDirectory: null, directory: join(dir, 'external') };
-  const repository = new ResticRepository({ ...shared, repository: path, passwordFile, redactor: { add() {} } });
+  const repository = new ExternalRepository({ ...shared, repository: path, passwordFile, redactor: { add() {} } });
   const external = openExternalRepositories(
     { path, passwordFile, repository },
     { ...shared, freeBytes: async () => null },

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { withReplicas } from '../../src/adapters/archive/with-replicas.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
-import { ResticRepository } from '../../src/adapters/restic/repository.ts';
+import { ExternalRepository } from '../../src/adapters/restic/external-repository.ts';
 import { type OpenStore, openArchiveStore } from '../../src/bootstrap/archive-store.ts';
 import { encodeManifest } from '../../src/core/archive/manifest.ts';
 import { type ArchiveStoreConfig, parseStoreLocation } from '../../src/core/archive/store-config.ts';
@@ -27,7 +27,7 @@ async function setUp() {
   onTestFinished(world.dispose);
   const { identity } = await generateAgeKey();
   const redactor = { add() {} };
-  const repository = new ResticRepository({
+  const repository = new ExternalRepository({
     ...world,
     programs: { run, spawnStream },
     redactor,

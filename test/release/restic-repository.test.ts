@@ -16,7 +16,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type ProgramInput, type Programs, run, spawnStream } from '../../src/adapters/process/run.ts';
-import { ResticRepository, type ResticRepositoryOptions } from '../../src/adapters/restic/repository.ts';
+import { ExternalRepository, type ExternalRepositoryOptions } from '../../src/adapters/restic/external-repository.ts';
 import type { ResticLocation } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { RepositoryPutResult } from '../../src/ports/blob-repository.ts';
@@ -34,8 +34,8 @@ const setUp = (how: 'made' | 'empty' = 'made'): ResticWorld => {
   return world;
 };
 
-const open = (more: Partial<ResticRepositoryOptions> = {}): ResticRepository =>
-  new ResticRepository({
+const open = (more: Partial<ExternalRepositoryOptions> = {}): ExternalRepository =>
+  new ExternalRepository({
     programs: { run, spawnStream },
     redactor: { add() {} },
     repository: world.repository,
@@ -49,7 +49,7 @@ async function* chunksOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < bytes.length; offset += 300_000) yield bytes.subarray(offset, offset + 300_000);
 }
 
-async function put(repository: ResticRepository, bytes: Uint8Array): Promise<RepositoryPutResult> {
+async function put(repository: ExternalRepository, bytes: Uint8Array): Promise<RepositoryPutResult> {
   const writer = await repository.open(signal);
   try {
     return await writer.put(chunksOf(bytes), { stack: 'shop', signal });
@@ -62,7 +62,7 @@ const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes)
 const listSnapshotIds = (): string[] =>
   (JSON.parse(world.restic('snapshots', '--json')) as { id: string }[]).map(({ id }) => id);
 const listCleanupRecords = (): string[] =>
-  readdirSync(join(world.dir, 'traces')).filter((name) => /^(begun|unneeded)-/.test(name));
+  readdirSync(join(world.dir, 'traces')).filter((name) => /^(running|unneeded)\./.test(name));
 
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
@@ -172,17 +172,13 @@ describe('a restic repository', () => {
     );
   });
 
-  it('allows one writer at a time', async () => {
+  it('admits several writers, and no prune while one is open', async () => {
     setUp();
     const first = await open().open(signal);
-    expect(await catchFaultText(open({ lockTimeoutMs: 50 }).open(signal))).toMatch(/^LOCK_HELD/);
-    const waiting = new AbortController();
-    const second = open().open(waiting.signal);
-    await sleep(1_500);
-    waiting.abort();
-    expect(await catchFaultText(second)).toMatch(/^CANCELLED/);
+    await put(open(), Buffer.from('x'));
+    expect(await open().collect(none)).toBe(0);
     first.close();
-    (await open().open(signal)).close();
+    expect(await open().collect(none)).toBe(1);
   });
 });
 
@@ -521,7 +517,7 @@ describe('garbage collection', () => {
     expect(readdirSync(join(world.repository, 'locks'))).toEqual([]);
   });
 
-  it('takes no lock for reading, so that locks never block a restore', async () => {
+  it('takes none of the locks of restic for reading, so that locks never block a restore', async () => {
     setUp();
     const { restic, blob } = await put(open(), Buffer.from('x'));
     const { end } = await startOtherBackup();

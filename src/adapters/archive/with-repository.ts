@@ -35,7 +35,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
   /** Maps digests to restic snapshots across all archives, newest first. */
   async function indexRepositoryBlobs(): Promise<ReadonlyMap<string, RepositoryBlob>> {
     const index = new Map<string, RepositoryBlob>();
-    if ((await repository?.exists?.()) === false) return index;
+    if (await repository?.isAbsent?.()) return index;
     const ids = (await store.list()).flatMap(({ kind, id }) => (kind === 'archive' ? [id] : []));
     const payloads = new Map<string, readonly PayloadRecord[]>();
     await forEachConcurrently(ids, CONCURRENCY, async (id) => {
@@ -182,7 +182,10 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
               `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
               { data: { archive: listed.id } },
             );
-          for (const { snapshot } of listSnapshots(await loadManifest(listed.id))) snapshots.add(snapshot);
+          const parsed = await loadManifest(listed.id);
+          // All snapshots count, because the folder of `archives.restic` holds those of two layouts.
+          if (parsed.kind === 'archive')
+            for (const { restic } of parsed.manifest.payloads) if (restic) snapshots.add(restic.snapshot);
         }
         return snapshots;
       });

@@ -12,11 +12,17 @@ export const NO_SPACE_PATTERN = /no space left on device|disk quota exceeded/i;
  * Matches restic's messages for a backend that it could not reach, or lost. Such a message may also match
  * DAMAGED_PATTERN.
  */
-export const OUTAGE_PATTERN =
+const OUTAGE_PATTERN =
   /unable to open (?:repository|config file)|unable to start the sftp session|ssh command exited|connection (?:refused|reset|lost|timed out|closed)|no route to host|network is unreachable|no such host|i\/o timeout|broken pipe/i;
 /** Matches restic's messages for corrupted or lost data. */
 export const DAMAGED_PATTERN =
-  /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data/i;
+  /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data|data seems to be missing|missing from the repository/i;
+
+export function classifyFailure(stderr: string): Fault['code'] {
+  if (NO_SPACE_PATTERN.test(stderr)) return 'ARCHIVE_NO_SPACE';
+  if (!DAMAGED_PATTERN.test(stderr)) return 'ARCHIVE_FAILED';
+  return OUTAGE_PATTERN.test(stderr) ? 'ARCHIVE_UNREACHABLE' : 'ARCHIVE_DAMAGED';
+}
 
 export const getField = (value: unknown, name: string): unknown =>
   typeof value === 'object' && value !== null ? (value as Record<string, unknown>)[name] : undefined;

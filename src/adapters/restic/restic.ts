@@ -1,12 +1,11 @@
 // Runs restic commands with a clean environment and a deadline that kills the process group. Only exit code 0 is
 // success, and restic's own statistics are not relied on. restic reads the password file itself, so the password never
 // enters this process.
-import { hostname as hostName } from 'node:os';
 import { STREAM_FILE } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { cleanEnvironment, type Programs, type StreamedChild, waitForDrain } from '../process/run.ts';
 import {
-  DAMAGED_PATTERN,
+  classifyFailure,
   EXIT_LOCKED,
   EXIT_NO_REPOSITORY,
   EXIT_WRONG_PASSWORD,
@@ -14,7 +13,6 @@ import {
   getField,
   mapProcessError,
   NO_SPACE_PATTERN,
-  OUTAGE_PATTERN,
   readOutput,
   resticCancelledFault,
 } from './output.ts';
@@ -34,7 +32,6 @@ const PRUNE_TIMEOUT_MS = 6 * 3600_000;
 const COPY_TIMEOUT_MS = 7 * 86_400_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_SMALL_OUTPUT_BYTES = 1024 * 1024;
-const MAX_REPACK_BYTES = 2 * 1024 ** 3;
 const MAX_LOCKS = 50;
 const FORGET_BATCH_SIZE = 100;
 const ID = /^[0-9a-f]{64}$/;
@@ -82,11 +79,6 @@ export interface RepositoryLock {
   readonly atMs: number;
 }
 
-interface RemovalOptions {
-  readonly onStart?: (hostname: string, pid: number) => void;
-  readonly signal?: AbortSignal;
-}
-
 interface CommandResult {
   readonly exitCode: number;
   readonly stdout: string;
@@ -98,6 +90,10 @@ export class Restic {
 
   constructor(options: ResticOptions) {
     this.#options = options;
+  }
+
+  withoutCache(): Restic {
+    return new Restic({ ...this.#options, cacheDirectory: null });
   }
 
   /** Throws RESTIC_UNFIT if restic is missing or too old. */
@@ -159,6 +155,17 @@ export class Restic {
     return locks;
   }
 
+  /** Runs a command that takes a restic lock. If that fails, it removes the locks of dead processes and tries again. */
+  async runLocking(command: () => Promise<void>, signal: AbortSignal): Promise<void> {
+    try {
+      await command();
+    } catch (error) {
+      if (!(error instanceof Fault && error.code === 'REPOSITORY_LOCKED')) throw error;
+      await this.unlock(signal);
+      await command();
+    }
+  }
+
   /** Removes only the locks that restic considers stale. It never passes `--remove-all`. */
   async unlock(signal: AbortSignal): Promise<void> {
     this.#assertSuccess(await this.#run(['unlock'], signal), 'cannot remove stale restic locks');
@@ -206,7 +213,6 @@ export class Restic {
     options: {
       readonly tags: readonly string[];
       readonly signal: AbortSignal;
-      readonly onStart: (hostname: string, pid: number) => void;
     },
   ): Promise<string> {
     const { signal } = options;
@@ -214,7 +220,6 @@ export class Restic {
     const child = await this.#spawn(
       ['backup', '--stdin', '--stdin-filename', STREAM_FILE, '--host', OWN_TAG, '--tag', tags, '--json', '--quiet'],
       signal,
-      options.onStart,
     );
     const output = readOutput(child.stdout, MAX_SMALL_OUTPUT_BYTES);
     let hasExited = false;
@@ -324,22 +329,18 @@ export class Restic {
     this.#assertSuccess(result, 'cannot repair restic packs');
   }
 
-  async forget(snapshots: readonly string[], { onStart, signal }: RemovalOptions): Promise<void> {
+  async forget(snapshots: readonly string[], signal: AbortSignal): Promise<void> {
     for (let offset = 0; offset < snapshots.length; offset += FORGET_BATCH_SIZE) {
       const ids = snapshots.slice(offset, offset + FORGET_BATCH_SIZE).map(requireSnapshotId);
-      const result = await this.#run(['forget', ...ids], signal, { onStart });
+      const result = await this.#run(['forget', ...ids], signal);
       this.#assertSuccess(result, 'cannot remove restic snapshots');
     }
   }
 
-  /**
-   * Removes unreferenced data. Repacking is limited per call, so some space is freed only by a later prune. It uses at
-   * most half of `freeBytes`, because restic writes the new packs before it deletes any old one.
-   */
-  async prune({ onStart, signal }: RemovalOptions, freeBytes: number | null = null): Promise<void> {
-    const repackBytes = Math.min(MAX_REPACK_BYTES, Math.floor((freeBytes ?? Number.POSITIVE_INFINITY) / 2));
+  /** Removes unreferenced data. The packs that it rewrites, because a part is still needed, add up to `repackBytes`. */
+  async prune(repackBytes: number, signal: AbortSignal): Promise<void> {
     const args = ['prune', '--quiet', '--max-repack-size', String(repackBytes)];
-    const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS, onStart });
+    const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS });
     this.#assertSuccess(result, 'cannot prune the restic repository');
   }
 
@@ -351,35 +352,27 @@ export class Restic {
     options: {
       readonly deadlineMs?: number;
       readonly maxBytes?: number;
-      readonly onStart?: ((hostname: string, pid: number) => void) | undefined;
       readonly environment?: Readonly<Record<string, string>>;
       readonly cwd?: string;
     } = {},
   ): Promise<CommandResult> {
-    const { onStart } = options;
     try {
       return await this.#options.programs.run({
         ...(await this.#buildCommand(args, options.environment, options.cwd)),
         signal,
         deadlineMs: options.deadlineMs ?? this.#options.callMs ?? CALL_TIMEOUT_MS,
         maxOutputBytes: options.maxBytes ?? MAX_OUTPUT_BYTES,
-        ...(onStart ? { onStart: (pid: number) => onStart(hostName(), pid) } : {}),
       });
     } catch (error) {
       throw mapProcessError(error);
     }
   }
 
-  async #spawn(
-    args: readonly string[],
-    signal: AbortSignal | undefined,
-    onStart?: (hostname: string, pid: number) => void,
-  ): Promise<StreamedChild> {
+  async #spawn(args: readonly string[], signal: AbortSignal | undefined): Promise<StreamedChild> {
     try {
       return await this.#options.programs.spawnStream({
         ...(await this.#buildCommand(args)),
         signal,
-        ...(onStart ? { onStart: (pid: number) => onStart(hostName(), pid) } : {}),
       });
     } catch (error) {
       throw mapProcessError(error);
@@ -481,14 +474,7 @@ export class Restic {
       });
     const detail = errorLines.length === 0 ? `restic exited with code ${exitCode}` : errorLines.join('; ');
     if (exitCode === EXIT_LOCKED) throw new Fault('REPOSITORY_LOCKED', `${summary}: ${detail}`, { data });
-    const code = NO_SPACE_PATTERN.test(stderr)
-      ? 'ARCHIVE_NO_SPACE'
-      : !DAMAGED_PATTERN.test(stderr)
-        ? 'ARCHIVE_FAILED'
-        : OUTAGE_PATTERN.test(stderr)
-          ? 'ARCHIVE_UNREACHABLE'
-          : 'ARCHIVE_DAMAGED';
-    throw new Fault(code, `${summary}: ${detail}`, { data });
+    throw new Fault(classifyFailure(stderr), `${summary}: ${detail}`, { data });
   }
 }
 

@@ -78,15 +78,8 @@ export class StoreSession {
     return this.#bridge.hasFoundDamage;
   }
 
-  /** Runs a command that takes a restic lock. If that fails, it removes the locks of dead processes and tries again. */
-  async runLocking(command: () => Promise<void>): Promise<void> {
-    try {
-      await command();
-    } catch (error) {
-      if (!(error instanceof Fault && error.code === 'REPOSITORY_LOCKED')) throw error;
-      await this.restic.unlock(this.signal);
-      await command();
-    }
+  runLocking(command: () => Promise<void>): Promise<void> {
+    return this.restic.runLocking(command, this.signal);
   }
 
   /** Returns the error to throw for a failed command. */

@@ -2,7 +2,7 @@
 // the directory of the cleanup records, the repository, the password file and the cache.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { run, spawnStream } from '../../../src/adapters/process/run.ts';
-import { ResticRepository } from '../../../src/adapters/restic/repository.ts';
+import { ExternalRepository } from '../../../src/adapters/restic/external-repository.ts';
 
 const [directory = '', repository = '', passwordFile = '', cacheDirectory = ''] = process.argv.slice(2);
 const signal = new AbortController().signal;
@@ -15,7 +15,7 @@ async function* endless(): AsyncGenerator<Uint8Array> {
   }
 }
 
-const writer = await new ResticRepository({
+const writer = await new ExternalRepository({
   programs: { run, spawnStream },
   redactor: { add() {} },
   repository,

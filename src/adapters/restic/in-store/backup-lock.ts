@@ -7,10 +7,10 @@ import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { getField } from '../output.ts';
 import { ID } from '../repository-files.ts';
 import type { RepositoryKey } from '../repository-key.ts';
+import { STALE_LOCK_MS } from './dead-locks.ts';
 
-/** restic renews its locks every RENEW_MS, and treats a lock as stale after STALE_MS. */
+/** restic renews its own locks as often. */
 const RENEW_MS = 5 * 60_000;
-const STALE_MS = 30 * 60_000;
 
 /** Returns the function that releases the lock. Throws REPOSITORY_LOCKED while someone else prunes the repository. */
 export async function holdBackupLock(files: RepositoryFiles, key: RepositoryKey): Promise<() => Promise<void>> {
@@ -50,7 +50,7 @@ async function assertNotPruned(files: RepositoryFiles, key: RepositoryKey): Prom
     const lock = await key.readJson(`locks/${name}`).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     if (getField(lock, 'exclusive') !== true) continue;
     const time = String(getField(lock, 'time'));
-    if (!(Date.now() - Date.parse(time) < STALE_MS)) await files.remove(`locks/${name}`).catch(ignoreFault);
+    if (!(Date.now() - Date.parse(time) < STALE_LOCK_MS)) await files.remove(`locks/${name}`).catch(ignoreFault);
     else
       throw new Fault(
         'REPOSITORY_LOCKED',

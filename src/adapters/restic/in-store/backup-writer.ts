@@ -45,7 +45,7 @@ export async function openBackupWriter(
     async put(source, { signal }) {
       const { repository, key } = await begin(ownNode, signal);
       const { blob, snapshot } = await StoreSession.use(repository.options, signal, (session) =>
-        putSnapshot(session.restic, source, { tags, signal: session.signal, onStart: () => {} }),
+        putSnapshot(session.restic, source, { tags, signal: session.signal }),
       );
       const id = await key.readId();
       return { blob, restic: { repository: id, snapshot: snapshot.id, tree: snapshot.tree, ...describe(ownNode) } };

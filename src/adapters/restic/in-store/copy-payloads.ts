@@ -5,8 +5,8 @@ import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { CopiedSnapshots, OnBytes, SnapshotSource } from '../../../ports/blob-repository.ts';
 import type { StoredTree } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
+import { REPAIR_LOCK_TIMEOUT_MS } from '../repository-driver.ts';
 import { formatStackTag } from '../snapshot-tags.ts';
-import { COLLECT_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
 import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
 import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
@@ -116,13 +116,13 @@ async function dropDamagedCopies(
       readWholeSnapshot({ ...repository.options, files }, snapshot, signal),
     );
   await repository.records.put('flag', 'damaged');
-  const isDone = await repository.useAlone(COLLECT_LOCK_TIMEOUT_MS, signal, async (session) => {
+  const isDone = await repository.useAlone(REPAIR_LOCK_TIMEOUT_MS, signal, async (session) => {
     await repository.mend(session);
     // The damaged snapshots are forgotten, because restic skips a snapshot that it has copied before.
     const ids = (await repository.listSnapshots(signal))
       .filter((copy) => damaged.some(({ restic }) => isSnapshotAt(copy, restic)))
       .map(({ id }) => id);
-    await session.runLocking(() => session.restic.forget(ids, { signal: session.signal }));
+    await repository.forget(session, ids);
   });
   if (!isDone)
     throw new Fault('LOCK_HELD', `cannot repair ${repository.options.files.url} while a backup or a restore uses it`);

@@ -7,7 +7,7 @@ import { Fault } from '../../../core/fault.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { NODES_FOLDER } from '../../archive/remote/remote-objects.ts';
-import type { ResticRepository } from '../repository.ts';
+import type { ExternalRepository } from '../external-repository.ts';
 import { openFolderFiles } from '../repository-files.ts';
 import { createQuickKey, MAX_SMALL_FILE_BYTES } from '../repository-key.ts';
 import { Restic } from '../restic.ts';
@@ -18,7 +18,7 @@ export interface ExternalFolder {
   readonly path: string;
   readonly passwordFile: string;
   /** The repository in the folder itself. */
-  readonly repository: ResticRepository;
+  readonly repository: ExternalRepository;
 }
 
 type SharedOptions = Pick<StoreRepositoriesOptions, 'programs' | 'cacheDirectory' | 'directory' | 'freeBytes'>;
@@ -68,7 +68,7 @@ export function openExternalRepositories(folder: ExternalFolder | null, options:
     ...options,
     openFiles,
     formatAddress: locate,
-    beforeAdding: (signal) => requireFolder().repository.prepare(signal),
+    beforeAdding: async (signal) => void (await requireFolder().repository.prepare(signal)),
     external: { passwordFile: folder?.passwordFile ?? null, create: (node, signal) => openRestic(node).init(signal) },
   });
 }

@@ -1,24 +1,20 @@
-// The restic repository of one node inside an archive store. Backups, copies and reads share it, while a prune or a
-// repair needs it alone. A lock on this host enforces that, and ends with its process.
+// A restic repository whose files Windlass serves to restic: one inside an archive store, or in the folder of
+// `archives.restic`. Windlass can therefore also read those files itself, and clean up after a crash.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
-import { asArchiveFault } from '../../archive/archive-fault.ts';
-import { type HeldLock, tryLock } from '../../archive/store-lock.ts';
-import { resticCancelledFault } from '../output.ts';
+import type { HeldLock } from '../../archive/store-lock.ts';
 import { repairRepository } from '../repair-repository.ts';
+import { RepositoryDriver } from '../repository-driver.ts';
 import { ID, TEMP_FOLDER } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { OWN_TAG, type ResticSnapshot } from '../restic.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
-import { WRITE_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
 import { createRepository } from './create-repository.ts';
+import { removeDeadLocks } from './dead-locks.ts';
 import { indexLeftoverPacks } from './index-packs.ts';
-import { RepositoryRecords } from './repository-records.ts';
 
-const POLL_MS = 200;
 const PROBE = `${TEMP_FOLDER}probe`;
 
 /**
@@ -37,8 +33,7 @@ export interface NodeOptions extends SessionOptions {
   readonly isExternal: boolean;
 }
 
-export class NodeRepository {
-  readonly records: RepositoryRecords;
+export class NodeRepository extends RepositoryDriver<StoreSession> {
   /** The session options for restic commands that run under the lock from `share`. */
   readonly options: SessionOptions;
   readonly #files: RepositoryFiles;
@@ -46,8 +41,8 @@ export class NodeRepository {
   readonly #isExternal: boolean;
 
   constructor({ directory, create, isExternal, ...options }: NodeOptions) {
+    super(options.files.url, directory);
     this.#isExternal = isExternal;
-    this.records = new RepositoryRecords(directory);
     this.#createOther = create;
     this.#files = options.files;
     this.options = { ...options, files: this.#recordLocks('shared-lock') };
@@ -74,13 +69,6 @@ export class NodeRepository {
     return await (await RepositoryKey.open(this.#files)).listSnapshots(signal);
   }
 
-  /** Takes the shared lock. It waits for a running prune, and no prune can start until the lock is released. */
-  async share(signal: AbortSignal | undefined): Promise<HeldLock> {
-    const lock = await this.#lock('users', 'shared', WRITE_LOCK_TIMEOUT_MS, signal);
-    if (lock !== null) return lock;
-    throw new Fault('LOCK_HELD', `timed out waiting for the prune of the restic repository ${this.#files.url}`);
-  }
-
   /**
    * Takes the shared lock for a writer. First it creates the repository if that is missing, or repairs what a crash or
    * damage has left.
@@ -93,32 +81,27 @@ export class NodeRepository {
         ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'),
       );
     const lock = await this.share(signal);
-    await this.#removeOwnLocks('exclusive-lock').catch((error: unknown) => {
+    try {
+      await this.#removeOwnLocks('exclusive-lock');
+      await removeDeadLocks(this.options.files, this.records, 'exclusive');
+    } catch (error) {
       lock.release();
       throw error;
-    });
+    }
     return lock;
   }
 
-  /**
-   * Runs `work` under the repository's exclusive lock. Returns false, without running `work`, if the repository stays
-   * in use for `waitMs`.
-   */
-  async useAlone(
-    waitMs: number,
+  /** `view` changes which files restic sees, and what becomes of its changes. */
+  async runAlone(
     signal: AbortSignal | undefined,
     work: (session: StoreSession) => Promise<void>,
-  ): Promise<boolean> {
-    const lock = await this.#lock('users', 'exclusive', waitMs, signal);
-    if (lock === null) return false;
-    try {
-      await this.#removeOwnLocks('shared-lock');
-      await this.#removeOwnLocks('exclusive-lock');
-      await StoreSession.use({ ...this.options, files: this.#recordLocks('exclusive-lock') }, signal, work);
-      return true;
-    } finally {
-      lock.release();
-    }
+    view = (files: RepositoryFiles): RepositoryFiles => files,
+  ): Promise<void> {
+    await this.#removeOwnLocks('shared-lock');
+    await this.#removeOwnLocks('exclusive-lock');
+    await removeDeadLocks(this.options.files, this.records, 'all');
+    const files = this.#recordLocks('exclusive-lock', view(this.#files));
+    await StoreSession.use({ ...this.options, files }, signal, work);
   }
 
   /**
@@ -156,39 +139,16 @@ export class NodeRepository {
   }
 
   async #create(model: RepositoryFiles | undefined, signal: AbortSignal): Promise<void> {
-    const lock = await this.#lock('creator', 'exclusive', Number.POSITIVE_INFINITY, signal);
-    try {
+    await this.withCreatorLock(signal, async () => {
       if (!(await this.exists())) await (this.#createOther?.(signal) ?? createRepository(this.options, model, signal));
-    } finally {
-      lock?.release();
-    }
-  }
-
-  async #lock(
-    name: string,
-    mode: 'shared' | 'exclusive',
-    waitMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<HeldLock | null> {
-    const endMs = performance.now() + waitMs;
-    try {
-      for (;;) {
-        if (signal?.aborted) throw resticCancelledFault(signal);
-        const lock = await tryLock(await this.records.preparePath(name), mode);
-        if (lock !== null || performance.now() >= endMs) return lock;
-        await sleep(POLL_MS * (0.5 + Math.random()));
-      }
-    } catch (error) {
-      throw asArchiveFault(error, 'cannot lock the restic repository');
-    }
+    });
   }
 
   /**
    * Wraps the repository's files to record each lock that restic writes, so that it can be removed after a crash.
    * restic would respect the lock of a killed process for half an hour, unless the lock has the same host name.
    */
-  #recordLocks(kind: 'shared-lock' | 'exclusive-lock'): RepositoryFiles {
-    const files = this.#files;
+  #recordLocks(kind: 'shared-lock' | 'exclusive-lock', files = this.#files): RepositoryFiles {
     const toLockId = (path: string): string | undefined => /^locks\/(.+)/.exec(path)?.[1];
     return {
       ...files,

@@ -1,16 +1,18 @@
-// What this controller remembers about one repository inside a store, as one small file for each fact. Losing a record
+// What this controller remembers about one restic repository, as one small file for each fact. Losing a record
 // wastes space or time, and never data.
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { asArchiveFault } from '../../archive/archive-fault.ts';
 import { nullIfMissing } from '../../files/errno.ts';
 
 /**
- * - `running`: a backup or copy that has stored no manifest yet, with the name of its stack.
+ * - `running`: a backup or copy that has stored no manifest yet, with the name of its stack if it can be resumed.
  * - `finished`: one that has, with the snapshots that the manifest names. The run may have left others.
  * - `indexed`: a run that was interrupted, and whose packs have been added to the index since.
  * - `unneeded`: a snapshot whose archive was removed, or has not been stored yet.
  * - `shared-lock` and `exclusive-lock`: a lock file that this controller has written to the repository.
  * - `released-lock`: a shared lock that is no longer held, but which the store's credentials may not delete.
+ * - `seen-lock`: a lock of another process, with the time when this controller first saw it.
  * - `flag`: `damaged` until the next repair, `unpruned` until the next prune, and `sample` with the part to verify next.
  */
 type RecordKind =
@@ -21,6 +23,7 @@ type RecordKind =
   | 'shared-lock'
   | 'exclusive-lock'
   | 'released-lock'
+  | 'seen-lock'
   | 'flag';
 
 export class RepositoryRecords {
@@ -37,7 +40,23 @@ export class RepositoryRecords {
   }
 
   async put(kind: RecordKind, id: string, text = ''): Promise<void> {
-    await writeFile(await this.preparePath(`${kind}.${id}`), text, { mode: 0o600 });
+    try {
+      await writeFile(await this.preparePath(`${kind}.${id}`), text, { mode: 0o600, flush: text !== '' });
+    } catch (error) {
+      throw asArchiveFault(error, `cannot write a record to ${this.directory}`);
+    }
+  }
+
+  /** Takes over the records that earlier releases kept in `directory`, for `archives.restic` and its copies. */
+  async adopt(directory: string): Promise<void> {
+    for (const name of (await readdir(directory).catch(nullIfMissing)) ?? []) {
+      const [, kind, id] = /^(begun|unneeded)-([0-9a-f]{32,64})$/.exec(name) ?? [];
+      if (id === undefined) continue;
+      await this.put(kind === 'begun' ? 'running' : 'unneeded', id);
+      // Those releases kept a record until the prune had ended, so its snapshot may be gone while its data is not.
+      await this.put('flag', 'unpruned');
+      await rm(join(directory, name), { force: true });
+    }
   }
 
   /** Returns null if there is no such record. */

@@ -22,12 +22,12 @@ import type {
 } from '../../../ports/blob-repository.ts';
 import type { RepositoryFiles, StoredTree } from '../../../ports/trees.ts';
 import { nullIfMissing } from '../../files/errno.ts';
+import { pruneRepository } from '../prune/prune-repository.ts';
 import { readSnapshot } from '../read-snapshot.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { openBackupWriter } from './backup-writer.ts';
 import { copyPayloads } from './copy-payloads.ts';
 import { NodeRepository } from './node-repository.ts';
-import { pruneRepository } from './prune-repository.ts';
 import { listTree, scanTree } from './read-tree.ts';
 import { RepositoryRecords } from './repository-records.ts';
 import { verifySnapshot } from './verify-snapshot.ts';

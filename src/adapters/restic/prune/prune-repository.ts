@@ -1,10 +1,11 @@
 // Frees the space of removed archives in one repository. A snapshot is removed only if this controller has recorded it as
 // its own, because a manifest that names it may be in a store that this controller cannot see.
+
+import { NodeRepository } from '../in-store/node-repository.ts';
+import type { RepositoryDriver } from '../repository-driver.ts';
 import { TEMP_FOLDER } from '../repository-files.ts';
 import type { ResticSnapshot } from '../restic.ts';
 import { formatRunTag, formatStackTag } from '../snapshot-tags.ts';
-import type { StoreSession } from '../store-session.ts';
-import type { NodeRepository } from './node-repository.ts';
 
 /** A prune does not wait for a backup, which may take hours. The next prune does the work. */
 const WAIT_MS = 3_000;
@@ -21,21 +22,20 @@ export interface PruneInput {
 }
 
 /** Returns how many snapshots it removed. Every step can be repeated after a crash. */
-export async function pruneRepository(repository: NodeRepository, input: PruneInput): Promise<number> {
+export async function pruneRepository(repository: RepositoryDriver, input: PruneInput): Promise<number> {
   const { records } = repository;
   const pending = await Promise.all([records.list('running'), records.list('finished'), records.list('unneeded')]);
   if (pending.flat().length === 0 && !(await records.read('flag', 'unpruned'))) return 0;
   if (!(await repository.exists())) return 0;
   let count = 0;
-  await repository.useAlone(WAIT_MS, undefined, async (session) => {
-    count = await pruneAlone(repository, session, input);
+  await repository.holdAlone(WAIT_MS, undefined, async () => {
+    count = await pruneAlone(repository, input);
   });
   return count;
 }
 
-async function pruneAlone(repository: NodeRepository, session: StoreSession, input: PruneInput): Promise<number> {
+async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Promise<number> {
   const { records } = repository;
-  const { restic, files, signal } = session;
   // No backup or copy is running now, because each holds the shared lock until its manifest is stored. So a run that is
   // still recorded as `running` was interrupted.
   const [interrupted, finished] = [await records.list('running'), await records.list('finished')];
@@ -56,15 +56,23 @@ async function pruneAlone(repository: NodeRepository, session: StoreSession, inp
   const obsolete = snapshots.filter((snapshot) => !isNeeded(snapshot) && (isRemoved(snapshot) || isLeftOver(snapshot)));
   if (obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
   const ids = obsolete.map(({ id }) => id);
-  await session.runLocking(() => restic.forget(ids, { signal }));
+  await repository.runAlone(undefined, (session) => repository.forget(session, ids));
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
   // The prune waits while a first backup can be resumed, because restic would delete the packs that it has uploaded.
   if (resumable.size === 0 && (await records.read('flag', 'unpruned'))) {
-    const freeBytes = await input.freeBytes();
-    await session.runLocking(() => restic.prune({ signal }, freeBytes));
-    for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);
+    const repackBytes = Math.min(
+      2 * 1024 ** 3,
+      Math.floor(((await input.freeBytes()) ?? Number.POSITIVE_INFINITY) / 2),
+    );
+    await repository.runAlone(undefined, ({ restic, signal }) =>
+      restic.runLocking(() => restic.prune(repackBytes, signal), signal),
+    );
+    if (repository instanceof NodeRepository) {
+      const { files } = repository.options;
+      for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);
+    }
     await records.delete('flag', 'unpruned');
   }
   return obsolete.length;
@@ -72,7 +80,7 @@ async function pruneAlone(repository: NodeRepository, session: StoreSession, inp
 
 /** Selects the interrupted runs of stacks that have no archive in this repository yet. */
 async function listResumableRuns(
-  { records }: NodeRepository,
+  { records }: RepositoryDriver,
   runs: readonly string[],
   archived: readonly ResticSnapshot[],
   { freeBytes }: PruneInput,
@@ -81,9 +89,10 @@ async function listResumableRuns(
   const resumable = new Set<string>();
   for (const run of runs) {
     const record = await records.read('running', run);
-    if (record === null || tags.has(formatStackTag(record.text))) continue;
+    // A record without a stack is of a run that cannot be resumed, or was left empty by a power cut.
+    if (!record?.text || tags.has(formatStackTag(record.text))) continue;
     // The time counts from the first attempt, or a backup that fails every night would keep the space forever.
-    if (Date.now() - record.atMs > PROGRESS_KEPT_MS) return new Set();
+    if (Math.abs(Date.now() - record.atMs) > PROGRESS_KEPT_MS) return new Set();
     resumable.add(run);
   }
   if (resumable.size === 0) return resumable;
