@@ -26,7 +26,7 @@ export function openBackupPlaces(
           () => false,
         );
       const beforeAdding = () => assertDurable(outer, stateDir);
-      return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), isOffHost };
+      return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), markManifests: null, isOffHost };
     }
     const inner =
       place.kind === 's3'
@@ -34,7 +34,8 @@ export function openBackupPlaces(
         : { ...place, path: posix.join(place.path, folder) };
     // The controller's own backups hold the keys to all nodes, so they are not encrypted to `archives.recipients`, who
     // may read only the archives of stacks.
-    return { store: openRemoteStore(inner, { ...tools, recipients: [] }).store, isOffHost: async () => true };
+    const { store, markManifests } = openRemoteStore(inner, { ...tools, recipients: [] });
+    return { store, markManifests, isOffHost: async () => true };
   };
   return [
     open(options.place ?? { kind: 'dir', directory: null }),

@@ -32,12 +32,13 @@ import type { Notifier } from './notifications/notifier.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
 import type { PullRequestReporter } from './pull-requests/pull-request-reporter.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
-import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { Reporter } from './reporter.ts';
 import { Scheduler } from './scheduler.ts';
 import { cleanUpDrills } from './schedules/drills.ts';
+import { DueLoop, type DueWork } from './schedules/due-loop.ts';
+import { Replication } from './schedules/replication.ts';
+import { SelfBackupSchedule } from './schedules/self-backup.ts';
 import type { ControllerScope } from './scope.ts';
-import { SELF_BACKUP_CHECK_MS, SelfBackupSchedule } from './self-backup-schedule.ts';
 import { SinglePass } from './single-pass.ts';
 import { SourceReconciler } from './source-reconciler.ts';
 import { STATUS_CHECK_MS, StatusPublisher } from './status-publisher.ts';
@@ -92,7 +93,8 @@ export class Controller {
   readonly #deploys: ActiveDeploys;
   readonly #source: SourceReconciler;
   readonly #schedulers: ReadonlyMap<string, Scheduler>;
-  readonly #replication: Replication;
+  /** The scheduled work on the archive stores, in the order in which a single pass does it. */
+  readonly #storeWork: readonly DueWork[];
   readonly #disks: DiskWatch;
   readonly #status: StatusPublisher;
   readonly #selfBackup: SelfBackupSchedule;
@@ -141,6 +143,7 @@ export class Controller {
       nodes: { isReachable, hasOutage: (node) => this.#nodes.hasOutage(node) },
       stop,
       abort: this.#abort.signal,
+      checkForSuccessor: () => this.#selfBackup.checkForSuccessor(),
       onTiming: options.onTiming,
     };
     this.#scope = scope;
@@ -164,7 +167,8 @@ export class Controller {
 
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
-    this.#replication = new Replication({ deps, revision, emit: (...event) => emit(FLEET, ...event), log, signal });
+    const replication = new Replication({ deps, revision, emit: (...event) => emit(FLEET, ...event), log, signal });
+    this.#storeWork = [replication];
     this.#schedulers = new Map(
       this.#nodes.all.map((node) => [node.scope.node, new Scheduler(node, this.#nodes, refresh)]),
     );
@@ -194,7 +198,7 @@ export class Controller {
       nodes: this.#nodes,
       source: this.#source,
       schedulers: [...this.#schedulers.values()],
-      replication: this.#replication,
+      storeWork: this.#storeWork,
     });
     return runUnderOnly(this.#lease, async () => {
       const finished = this.#createNotifier().then(async (notifier) => {
@@ -281,13 +285,8 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      // Each replica has its own loop, because an upload under a rate limit can take days and must not delay the
-      // others.
-      ...(archives?.replicas ?? []).map(({ name }) =>
-        poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue(name)),
-      ),
+      ...(archives ? [new DueLoop(this.#scope).watch([...this.#storeWork, this.#selfBackup])] : []),
       ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
-      ...(deps.installation ? [poll(clock, SELF_BACKUP_CHECK_MS, signal, () => this.#selfBackup.runDue())] : []),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),
     );
     for (const node of this.#nodes.all) node.watch(this.#options.intervalMs);

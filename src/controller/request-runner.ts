@@ -72,7 +72,7 @@ export class RequestRunner {
 
   /** Returns whether the stacks need a resync. Never throws. */
   async #run(): Promise<boolean> {
-    const { ctx, reporter, abort } = this.#scope;
+    const { ctx, reporter, abort, checkForSuccessor } = this.#scope;
     const { deploys, recovery } = this.#parts;
     const { lock } = this.#source;
     let release = await lock.acquire();
@@ -83,6 +83,8 @@ export class RequestRunner {
         try {
           return await work();
         } finally {
+          // A request starts right after it was planned, and a successor of this controller would run it too.
+          await checkForSuccessor();
           release = await lock.acquire();
         }
       },

@@ -29,6 +29,8 @@ export interface ControllerScope {
   readonly stop: AbortSignal;
   /** Aborted by a second signal. It also cancels the running steps. */
   readonly abort: AbortSignal;
+  /** Aborts `stop` and `abort` if `windlass bootstrap` has set up another controller in the place of this one. */
+  readonly checkForSuccessor: () => Promise<void>;
   readonly onTiming?: ((timing: WorkTiming) => void) | undefined;
 }
 

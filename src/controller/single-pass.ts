@@ -7,8 +7,8 @@ import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import { isLocked } from '../state/leases.ts';
 import type { NodeController } from './node-controller.ts';
 import type { Nodes } from './nodes.ts';
-import type { Replication } from './replication.ts';
 import type { Scheduler } from './scheduler.ts';
+import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import type { ControllerScope } from './scope.ts';
 import type { SourceReconciler } from './source-reconciler.ts';
 
@@ -16,7 +16,7 @@ export interface SinglePassParts {
   readonly nodes: Nodes;
   readonly source: SourceReconciler;
   readonly schedulers: readonly Scheduler[];
-  readonly replication: Replication;
+  readonly storeWork: readonly DueWork[];
 }
 
 const TRIGGER = 'once';
@@ -54,7 +54,7 @@ export class SinglePass {
 
   async #runDueWork(): Promise<void> {
     const { deps } = this.#scope;
-    const { nodes, source, replication } = this.#parts;
+    const { nodes, source, storeWork } = this.#parts;
     await this.#waitForJobs();
     await this.#waitForStartingStacks();
     await this.#runOnNodes((scheduler) => scheduler.runOnce('imageChecks'));
@@ -66,7 +66,7 @@ export class SinglePass {
     await this.#runOnNodes((scheduler) => scheduler.runOnce('backups'));
     await this.#runOnNodes((scheduler) => scheduler.startOnce('jobs'));
     await this.#waitForJobs();
-    await this.#runStep(() => replication.runDue());
+    await this.#runStep(() => new DueLoop(this.#scope).runOnce(storeWork));
     await this.#runOnNodes((scheduler) => scheduler.runOnce('drills'));
     await this.#runOnNodes(({ node }) => node.collectGarbage());
   }

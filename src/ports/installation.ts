@@ -32,6 +32,8 @@ export interface BackupPlace {
   /** Absent for the main store. */
   readonly replica?: string;
   readonly store: ArchiveStore;
+  /** Returns a value that changes with the store's manifests, with one listing. Null for a folder, which is free to read. */
+  readonly markManifests: (() => Promise<string>) | null;
   isOffHost(): Promise<boolean>;
 }
 

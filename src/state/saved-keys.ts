@@ -39,6 +39,7 @@ export const listUnmarkedKeys = (state: State): readonly string[] => [
     state.stack.comparedCommits,
     state.stack.imageChecks,
     state.stack.jobs,
+    state.archive.replicatedAtMs,
     state.archive.replicaFailures,
     state.archive.replicaPrunes,
   ]),

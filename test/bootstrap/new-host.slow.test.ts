@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { checkRecovery } from '../../src/app/system/doctor/recovery-check.ts';
+import { SelfBackupSchedule } from '../../src/controller/schedules/self-backup.ts';
 import type { ControllerScope } from '../../src/controller/scope.ts';
-import { SelfBackupSchedule } from '../../src/controller/self-backup-schedule.ts';
 import { BackupStore } from '../../src/operations/self-backup/backup-store.ts';
 import { assertControllerGone, findNewestBackup } from '../../src/operations/self-backup/find-backup.ts';
 import { until } from '../e2e/fleet.ts';
@@ -227,11 +227,11 @@ describe("the controller's backups", { timeout: 120_000 }, () => {
         id: () => '',
       });
       const clock = createClock(sleep, () => Date.now() + aheadMs);
-      const scope = { deps: { ...deps, clock }, reporter: { log() {}, logEvent() {} } };
+      const scope = { deps: { ...deps, clock }, stop: signal, reporter: { log() {}, logEvent() {} } };
       const schedule = new SelfBackupSchedule(scope as unknown as ControllerScope, 5_000);
       const tick = async (): Promise<void> => {
         aheadMs += 5_000;
-        await schedule.runDue();
+        await Promise.all((await schedule.listDue()).map(({ run }) => run()));
         await sleep(20);
       };
       const found = await until(

@@ -12,7 +12,7 @@ import { getErrnoCode } from '../files/errno.ts';
 import { type OpenRepositoryFiles, openRemoteFiles } from '../restic/repository-files.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
-import { toEncryptedFolder } from './encryption/layout.ts';
+import { ENCRYPTED_MANIFESTS, PLAIN_MANIFESTS, toEncryptedFolder } from './encryption/layout.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
 import { SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
 import { RemoteStore } from './remote/remote-store.ts';
@@ -41,6 +41,8 @@ export function openRemoteStore(
 ): {
   readonly store: ArchiveStore;
   readonly encryption: StoreEncryption | null;
+  /** Lists the folder to which new manifests are written, without reading the keys, and returns that listing as text. */
+  readonly markManifests: () => Promise<string>;
   /**
    * Opens the files of the store's restic repositories. New snapshots go to the first entry. An encrypted store has a
    * second entry, for the snapshots from before it was encrypted.
@@ -55,9 +57,22 @@ export function openRemoteStore(
     ...(holdsElsewhere ? { holdsElsewhere } : {}),
     objects: current,
   });
-  if (encryption === null) return { store, encryption, repositories: [(folder) => openRemoteFiles(current, folder)] };
+  const markManifests = async (): Promise<string> => {
+    const listed = await objects.list(encryption ? ENCRYPTED_MANIFESTS : PLAIN_MANIFESTS);
+    return listed
+      .map(({ key, sizeBytes, version }) => `${key} ${sizeBytes} ${version}`)
+      .sort()
+      .join();
+  };
+  if (encryption === null)
+    return { store, encryption, markManifests, repositories: [(folder) => openRemoteFiles(current, folder)] };
   const openEncrypted: OpenRepositoryFiles = (folder) => openRemoteFiles(current, folder, toEncryptedFolder(folder));
-  return { store, encryption, repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder)] };
+  return {
+    store,
+    encryption,
+    markManifests,
+    repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder)],
+  };
 }
 
 /** Throws unless this controller can list the store, and write and delete in it. It creates no encryption key. */

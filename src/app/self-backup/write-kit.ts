@@ -6,17 +6,11 @@ import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
 import { collectKit } from '../../operations/self-backup/kit.ts';
-import { SelfBackup } from '../../operations/self-backup/self-backup.ts';
+import { REMOTE_CHECK_MS, SelfBackup } from '../../operations/self-backup/self-backup.ts';
 import type { KitLock } from '../../ports/installation.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Call } from '../call.ts';
 import { findController } from '../system/controller-link.ts';
-
-/**
- * When this process backs up a running controller, it assumes this as the longest interval at which that controller
- * checks the stores.
- */
-const LONGEST_CHECK_MS = 60_000;
 
 export interface KitInput {
   /** An absolute path. */
@@ -57,7 +51,8 @@ export async function writeKit({ deps }: OperationContext, input: KitInput, { si
   const { kit, digests } = await collectKit(deps, record);
 
   const controller = findController({ deps });
-  const backup = new SelfBackup(deps, record.id, controller && { owner: controller.owner, checkMs: LONGEST_CHECK_MS });
+  // This command does not know how often the running controller checks its stores, so it records the longest interval.
+  const backup = new SelfBackup(deps, record.id, controller && { owner: controller.owner, checkMs: REMOTE_CHECK_MS });
   const stores = await Promise.all(
     backup.stores.map(async (store) => {
       const { failure } = await backup.copyTo(store, signal);

@@ -1,7 +1,8 @@
-// The loop that starts a node's scheduled work. Each kind of work only lists what is due and runs it. This loop decides
-// when a run starts, and what an error means for the next one.
+// The loop that starts all scheduled work. Each node has one, and so do the archive stores. Each kind of work only lists
+// what is due and runs it. This loop decides when a run starts, and what an error means for the next one.
 import { asFault, type Fault } from '../../core/fault.ts';
-import type { NodeScope } from '../scope.ts';
+import { isWaiting } from '../../core/status/stored-times.ts';
+import type { ControllerScope } from '../scope.ts';
 
 /** A kind of scheduled work, such as backups. */
 export interface DueWork {
@@ -10,11 +11,12 @@ export interface DueWork {
    * same moment.
    */
   readonly listMs: number;
+  /** It must not wait for a store or a node, because that would hold up all other work of the loop. */
   listDue(): Promise<readonly DueRun[]>;
 }
 
 export interface DueRun {
-  /** Names the run in the log, such as "backing up shop". It is unique on the node. */
+  /** Names the run in the log, such as "backing up shop". It is unique in its loop. */
   readonly id: string;
   /** Runs with the same lane name, such as "backup", run one at a time. No lane waits for another. */
   readonly lane: string;
@@ -41,7 +43,7 @@ const PAUSE_MS = 30_000;
 const MAX_YIELD_MS = 10_000;
 
 export class DueLoop {
-  readonly #scope: NodeScope;
+  readonly #scope: ControllerScope;
   readonly #lanes = new Map<string, { readonly work: DueWork; readonly ended: Promise<void> }>();
   readonly #listings = new Map<DueWork, { readonly period: number; readonly waiting: Set<DueRun> }>();
   /** Until when each run is paused, by its ID. */
@@ -49,12 +51,12 @@ export class DueLoop {
   /** Since when the runs of each stack have let its reconcile go first. */
   readonly #yields = new Map<string, number>();
 
-  constructor(scope: NodeScope) {
+  constructor(scope: ControllerScope) {
     this.#scope = scope;
   }
 
   /** Earlier kinds of work go first. Resolves after the shutdown, once all runs have ended. */
-  async watch(kinds: readonly DueWork[], onTick: () => void): Promise<void> {
+  async watch(kinds: readonly DueWork[], onTick = (): void => {}): Promise<void> {
     const { deps, reporter, stop } = this.#scope;
     while (!stop.aborted)
       try {
@@ -79,6 +81,14 @@ export class DueLoop {
     for (const run of await this.#list(work)) {
       await this.#lanes.get(run.lane)?.ended;
       if (this.#mayStart(run)) this.#start(work, run);
+    }
+  }
+
+  /** For a single pass: runs what is due now to its end, one kind of work after the other. */
+  async runOnce(kinds: readonly DueWork[]): Promise<void> {
+    for (const work of kinds) {
+      await this.startOnce(work);
+      await this.idle(work);
     }
   }
 
@@ -111,7 +121,7 @@ export class DueLoop {
   #mayStart(run: DueRun): boolean {
     const { deps, stop } = this.#scope;
     if (stop.aborted || this.#lanes.has(run.lane)) return false;
-    return (this.#pauses.get(run.id) ?? 0) <= deps.clock.nowMs() && run.mayStart();
+    return !isWaiting(this.#pauses.get(run.id) ?? 0, PAUSE_MS, deps.clock.nowMs()) && run.mayStart();
   }
 
   /**

@@ -1,4 +1,5 @@
 // Exponential backoff with jitter, so that many failing stacks do not retry at the same moment.
+import { isWaiting } from './stored-times.ts';
 
 interface BackoffRange {
   readonly firstMs: number;
@@ -18,3 +19,7 @@ export function backoffMs(attempt: number, random: number, range = DEFAULT_BACKO
   const delayMs = Math.min(range.firstMs * 2 ** doublings, range.capMs);
   return Math.round(delayMs * (1 + JITTER * (2 * random - 1)));
 }
+
+/** Whether the retry that `backoffMs` has put off until `retryAtMs` must still wait. */
+export const isBackingOff = (retryAtMs: number, nowMs: number, range = DEFAULT_BACKOFF): boolean =>
+  isWaiting(retryAtMs, range.capMs * (1 + JITTER), nowMs);

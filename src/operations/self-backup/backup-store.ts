@@ -27,6 +27,7 @@ export class BackupStore {
   #known = new Map<string, BackupEntry>();
   /** The entries of the last listing that nobody can use. A damaged one would block the garbage collection. */
   #unusable: readonly string[] = [];
+  #lastCheck: { readonly mark: string; readonly entries: readonly BackupEntry[] } | null = null;
 
   constructor(place: BackupPlace, seal: BackupSeal, controller: string) {
     this.place = place;
@@ -51,6 +52,17 @@ export class BackupStore {
       }
     [this.#known, this.#unusable] = [known, unusable];
     return [...known.values()].sort((a, b) => compareRanks(b, a));
+  }
+
+  /** Returns the same entries as `list`, but reuses the last ones while the store's manifests are unchanged. */
+  async listIfChanged(): Promise<readonly BackupEntry[]> {
+    if (this.place.markManifests === null) return await this.list();
+    // The mark is read first, so that an entry that arrives during the listing changes the next mark.
+    const mark = await this.place.markManifests();
+    if (this.#lastCheck?.mark === mark) return this.#lastCheck.entries;
+    const entries = await this.list();
+    this.#lastCheck = { mark, entries };
+    return entries;
   }
 
   async #readEntry(id: string): Promise<BackupEntry | null> {

@@ -29,7 +29,12 @@ import {
 } from './collect-setup.ts';
 
 /** A running controller backs itself up this often without a change, so an older backup shows that it is gone. */
-export const REFRESH_MS = 3600_000;
+export const REFRESH_MS = 6 * 3600_000;
+/**
+ * How often a running controller checks an S3 or SFTP store for a probe or a successor. That makes 960 listings a day,
+ * which leaves room for backups where a provider caps the daily requests.
+ */
+export const REMOTE_CHECK_MS = 90_000;
 /** While the state does not change, the files are checked this often. */
 const FILE_CHECK_MS = 15_000;
 /** An ID that no archive has. */
@@ -116,7 +121,15 @@ export class SelfBackup {
 
   /** Lists a store. Throws CONTROLLER_REPLACED, now and from then on, if it has a backup of this controller's successor. */
   async list(store: BackupStore): Promise<readonly BackupEntry[]> {
-    const entries = await store.list();
+    return this.#assertNoSuccessor(await store.list());
+  }
+
+  /** Like `list`, but costs a single request if the store has not changed. */
+  async check(store: BackupStore): Promise<readonly BackupEntry[]> {
+    return this.#assertNoSuccessor(await store.listIfChanged());
+  }
+
+  #assertNoSuccessor(entries: readonly BackupEntry[]): readonly BackupEntry[] {
     const { selfBackup } = this.#deps.state.controller;
     const record = selfBackup.get();
     const successor = entries.find(({ blob, generation }) => blob && generation > (record?.generation ?? 0));

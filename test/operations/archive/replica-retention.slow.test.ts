@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openSigningKey } from '../../../src/adapters/archive/signing.ts';
 import { checkReplicaRetention } from '../../../src/app/system/doctor/replica-check.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
-import { Replication } from '../../../src/controller/replication.ts';
+import { Replication } from '../../../src/controller/schedules/replication.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import type { RetentionPolicy } from '../../../src/core/archive/retention.ts';
 import { Fault } from '../../../src/core/fault.ts';

@@ -8,7 +8,7 @@ import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { RemoteStore } from '../../../src/adapters/archive/remote/remote-store.ts';
 import { S3Objects } from '../../../src/adapters/archive/s3/s3-objects.ts';
 import { withReplicas } from '../../../src/adapters/archive/with-replicas.ts';
-import { Replication } from '../../../src/controller/replication.ts';
+import { Replication } from '../../../src/controller/schedules/replication.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { fetchFromReplica } from '../../../src/operations/archive/repair-archives.ts';

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { classifyReadError } from '../../../src/adapters/archive/store-rules.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
-import { Replication } from '../../../src/controller/replication.ts';
+import { Replication } from '../../../src/controller/schedules/replication.ts';
 import { formatRemoteLocation, parseStoreLocation } from '../../../src/core/archive/store-config.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';

@@ -1,26 +1,37 @@
 // Keeps the controller's own backups current in the background. It also stops this controller once `windlass bootstrap`
 // has set up a successor from those backups.
-import { waitAtMost } from '../core/async/race.ts';
-import { asFault } from '../core/fault.ts';
-import type { BackupStore } from '../operations/self-backup/backup-store.ts';
-import { type BackupDependencies, canBackUp, recordVariables } from '../operations/self-backup/collect-setup.ts';
+import { raceAbort, waitAtMost } from '../../core/async/race.ts';
+import { asFault } from '../../core/fault.ts';
+import { isBackingOff } from '../../core/status/backoff.ts';
+import { hasElapsed } from '../../core/status/stored-times.ts';
+import type { BackupStore } from '../../operations/self-backup/backup-store.ts';
+import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
 import {
   type CopyResult,
   createReplacedFault,
   findOtherSettings,
   REFRESH_MS,
+  REMOTE_CHECK_MS,
   SelfBackup,
-} from '../operations/self-backup/self-backup.ts';
-import type { ControllerScope } from './scope.ts';
+} from '../../operations/self-backup/self-backup.ts';
+import type { BackupPlace } from '../../ports/installation.ts';
+import type { ControllerScope } from '../scope.ts';
+import type { DueRun, DueWork } from './due-loop.ts';
 
 /** How often the controller checks whether its state has changed. */
-export const SELF_BACKUP_CHECK_MS = 2_000;
+const SELF_BACKUP_CHECK_MS = 2_000;
 /** A backup waits until the controller's state has stopped changing, but no longer than this. */
 const MAX_DELAY_MS = 30_000;
-/** The stores are listed as often as the source is polled, within these limits. */
+/** Folder stores are checked as often as the source is polled, within these limits. */
 const [MIN_LIST_MS, MAX_LIST_MS] = [5_000, 60_000];
 /** How long an unreachable store may delay the start and the end of the controller. */
 const MAX_WAIT_MS = 15_000;
+
+interface Changes {
+  readonly mark: string;
+  /** Whether nothing has changed since the last check. */
+  readonly isResting: boolean;
+}
 
 interface StoreProgress {
   listedAtMs: number;
@@ -30,12 +41,13 @@ interface StoreProgress {
   work: Promise<void> | null;
 }
 
-export class SelfBackupSchedule {
+export class SelfBackupSchedule implements DueWork {
+  readonly listMs = SELF_BACKUP_CHECK_MS;
   readonly #replaced = new AbortController();
   /** Aborts with CONTROLLER_REPLACED once a store shows that another controller has taken over from this one. */
   readonly replaced = this.#replaced.signal;
   readonly #scope: ControllerScope;
-  readonly #listMs: number;
+  readonly #folderCheckMs: number;
   readonly #progress = new Map<string, StoreProgress>();
   readonly #ended = new AbortController();
   #backup: SelfBackup | null = null;
@@ -49,7 +61,7 @@ export class SelfBackupSchedule {
 
   constructor(scope: ControllerScope, pollMs: number | null) {
     this.#scope = scope;
-    this.#listMs = Math.min(MAX_LIST_MS, Math.max(MIN_LIST_MS, pollMs ?? MAX_LIST_MS));
+    this.#folderCheckMs = Math.min(MAX_LIST_MS, Math.max(MIN_LIST_MS, pollMs ?? MAX_LIST_MS));
   }
 
   /** Whether the controller backs itself up. Writing the first recovery kit turns these backups on. */
@@ -73,49 +85,81 @@ export class SelfBackupSchedule {
     this.replaced.throwIfAborted();
   }
 
-  /** Starts the work that is due, without waiting for any store. Never throws. */
-  async runDue(): Promise<void> {
-    try {
-      const deps = this.#findUsable();
-      if (deps === null) return;
-      const { state, settings } = deps;
-      if (this.#variables !== state.controller.variables.get()) {
-        await recordVariables(deps, 'replace');
-        this.#variables = state.controller.variables.get();
-      }
-      const running = { owner: settings.owner, checkMs: this.#listMs };
-      this.#backup ??= new SelfBackup(deps, state.controller.selfBackup.get()?.id ?? '', running);
-      const backup = this.#backup;
-      const mark = await backup.mark();
-      const isResting = mark === this.#lastMark;
-      this.#lastMark = mark;
-      this.#lastProblem = null;
-      for (const store of backup.stores) {
-        const progress = this.#getProgress(store);
-        progress.work ??= this.#update(backup, store, { mark, isResting })
-          .catch((error: unknown) => this.#handleError(error))
-          .finally(() => {
-            progress.work = null;
-          });
-      }
-    } catch (error) {
-      this.#handleError(error);
-    }
+  /**
+   * Aborts `replaced` if a store shows a successor. Call it before work that two controllers must not both do, because
+   * the last check of a remote store may be a while ago. Never throws.
+   */
+  async checkForSuccessor(): Promise<void> {
+    const { state, clock } = this.#scope.deps;
+    const backup = this.#backup;
+    if (backup === null) return;
+    const checks = backup.stores
+      .filter(({ name }) => !state.controller.backupCopies.get(name)?.failing)
+      .map((store) => backup.check(store).catch((error) => this.#noteReplacement(error)));
+    await waitAtMost(clock, MAX_WAIT_MS, Promise.all(checks));
   }
 
-  async #update(backup: SelfBackup, store: BackupStore, { mark, isResting }: { mark: string; isResting: boolean }) {
+  /** Each store has its own lane, so that one that hangs delays no other. */
+  async listDue(): Promise<readonly DueRun[]> {
+    const deps = this.#findUsable();
+    if (deps === null) return [];
+    this.#backup ??= this.#openBackup(deps);
+    const backup = this.#backup;
+    let changes: Promise<Changes> | undefined;
+    return backup.stores.map((store) => ({
+      id: `backing the controller up to ${store.name}`,
+      lane: `controller backup in ${store.name}`,
+      mayStart: () => true,
+      run: () => {
+        changes ??= this.#findChanges(deps, backup);
+        const work = changes
+          .then((found) => this.#update(backup, store, found))
+          .catch((error: unknown) => this.#handleError(error));
+        this.#getProgress(store).work = work;
+        // At a shutdown, `finish` takes the work over and limits the wait for it.
+        return raceAbort(work, this.#scope.stop);
+      },
+    }));
+  }
+
+  #openBackup(deps: BackupDependencies): SelfBackup {
+    const id = deps.state.controller.selfBackup.get()?.id ?? '';
+    // A bootstrap waits this long for a sign of life, and it may reach only the store that is checked least often.
+    const checkMs = Math.max(...deps.installation.openPlaces(id).map((place) => this.#getCheckMs(place)));
+    return new SelfBackup(deps, id, { owner: deps.settings.owner, checkMs });
+  }
+
+  #getCheckMs({ markManifests }: BackupPlace): number {
+    return markManifests === null ? this.#folderCheckMs : REMOTE_CHECK_MS;
+  }
+
+  async #findChanges(deps: BackupDependencies, backup: SelfBackup): Promise<Changes> {
+    const { variables } = deps.state.controller;
+    if (this.#variables !== variables.get()) {
+      await recordVariables(deps, 'replace');
+      this.#variables = variables.get();
+    }
+    const mark = await backup.mark();
+    const isResting = mark === this.#lastMark;
+    this.#lastMark = mark;
+    this.#lastProblem = null;
+    return { mark, isResting };
+  }
+
+  async #update(backup: SelfBackup, store: BackupStore, { mark, isResting }: Changes): Promise<void> {
     const { state, clock } = this.#scope.deps;
     const progress = this.#getProgress(store);
     const copy = state.controller.backupCopies.get(store.name);
     const nowMs = clock.nowMs();
-    if (copy?.failing && copy.failing.nextMs > nowMs) return;
+    if (copy?.failing && isBackingOff(copy.failing.nextMs, nowMs)) return;
     progress.behindSinceMs = copy?.mark === mark ? null : (progress.behindSinceMs ?? nowMs);
-    const hasChanged = progress.behindSinceMs !== null && (isResting || nowMs - progress.behindSinceMs >= MAX_DELAY_MS);
-    let isDue = hasChanged || copy?.failing !== undefined || Math.abs(nowMs - (copy?.atMs ?? 0)) >= REFRESH_MS;
-    if (!isDue && Math.abs(nowMs - progress.listedAtMs) >= this.#listMs) {
+    const hasChanged =
+      progress.behindSinceMs !== null && (isResting || hasElapsed(progress.behindSinceMs, MAX_DELAY_MS, nowMs));
+    let isDue = hasChanged || copy?.failing !== undefined || hasElapsed(copy?.atMs ?? 0, REFRESH_MS, nowMs);
+    if (!isDue && hasElapsed(progress.listedAtMs, this.#getCheckMs(store.place), nowMs)) {
       progress.listedAtMs = nowMs;
       try {
-        const entries = await backup.list(store);
+        const entries = await backup.check(store);
         const probes = entries.filter(({ id, blob }) => blob === null && !progress.answeredProbes.has(id));
         for (const { id } of probes) progress.answeredProbes.add(id);
         isDue = probes.length > 0 || entries.every(({ blob }) => blob === null);
@@ -146,7 +190,7 @@ export class SelfBackupSchedule {
       const copyIfDue = async (store: BackupStore): Promise<void> => {
         await this.#getProgress(store).work;
         const copy = backupCopies.get(store.name);
-        if (copy?.mark === mark && !copy.failing && Math.abs(clock.nowMs() - copy.atMs) < REFRESH_MS) return;
+        if (copy?.mark === mark && !copy.failing && !hasElapsed(copy.atMs, REFRESH_MS, clock.nowMs())) return;
         this.#report(await backup.copyTo(store, this.#ended.signal));
       };
       await Promise.all(backup.stores.map(copyIfDue));

@@ -1,20 +1,26 @@
 // Copies archives to the replicas in the background, and prunes those that have their own `keep`. Each replica has its
 // own backoff and never delays or fails a backup.
-import { asFault } from '../core/fault.ts';
-import type { EventReason } from '../core/status/event.ts';
-import type { Log } from '../core/status/log-entry.ts';
-import { pruneReplicaIfDue } from '../operations/archive/prune-replica.ts';
-import { hasOwnRetention, type RetainingReplica } from '../operations/archive/replica-retention.ts';
-import { canRepairMainStore, isReplicaBehind, listReplicaStatuses } from '../operations/archive/replica-status.ts';
-import { replicateAndRecord } from '../operations/archive/replicate.ts';
-import type { Dependencies } from '../operations/dependencies.ts';
-import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
-import type { ArchiveStoreEntry } from '../ports/archive-store.ts';
+import { asFault } from '../../core/fault.ts';
+import { isBackingOff } from '../../core/status/backoff.ts';
+import type { EventReason } from '../../core/status/event.ts';
+import type { Log } from '../../core/status/log-entry.ts';
+import { hasElapsed } from '../../core/status/stored-times.ts';
+import { pruneReplicaIfDue } from '../../operations/archive/prune-replica.ts';
+import { hasOwnRetention, type RetainingReplica } from '../../operations/archive/replica-retention.ts';
+import { canRepairMainStore, isReplicaBehind, listReplicaStatuses } from '../../operations/archive/replica-status.ts';
+import { replicateAndRecord } from '../../operations/archive/replicate.ts';
+import type { Dependencies } from '../../operations/dependencies.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { DueRun, DueWork } from './due-loop.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
-export const REPLICA_CHECK_MS = 30_000;
+const REPLICA_CHECK_MS = 30_000;
 /** How often each replica's actual contents are listed, even if the stored status says that it is complete. */
 const FULL_CHECK_MS = 6 * 3600_000;
+/** How long a listing of a remote main store is reused. Only another host can change that store unnoticed. */
+const LISTING_VALID_MS = 3600_000;
 const PRUNABLE_FAILURES: readonly string[] = ['ARCHIVE_NO_SPACE', 'ARCHIVE_FAILED'];
 
 export interface ReplicationOptions {
@@ -26,11 +32,24 @@ export interface ReplicationOptions {
   readonly revision?: { readonly snapshot: FleetSnapshot | null };
 }
 
-export class Replication {
+export class Replication implements DueWork {
+  readonly listMs = REPLICA_CHECK_MS;
   readonly #options: ReplicationOptions;
+  #listing: { readonly mark: string; readonly atMs: number; readonly entries: readonly ArchiveStoreEntry[] } | null =
+    null;
 
   constructor(options: ReplicationOptions) {
     this.#options = options;
+  }
+
+  /** Each replica has its own lane, because an upload under a rate limit can take days and must not delay the others. */
+  async listDue(): Promise<readonly DueRun[]> {
+    return (this.#options.deps.archives?.replicas ?? []).map(({ name }) => ({
+      id: `replicating to ${name}`,
+      lane: `replica ${name}`,
+      mayStart: () => true,
+      run: () => this.runDue(name),
+    }));
   }
 
   /** Replicates to each replica that is due, or only to the named one. Never throws. */
@@ -39,7 +58,7 @@ export class Replication {
     const replicas = (deps.archives?.replicas ?? []).filter(({ name }) => only === undefined || name === only);
     if (!deps.archives || replicas.length === 0 || signal.aborted) return;
     try {
-      const listed = await deps.archives.store.list();
+      const listed = await this.#listMainStore(deps.archives);
       const nowMs = deps.clock.nowMs();
       for (const status of listReplicaStatuses(deps)) {
         const replica = replicas.find((candidate) => candidate.name === status.name);
@@ -47,8 +66,8 @@ export class Replication {
           status.failing === null
             ? isReplicaBehind(deps.state, status, listed) ||
               canRepairMainStore(deps.state, status, listed) ||
-              nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
-            : status.failing.nextMs <= nowMs;
+              hasElapsed(status.lastMs ?? 0, FULL_CHECK_MS, nowMs)
+            : !isBackingOff(status.failing.nextMs, nowMs);
         if (replica && isDue && !signal.aborted) await this.#replicate(replica);
         if (hasOwnRetention(replica) && !signal.aborted) await this.#prune(replica, listed);
       }
@@ -59,6 +78,22 @@ export class Replication {
           message: `replicas: ${deps.redact(asFault(error, 'ARCHIVE_FAILED').message)}; will retry`,
         });
     }
+  }
+
+  /**
+   * A provider may charge for each request. Every process on this host records in the state which archives it has
+   * added, so a remote store is listed again when that record changes.
+   */
+  async #listMainStore({ store, isRemote }: ArchiveBackend): Promise<readonly ArchiveStoreEntry[]> {
+    const { state, clock } = this.#options.deps;
+    if (!isRemote) return await store.list();
+    const mark = state.archive.storeArchives.list().join(' ');
+    const atMs = clock.nowMs();
+    const last = this.#listing;
+    if (last?.mark === mark && !hasElapsed(last.atMs, LISTING_VALID_MS, atMs)) return last.entries;
+    const entries = await store.list();
+    this.#listing = { mark, atMs, entries };
+    return entries;
   }
 
   async #prune(replica: RetainingReplica, listed: readonly ArchiveStoreEntry[]): Promise<void> {
@@ -77,6 +112,8 @@ export class Replication {
       fault,
       shouldReport: isNews,
     } = await replicateAndRecord(deps, replica, { signal, note: (message) => log({ level: 'info', message }) });
+    // The listing may name an archive that has been removed or repaired, and would then keep the replica due.
+    this.#listing = null;
     if (fault === null) {
       const count = done?.archives.length ?? 0;
       const message = `replica ${replica.name} is up to date${count > 0 ? `; archives copied: ${count}` : ''}`;
