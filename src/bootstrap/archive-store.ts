@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-objects.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
@@ -58,7 +59,7 @@ export function openArchiveStore(
         }),
         repositories: [(folder: string) => openFolderFiles(join(place.directory, folder), tools.uploadLimit)] as const,
       }
-    : openRemoteStore(place, { ...tools, holdsElsewhere });
+    : openRemoteStore(place, { ...tools, holdsElsewhere, cache: openStoreCache(stateDir) });
   const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache') };
   const openCopies = (openFiles: OpenRepositoryFiles): CopiedTars => {
     const files = openFiles(RESTIC_FOLDER);
@@ -104,9 +105,15 @@ export const locateResticRecords = (stateDir: string, kind: 'restic-copies' | 'r
   join(stateDir, kind, createHash('sha256').update(url).digest('hex').slice(0, 16));
 
 function formatResticAddress(place: StorePlace, folder: string): string {
-  if (place.kind === 'dir') return join(place.directory, folder);
-  // After the host, a second slash starts an absolute path.
-  if (place.kind === 'sftp') return `sftp://${place.username}@${place.host}:${place.port}/${join(place.path, folder)}`;
-  const endpoint = place.endpoint?.replace(/\/+$/, '') ?? `s3.${place.region}.amazonaws.com`;
-  return `s3:${endpoint}/${join(place.bucket, place.prefix, folder)}`;
+  switch (place.kind) {
+    case 'dir':
+      return join(place.directory, folder);
+    case 'sftp':
+      // After the host, a second slash starts an absolute path.
+      return `sftp://${place.username}@${place.host}:${place.port}/${join(place.path, folder)}`;
+    case 's3': {
+      const endpoint = place.endpoint?.replace(/\/+$/, '') ?? `s3.${place.region}.amazonaws.com`;
+      return `s3:${endpoint}/${join(place.bucket, place.prefix, folder)}`;
+    }
+  }
 }

@@ -4,9 +4,10 @@ import { statfs } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { isNetworkFileSystemType } from '../adapters/files/network-file-system.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
-import type { StoreLocation } from '../core/archive/store-config.ts';
+import type { S3StoreLocation, SftpStoreLocation, StoreLocation } from '../core/archive/store-config.ts';
 import type { BackupPlace } from '../ports/installation.ts';
 import type { ArchiveOptions } from './options.ts';
 
@@ -17,6 +18,7 @@ export function openBackupPlaces(
   tools: Omit<RemoteStoreDependencies, 'recipients'>,
 ): readonly BackupPlace[] {
   const folder = `controller/${controller}`;
+  const cache = openStoreCache(stateDir);
   const open = (place: StoreLocation): BackupPlace => {
     if (place.kind === 'dir') {
       const outer = place.directory ?? join(stateDir, 'archives');
@@ -28,17 +30,23 @@ export function openBackupPlaces(
       const beforeAdding = () => assertDurable(outer, stateDir);
       return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), markManifests: null, isOffHost };
     }
-    const inner =
-      place.kind === 's3'
-        ? { ...place, prefix: posix.join(place.prefix, folder) }
-        : { ...place, path: posix.join(place.path, folder) };
+    const inner = locateSubfolder(place, folder);
     // The controller's own backups hold the keys to all nodes, so they are not encrypted to `archives.recipients`, who
     // may read only the archives of stacks.
-    const { store, markManifests } = openRemoteStore(inner, { ...tools, recipients: [] });
+    const { store, markManifests } = openRemoteStore(inner, { ...tools, recipients: [], cache });
     return { store, markManifests, isOffHost: async () => true };
   };
   return [
     open(options.place ?? { kind: 'dir', directory: null }),
     ...(options.replicas ?? []).map(({ name, place }) => ({ replica: name, ...open(place) })),
   ];
+}
+
+function locateSubfolder(place: S3StoreLocation | SftpStoreLocation, folder: string): typeof place {
+  switch (place.kind) {
+    case 's3':
+      return { ...place, prefix: posix.join(place.prefix, folder) };
+    case 'sftp':
+      return { ...place, path: posix.join(place.path, folder) };
+  }
 }

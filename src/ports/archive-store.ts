@@ -2,6 +2,7 @@
 import type { RestoreCaveat } from '../core/archive/caveats.ts';
 import type { BlobRef } from '../core/archive/manifest.ts';
 import type { NodeRepositories, TreeReader, VerificationDepth } from './blob-repository.ts';
+import type { Freshness } from './file-cache.ts';
 
 export interface StoredManifest {
   readonly id: string;
@@ -93,8 +94,11 @@ export interface ArchiveStore {
    * ARCHIVE_TOO_NEW or ARCHIVE_NO_SPACE.
    */
   putManifest(bytes: Uint8Array, signature: string): Promise<string>;
-  /** Throws ARCHIVE_MISSING, or ARCHIVE_DAMAGED if the content does not match the ID. */
-  manifest(id: string): Promise<StoredManifest>;
+  /**
+   * Throws ARCHIVE_MISSING, or ARCHIVE_DAMAGED if the content does not match the ID. Pass `cached` when going through
+   * the result of `list`, or a remote store is asked twice for each archive.
+   */
+  manifest(id: string, freshness?: Freshness): Promise<StoredManifest>;
   /** Lists the archives and groups, newest first. */
   list(): Promise<readonly ArchiveStoreEntry[]>;
   /**

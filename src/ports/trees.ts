@@ -1,14 +1,32 @@
 // Lets restic walk a volume or folder on its node, and restores the resulting snapshot there. restic runs in a helper
 // container without a network, and reaches the repository only through this process.
+
 import type { PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
+import type { FileCache } from './file-cache.ts';
 
 /** The only entry of a snapshot's root: the volume or folder itself, with its owner, mode and attributes. */
 export const TREE_ROOT = '/data';
+
+export interface RepositoryFile {
+  readonly name: string;
+  readonly sizeBytes: number;
+  /** Changes when the file is written again. Only a server's files have one. */
+  readonly version?: string;
+}
+
+/** What saves requests to a repository on a server. */
+export interface RemoteRepository {
+  readonly cache: FileCache;
+  /** Lists `data/` with few requests, and may therefore notice late that a pack has changed. */
+  listPacks(): Promise<readonly RepositoryFile[]>;
+}
 
 /** Paths are those of restic's own layout. The methods return null only for a file that does not exist. */
 export interface RepositoryFiles {
   /** For messages. */
   readonly url: string;
+  /** Absent for files on this host. The methods below never answer from the cache. */
+  readonly remote?: RemoteRepository;
   getSize(path: string): Promise<number | null>;
   /**
    * Returns fewer bytes at the end of the file. `into` is a buffer of at least `maxBytes`, which the store may fill and
@@ -19,7 +37,7 @@ export interface RepositoryFiles {
   write(path: string, bytes: Uint8Array): Promise<void>;
   remove(path: string): Promise<void>;
   /** Includes subfolders. `folder` ends in a slash. */
-  list(folder: string): Promise<readonly { readonly name: string; readonly sizeBytes: number }[]>;
+  list(folder: string): Promise<readonly RepositoryFile[]>;
 }
 
 /** An initialised restic repository without a password, which holds the snapshots of one node. */

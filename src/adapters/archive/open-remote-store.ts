@@ -8,13 +8,15 @@ import type { S3StoreLocation, SftpStoreLocation } from '../../core/archive/stor
 import { Fault } from '../../core/fault.ts';
 import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
+import type { FileCache } from '../../ports/file-cache.ts';
 import { getErrnoCode } from '../files/errno.ts';
 import { type OpenRepositoryFiles, openRemoteFiles } from '../restic/repository-files.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
 import { ENCRYPTED_MANIFESTS, PLAIN_MANIFESTS, toEncryptedFolder } from './encryption/layout.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
-import { SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
+import { NO_CACHE } from './remote/disk-cache.ts';
+import { type RemoteObjects, SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
 import { RemoteStore } from './remote/remote-store.ts';
 import type { S3Credentials } from './s3/s3-credentials.ts';
 import { S3Objects } from './s3/s3-objects.ts';
@@ -32,6 +34,7 @@ export interface RemoteStoreDependencies extends KeyringOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
   readonly uploadLimit?: UploadLimit | undefined;
+  readonly cache?: FileCache;
 }
 
 /** Reads no file and opens no connection until the store is first used. */
@@ -49,13 +52,14 @@ export function openRemoteStore(
    */
   readonly repositories: readonly [OpenRepositoryFiles, ...OpenRepositoryFiles[]];
 } {
-  const { holdsElsewhere, identity, recipients, redactor } = deps;
-  const objects = config.kind === 'sftp' ? openSftpObjects(config, deps) : openS3Objects(config, deps);
+  const { holdsElsewhere, identity, recipients, redactor, cache = NO_CACHE } = deps;
+  const objects = openObjects(config, deps);
   const encryption = config.encrypt ? new EncryptedObjects(objects, { identity, recipients, redactor }) : null;
   const current = encryption ?? refuseEncrypted(objects);
   const store = new RemoteStore({
     ...(holdsElsewhere ? { holdsElsewhere } : {}),
     objects: current,
+    cache,
   });
   const markManifests = async (): Promise<string> => {
     const listed = await objects.list(encryption ? ENCRYPTED_MANIFESTS : PLAIN_MANIFESTS);
@@ -65,13 +69,14 @@ export function openRemoteStore(
       .join();
   };
   if (encryption === null)
-    return { store, encryption, markManifests, repositories: [(folder) => openRemoteFiles(current, folder)] };
-  const openEncrypted: OpenRepositoryFiles = (folder) => openRemoteFiles(current, folder, toEncryptedFolder(folder));
+    return { store, encryption, markManifests, repositories: [(folder) => openRemoteFiles(current, folder, cache)] };
+  const openEncrypted: OpenRepositoryFiles = (folder) =>
+    openRemoteFiles(current, folder, cache, toEncryptedFolder(folder));
   return {
     store,
     encryption,
     markManifests,
-    repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder)],
+    repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder, cache)],
   };
 }
 
@@ -82,7 +87,7 @@ export async function probeRemoteStore(
 ): Promise<void> {
   const { store } = openRemoteStore(config, deps);
   await store.list().finally(() => store.close());
-  const objects = config.kind === 'sftp' ? openSftpObjects(config, deps) : openS3Objects(config, deps);
+  const objects = openObjects(config, deps);
   const key = SMALL_TEMP_FOLDER + randomUUID();
   try {
     await objects.write(key, Buffer.from('test'));
@@ -92,10 +97,23 @@ export async function probeRemoteStore(
   }
 }
 
+function openObjects(config: S3StoreLocation | SftpStoreLocation, deps: RemoteStoreDependencies): RemoteObjects {
+  switch (config.kind) {
+    case 's3':
+      return openS3Objects(config, deps);
+    case 'sftp':
+      return openSftpObjects(config, deps);
+  }
+}
+
 function openSftpObjects(config: SftpStoreLocation, deps: RemoteStoreDependencies): SftpObjects {
   const { host, port, username, path } = config;
   const [hostKeys, login] = [() => loadHostKeys(config), () => loadSftpLogin(config, deps)];
-  return new SftpObjects({ config: { host, port, username, path, hostKeys, login }, uploadLimit: deps.uploadLimit });
+  return new SftpObjects({
+    config: { host, port, username, path, hostKeys, login },
+    uploadLimit: deps.uploadLimit,
+    cache: deps.cache,
+  });
 }
 
 function openS3Objects(config: S3StoreLocation, deps: RemoteStoreDependencies): S3Objects {

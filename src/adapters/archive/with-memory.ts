@@ -101,7 +101,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       memory.putArchives([...new Set([id, ...memory.listArchives()])].slice(0, MAX_REMEMBERED));
       return id;
     },
-    manifest: (id) => store.manifest(id).catch(rethrow),
+    manifest: (id, freshness) => store.manifest(id, freshness).catch(rethrow),
     list,
     async remove(id) {
       await assertPresent();

@@ -81,12 +81,12 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     repositories: store.repositories,
     release: (digests) => store.release(digests),
     putManifest: (bytes, signature) => store.putManifest(bytes, signature),
-    async manifest(id) {
+    async manifest(id, freshness) {
       try {
-        return await store.manifest(id);
+        return await store.manifest(id, freshness);
       } catch (primaryError) {
         if (!isAbsent(primaryError)) throw primaryError;
-        return await tryReplicas(primaryError, (replica) => replica.manifest(id));
+        return await tryReplicas(primaryError, (replica) => replica.manifest(id, freshness));
       }
     },
     list: () => store.list(),

@@ -162,7 +162,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
       if (parsed.kind === 'archive') await repository?.markReferenced(listSnapshots(parsed), parsed.manifest.stack);
       return id;
     },
-    manifest: (id) => store.manifest(id),
+    manifest: (id, freshness) => store.manifest(id, freshness),
     list: () => store.list(),
     async remove(id) {
       // The archive's snapshots are marked as unreferenced before the manifest that lists them is removed. The

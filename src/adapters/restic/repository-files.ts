@@ -2,20 +2,25 @@
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RepositoryFiles } from '../../ports/trees.ts';
+import { Fault } from '../../core/fault.ts';
+import type { FileCache, Freshness } from '../../ports/file-cache.ts';
+import type { RepositoryFile, RepositoryFiles } from '../../ports/trees.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { createFolderDurably, FILE_MODE, renameDurably } from '../archive/directory/dir-files.ts';
-import type { RemoteObjects } from '../archive/remote/remote-objects.ts';
+import { NO_CACHE } from '../archive/remote/disk-cache.ts';
+import { describeVersion, type RemoteObjects } from '../archive/remote/remote-objects.ts';
+import { requireProgress } from '../archive/remote/require-progress.ts';
 import { DEFAULT_REMOTE_RETRY, retryTransient } from '../archive/remote/retry.ts';
 import type { UploadLimit } from '../archive/upload-limit.ts';
 import { nullIfMissing } from '../files/errno.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
+import { isCacheable, matchesName } from './cached-files.ts';
 
 /** restic writes packs of about 16 MiB. Files are held in memory, so this limits what a server can make us hold. */
 export const MAX_FILE_BYTES = 256 * 1024 * 1024;
 /** Holds a folder store's files until they are complete. */
 export const TEMP_FOLDER = 'tmp/';
-/** The retry settings for reads from a server. The deadline is long enough to download a whole pack on a slow link. */
+/** The retry settings for reads from a server. The deadline starts again with each chunk that arrives. */
 const READ_RETRY = { ...DEFAULT_REMOTE_RETRY, deadlineMs: 10 * 60_000 };
 
 export type { RepositoryFiles };
@@ -30,36 +35,60 @@ export const toFilePath = (folder: string, id: string): string =>
 export type OpenRepositoryFiles = (folder: string) => RepositoryFiles;
 
 /** `storedFolder` is where the server really has the files, which differs in an encrypted store. */
-export function openRemoteFiles(objects: RemoteObjects, root: string, storedFolder = root): RepositoryFiles {
+export function openRemoteFiles(
+  objects: RemoteObjects,
+  root: string,
+  cache: FileCache = NO_CACHE,
+  storedFolder = root,
+): RepositoryFiles {
   const url = `${objects.url.replace(/\/$/, '')}/${storedFolder}`;
+  const download: RepositoryFiles['read'] = (path, fromByte, maxBytes, into) =>
+    retryTransient(`cannot read ${url}${path}`, READ_RETRY, undefined, async (signal, onProgress) => {
+      const stream = await objects.stream(root + path, fromByte, signal, maxBytes);
+      if (stream === null) return null;
+      const chunks: Uint8Array[] = [];
+      let sizeBytes = 0;
+      for await (const chunk of requireProgress(stream, READ_RETRY.deadlineMs)) {
+        // After its deadline, an attempt must not write to `into`, which may have another use by then.
+        signal.throwIfAborted();
+        onProgress();
+        const wanted = chunk.subarray(0, maxBytes - sizeBytes);
+        if (into) into.set(wanted, sizeBytes);
+        else chunks.push(wanted);
+        sizeBytes += wanted.length;
+        collectBuffers(chunk.length);
+        if (sizeBytes === maxBytes) break;
+      }
+      return into?.subarray(0, sizeBytes) ?? Buffer.concat(chunks);
+    });
+  /** The cache must not hide damage that a read from the server has shown. */
+  const downloadAndCheck: RepositoryFiles['read'] = async (path, ...range) => {
+    try {
+      const bytes = await download(path, ...range);
+      if (bytes === null || !matchesName(path, bytes)) await cache.delete(url + path);
+      return bytes;
+    } catch (error) {
+      if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') await cache.delete(url + path);
+      throw error;
+    }
+  };
+  const list = async (folder: string, freshness: Freshness): Promise<readonly RepositoryFile[]> =>
+    (await objects.list(root + folder, freshness)).map((info) => ({
+      name: info.key.slice(info.key.lastIndexOf('/') + 1),
+      sizeBytes: info.sizeBytes,
+      version: describeVersion(info),
+    }));
   return {
     url,
+    remote: { cache, listPacks: () => list('data/', 'cached') },
     getSize: (path) => objects.getSize(root + path),
-    read: (path, fromByte, maxBytes, into) =>
-      retryTransient(`cannot read ${url}${path}`, READ_RETRY, undefined, async (signal) => {
-        const stream = await objects.stream(root + path, fromByte, signal, maxBytes);
-        if (stream === null) return null;
-        const chunks: Uint8Array[] = [];
-        let sizeBytes = 0;
-        for await (const chunk of stream) {
-          // After its deadline, an attempt must not write to `into`, which may have another use by then.
-          signal.throwIfAborted();
-          const wanted = chunk.subarray(0, maxBytes - sizeBytes);
-          if (into) into.set(wanted, sizeBytes);
-          else chunks.push(wanted);
-          sizeBytes += wanted.length;
-          collectBuffers(chunk.length);
-          if (sizeBytes === maxBytes) break;
-        }
-        return into?.subarray(0, sizeBytes) ?? Buffer.concat(chunks);
-      }),
+    read: (path, ...range) => (isCacheable(path) ? downloadAndCheck : download)(path, ...range),
     write: async (path, bytes) => void (await objects.write(root + path, bytes)),
-    remove: async (path) => void (await objects.remove(root + path)),
-    list: async (folder) =>
-      (await objects.list(root + folder)).map(({ key, sizeBytes }) => ({
-        name: key.slice(key.lastIndexOf('/') + 1),
-        sizeBytes,
-      })),
+    async remove(path) {
+      await objects.remove(root + path);
+      if (isCacheable(path)) await cache.delete(url + path);
+    },
+    list: (folder) => list(folder, 'fresh'),
   };
 }
 

@@ -11,6 +11,7 @@ import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
+import { withPackReader } from './pack-reader.ts';
 import { ID, MAX_FILE_BYTES, type RepositoryFiles, toFilePath } from './repository-files.ts';
 
 const FOLDER_AND_ID = /^\/((?:data|index|keys|locks|snapshots)\/)([0-9a-f]{64})?$/;
@@ -69,7 +70,7 @@ export class RestBridge {
   }
 
   constructor(files: RepositoryFiles) {
-    this.#files = files;
+    this.#files = withPackReader(files);
   }
 
   /** The value for RESTIC_REPOSITORY. Its password keeps the host's other users out. */

@@ -91,8 +91,14 @@ export function parseStoreLocation(
     return {
       error: `${field}.encrypt needs a store of kind s3 or sftp: a folder cannot be encrypted, so encrypt its disk instead`,
     };
-  if (kind === 'dir') return { kind, directory: config.directory ?? null };
-  return kind === 's3' ? parseS3Config(config, field) : parseSftpConfig(config, field);
+  switch (kind) {
+    case 'dir':
+      return { kind, directory: config.directory ?? null };
+    case 's3':
+      return parseS3Config(config, field);
+    case 'sftp':
+      return parseSftpConfig(config, field);
+  }
 }
 
 function parseS3Config(config: ArchiveStoreConfig, field: string): S3StoreLocation | { readonly error: string } {
@@ -176,7 +182,10 @@ function parseUrl(text: string, protocols: readonly string[], allowUsername = fa
 
 /** Identifies a remote store whatever its credentials. The state records stores by this text, so it must not change. */
 export function formatRemoteLocation(place: S3StoreLocation | SftpStoreLocation): string {
-  if (place.kind === 'sftp')
-    return `sftp://${place.username}@${place.host}:${place.port}/${place.path.startsWith('/') ? place.path.slice(1) : `~/${place.path}`}`;
-  return `${place.endpoint?.replace(/\/+$/, '') ?? 's3:/'}/${place.bucket}/${place.prefix}`;
+  switch (place.kind) {
+    case 'sftp':
+      return `sftp://${place.username}@${place.host}:${place.port}/${place.path.startsWith('/') ? place.path.slice(1) : `~/${place.path}`}`;
+    case 's3':
+      return `${place.endpoint?.replace(/\/+$/, '') ?? 's3:/'}/${place.bucket}/${place.prefix}`;
+  }
 }

@@ -4,6 +4,7 @@
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { StoreEncryption } from '../../../ports/archive-backend.ts';
+import type { Freshness } from '../../../ports/file-cache.ts';
 import {
   AGE_PREFIX_BYTES,
   type AgeEncryptor,
@@ -34,11 +35,9 @@ import {
 
 /** The size that `getSize` reports for a truncated object. It matches no blob, so the blob is uploaded again. */
 const INVALID_SIZE = -1;
-/**
- * How far to download beyond a requested range. age encrypts in chunks of 64 KiB, and a chunk can be decrypted only
- * when it is whole and the next one has begun.
- */
-const READ_AHEAD_BYTES = 128 * 1024;
+const AGE_CHUNK_BYTES = 64 * 1024;
+/** How long one look at the store's keys covers further writes. Each marker makes the next write look again. */
+const WRITE_KEYS_VALID_MS = 10_000;
 
 export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   readonly url: string;
@@ -46,6 +45,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   readonly #keyring: Keyring;
   /** The keys of the plaintext objects by folder, as last listed. */
   readonly #plainKeys = new Map<string, ReadonlySet<string>>();
+  #prepared: { readonly keys: WriteKeys; readonly atMs: number } | null = null;
 
   constructor(objects: RemoteObjects, options: KeyringOptions) {
     this.url = objects.url;
@@ -69,7 +69,8 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     maxBytes?: number,
   ): Promise<AsyncIterable<Uint8Array> | null> {
     const encryptedKey = await this.#locate(key);
-    const endByte = maxBytes === undefined ? undefined : toEncryptedSize(fromByte + maxBytes + READ_AHEAD_BYTES);
+    // age encrypts in chunks, and a chunk can be decrypted only when it is whole and the next one has begun.
+    const endByte = maxBytes === undefined ? undefined : locateChunk(fromByte + maxBytes - 1 + AGE_CHUNK_BYTES) + 1;
     const firstBytes = locateChunk(fromByte) === AGE_PREFIX_BYTES ? endByte : AGE_PREFIX_BYTES;
     const stream = encryptedKey === null ? null : await this.#objects.stream(encryptedKey, 0, signal, firstBytes);
     if (encryptedKey === null || stream === null)
@@ -89,6 +90,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     if (isArchiveKey(key) || isResticKey(key)) return await this.#objects.write(...(await this.#encrypt(key, bytes)));
     // The object is a marker, with which a client announces that it is about to change the store. Every change starts
     // with one, so this check stops a client that lacks one of the store's keys from changing anything.
+    this.#prepared = null;
     await this.#keyring.requireAll();
     return await this.#objects.write(key, bytes);
   }
@@ -128,17 +130,15 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
 
   async remove(key: string): Promise<boolean> {
     const encryptedKey = await this.#locate(key);
-    // For a blob, the last listing of plaintext objects is trusted, because garbage collection removes many blobs right
-    // after it has listed them.
-    const hadPlain =
-      (await this.#mayExistInPlain(key, key.startsWith(PLAIN_BLOBS))) && (await this.#objects.remove(key));
+    // The last listing of plaintext objects is trusted, because archives and blobs are removed right after a listing.
+    const hadPlain = (await this.#mayExistInPlain(key, true)) && (await this.#objects.remove(key));
     return (encryptedKey !== null && (await this.#objects.remove(encryptedKey))) || hadPlain;
   }
 
-  async list(folder: string): Promise<readonly RemoteObjectInfo[]> {
-    if (isResticKey(folder)) return await this.#listEncrypted(folder);
+  async list(folder: string, freshness?: Freshness): Promise<readonly RemoteObjectInfo[]> {
+    if (isResticKey(folder)) return await this.#listEncrypted(folder, freshness);
     if (!isArchiveKey(folder)) return await this.#objects.list(folder);
-    const encrypted = await this.#listEncrypted(folder);
+    const encrypted = await this.#listEncrypted(folder, freshness);
     // The encrypted object comes last, so that it replaces a plaintext one with the same key.
     return [...new Map([...(await this.#listPlain(folder)), ...encrypted].map((info) => [info.key, info])).values()];
   }
@@ -198,10 +198,18 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   }
 
   async #encrypt(key: string, bytes: Uint8Array): Promise<[encryptedKey: string, encrypted: Uint8Array]> {
-    const { nameKey, recipient } = await this.#keyring.prepareWrite();
-    await this.#ensureNotice();
+    const { nameKey, recipient } = await this.#prepareWrite();
     const encryptor = await createAgeEncryptor(recipient);
     return [toEncryptedKey(nameKey, key), Buffer.concat([...encryptor.update(bytes), ...encryptor.final()])];
+  }
+
+  async #prepareWrite(): Promise<WriteKeys> {
+    const atMs = performance.now();
+    if (this.#prepared !== null && atMs - this.#prepared.atMs < WRITE_KEYS_VALID_MS) return this.#prepared.keys;
+    const keys = await this.#keyring.prepareWrite();
+    await this.#ensureNotice();
+    this.#prepared = { keys, atMs };
+    return keys;
   }
 
   async #ensureNotice(): Promise<void> {
@@ -268,10 +276,14 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     }
   }
 
-  async #listEncrypted(plainFolder: string): Promise<readonly RemoteObjectInfo[]> {
+  async #listEncrypted(plainFolder: string, freshness?: Freshness): Promise<readonly RemoteObjectInfo[]> {
     const keys = await this.#keyring.refresh();
-    if (keys === null) return [];
-    const listed = await this.#objects.list(toEncryptedFolder(plainFolder));
+    if (keys === null) {
+      // The store may have been emptied, and then needs new keys.
+      this.#prepared = null;
+      return [];
+    }
+    const listed = await this.#objects.list(toEncryptedFolder(plainFolder), freshness);
     return listed.flatMap((info) => {
       const key = toPlainKey(keys.nameKey, info.key);
       return key === null ? [] : [{ ...info, key, sizeBytes: toPlainSize(info.sizeBytes) ?? 0 }];

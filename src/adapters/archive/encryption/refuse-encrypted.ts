@@ -28,8 +28,8 @@ export function refuseEncrypted(objects: RemoteObjects): RemoteObjects {
     create: (key, bytes) => objects.create(key, bytes),
     upload: (tempKey, target, signal) => objects.upload(tempKey, target, signal),
     remove: (key) => objects.remove(key),
-    async list(folder) {
-      const listed = await objects.list(folder);
+    async list(folder, freshness) {
+      const listed = await objects.list(folder, freshness);
       if (listed.some(({ key }) => key === NOTICE_KEY)) throw encryptedFault();
       return listed;
     },

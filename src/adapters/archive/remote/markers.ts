@@ -25,6 +25,7 @@ export const WRITER_TTL_MS = 60 * 60_000;
 const COLLECTOR_TTL_MS = 10 * 60_000;
 const DELETE_WINDOW_MS = 2 * 60_000;
 const COLLECTOR_WAIT_MS = 20 * 60_000;
+const ENDED_SUFFIX = '.ended';
 const POLL_MS = 250;
 const MAX_MARKER_BYTES = 1024 * 1024;
 
@@ -95,10 +96,11 @@ export class RemoteMarkers {
       return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
     } finally {
       // If the credentials may not delete, the marker is emptied instead. Otherwise every writer would wait until it
-      // expires.
+      // expires. A locked bucket refuses that too, and gets a second, empty marker that cancels the first.
       await this.#objects
         .remove(key)
         .catch(() => this.#objects.write(key, new Uint8Array()))
+        .catch(() => this.#objects.write(key + ENDED_SUFFIX, new Uint8Array()))
         .catch(() => {});
     }
   }
@@ -172,7 +174,9 @@ export class RemoteMarkers {
   async #listCollectors(marker: WriterMarker): Promise<readonly string[]> {
     const nowMs = marker.serverMs + (performance.now() - marker.writtenMs);
     const markers = await this.#objects.list(COLLECTOR_MARKERS);
+    const keys = new Set(markers.map(({ key }) => key));
     return markers
+      .filter((collector) => !keys.has(collector.key + ENDED_SUFFIX))
       .filter((collector) => collector.sizeBytes > 0 && nowMs - collector.modifiedAtMs < COLLECTOR_TTL_MS)
       .map((collector) => collector.key);
   }

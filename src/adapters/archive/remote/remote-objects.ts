@@ -1,6 +1,8 @@
 // The object storage interface that a remote archive store needs, implemented for S3 and SFTP. An object counts as
 // missing only when the server reports that; every other failure is thrown.
+
 import type { BlobRef } from '../../../core/archive/manifest.ts';
+import type { Freshness } from '../../../ports/file-cache.ts';
 
 /** Bounds the memory that a listing takes. No real archive store has more objects. */
 export const MAX_LISTED_KEYS = 5_000_000;
@@ -24,6 +26,10 @@ export interface RemoteObjectInfo {
   /** A value that changes with the content, such as an ETag, or null if the server has none. */
   readonly version: string | null;
 }
+
+/** Returns a text that changes when the object is written again. */
+export const describeVersion = ({ sizeBytes, modifiedAtMs, version }: RemoteObjectInfo): string =>
+  `${sizeBytes} ${version ?? modifiedAtMs}`;
 
 export interface Upload {
   write(chunk: Uint8Array): Promise<void>;
@@ -74,9 +80,9 @@ export interface RemoteObjects {
   remove(key: string): Promise<boolean>;
   /**
    * Lists all objects below a prefix that ends in `/`. Beyond `MAX_LISTED_KEYS` it throws ARCHIVE_FAILED instead of
-   * returning a partial list.
+   * returning a partial list. With `cached`, the objects in subfolders may be those of an earlier listing.
    */
-  list(folder: string): Promise<readonly RemoteObjectInfo[]>;
+  list(folder: string, freshness?: Freshness): Promise<readonly RemoteObjectInfo[]>;
   /**
    * Removes the unencrypted duplicates of encrypted objects, which `list` does not show. Only garbage collection calls
    * it.

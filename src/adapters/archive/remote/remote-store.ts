@@ -11,7 +11,7 @@ import {
 } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
-import { asFault, Fault, ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type {
   ArchiveIntegrity,
   ArchiveStore,
@@ -19,21 +19,21 @@ import type {
   CollectedBlobs,
   StoredManifest,
 } from '../../../ports/archive-store.ts';
+import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import {
   assertNotGroupMember,
   assertReferencesExist,
-  isContentFault,
-  loadStoredManifest,
   MAX_SIGNATURE_BYTES,
   parseSignedManifest,
   requireDigest,
   sortArchivesNewestFirst,
-  summarizeManifest,
   verifyArchive,
 } from '../store-rules.ts';
 import { untilAborted } from '../until-aborted.ts';
+import { NO_CACHE } from './disk-cache.ts';
 import { COLLECTOR_MARKERS, RemoteMarkers, WRITER_MARKERS, WRITER_TTL_MS } from './markers.ts';
+import { manifestKey, RemoteManifests, signatureKey } from './remote-manifests.ts';
 import { type RemoteObjectInfo, type RemoteObjects, SMALL_TEMP_FOLDER } from './remote-objects.ts';
 import { MIN_PROGRESS_BYTES, requireProgress } from './require-progress.ts';
 import {
@@ -45,13 +45,13 @@ import {
 } from './retry.ts';
 
 const BLOBS = 'blobs/sha256/';
-const MANIFESTS = 'manifests/';
 const INCOMING = 'incoming/';
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 const CONCURRENCY = 8;
 
 export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
+  readonly cache?: FileCache;
   readonly retry?: RemoteRetryPolicy;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
   readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
@@ -63,7 +63,7 @@ export class RemoteStore implements ArchiveStore {
   readonly #isInRepository: (location: ResticLocation) => Promise<boolean>;
   readonly #markers: RemoteMarkers;
   readonly #retainedBlobs = new Set<string>();
-  readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
+  readonly #manifests: RemoteManifests;
   #activeWrites = 0;
   #uploadCount = 0;
   /**
@@ -72,9 +72,10 @@ export class RemoteStore implements ArchiveStore {
    */
   #collecting: Promise<void> | null = null;
 
-  constructor({ objects, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
+  constructor({ objects, cache = NO_CACHE, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
     this.#objects = objects;
     this.#markers = new RemoteMarkers(objects);
+    this.#manifests = new RemoteManifests(objects, cache);
     this.#retry = retry;
     this.#isInRepository = holdsElsewhere ?? (async () => false);
   }
@@ -193,7 +194,7 @@ export class RemoteStore implements ArchiveStore {
           );
         if (!(await this.#hasIntactManifest(parsed.id))) {
           // Write the signature first, so that every listed manifest has one.
-          await this.#objects.write(signatureKey(parsed.id), Buffer.from(signature, 'utf8'));
+          await this.#writeSignature(parsed.id, Buffer.from(signature, 'utf8'));
           if (!(await this.#objects.create(manifestKey(parsed.id), bytes))) {
             const existing = await this.#objects.read(manifestKey(parsed.id), MAX_MANIFEST_BYTES).catch(ignoreDamaged);
             if (existing === null || computeArchiveId(existing) !== parsed.id)
@@ -207,25 +208,14 @@ export class RemoteStore implements ArchiveStore {
     );
   }
 
-  async manifest(id: string): Promise<StoredManifest> {
-    const key = manifestKey(id);
-    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
-      return await loadStoredManifest(id, {
-        manifest: () => this.#objects.read(key, MAX_MANIFEST_BYTES),
-        signature: () => this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES),
-      });
-    });
+  async manifest(id: string, freshness: Freshness = 'fresh'): Promise<StoredManifest> {
+    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, () =>
+      this.#manifests.read(id, freshness),
+    );
   }
 
   async list(): Promise<readonly ArchiveStoreEntry[]> {
-    return await this.#mapErrors('cannot list archives', async () => {
-      const archives: ArchiveStoreEntry[] = [];
-      await forEachConcurrently(await this.#listManifests(), CONCURRENCY, async ({ id, version }) => {
-        const listed = await this.#readSummary(id, version);
-        if (listed !== null) archives.push(listed);
-      });
-      return sortArchivesNewestFirst(archives);
-    });
+    return sortArchivesNewestFirst(await this.#mapErrors('cannot list archives', () => this.#manifests.list()));
   }
 
   async remove(id: string): Promise<boolean> {
@@ -242,7 +232,7 @@ export class RemoteStore implements ArchiveStore {
         assertNotGroupMember(id, await this.list());
         const existed = await this.#objects.remove(key);
         await this.#objects.remove(signatureKey(id));
-        this.#summaries.delete(id);
+        await this.#manifests.forget(id);
         return existed;
       });
     });
@@ -282,23 +272,26 @@ export class RemoteStore implements ArchiveStore {
     // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
     // lists.
     return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
-      const manifests = await this.#listManifests();
+      const { ids, strayKeys } = await this.#manifests.listIds();
       const needed = new Set([...pinned, ...this.#retainedBlobs]);
-      // Read the manifests even if nothing will be removed, so that a damaged one is reported.
-      await forEachConcurrently(manifests, CONCURRENCY, async ({ id }) => {
-        for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
+      // Read the manifests even if nothing will be removed, so that a damaged one is reported. A cached manifest
+      // names the same blobs as the stored one, because the ID is the digest of its content.
+      await forEachConcurrently(ids, CONCURRENCY, async (id) => {
+        for (const blob of listManifestBlobs(await this.#readManifest(id, 'cached'))) needed.add(blob.digest);
       });
       if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
       let blobs = 0;
       let sizeBytes = 0;
-      await forEachConcurrently(await this.#objects.list(BLOBS), CONCURRENCY, async ({ key, sizeBytes: size }) => {
+      // A blob that an outdated listing lacks is removed by a later collection.
+      const stored = await this.#objects.list(BLOBS, 'cached');
+      await forEachConcurrently(stored, CONCURRENCY, async ({ key, sizeBytes: size }) => {
         const digest = key.slice(-64);
         if (key !== uncheckedBlobKey(digest) || needed.has(digest)) return;
         if (!mayDelete() || !(await this.#objects.remove(key))) return;
         blobs += 1;
         sizeBytes += size;
       });
-      await this.#removeLeftovers(new Set(manifests.map(({ id }) => id)), mayDelete);
+      await this.#removeLeftovers(strayKeys, mayDelete);
       return { blobs, sizeBytes, isDone: mayDelete() };
     });
   }
@@ -356,48 +349,32 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  async #readManifest(id: string): Promise<ParsedArchive | ParsedGroup> {
-    return readManifest((await this.manifest(id)).bytes);
+  async #readManifest(id: string, freshness?: Freshness): Promise<ParsedArchive | ParsedGroup> {
+    return readManifest((await this.manifest(id, freshness)).bytes);
   }
 
   async #hasIntactManifest(id: string): Promise<boolean> {
     return (await this.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'))) !== null;
   }
 
-  async #listManifests(): Promise<readonly { readonly id: string; readonly version: string | null }[]> {
-    return (await this.#objects.list(MANIFESTS)).flatMap(({ key, version: mark }) => {
-      const id = /^manifests\/([0-9a-f]{64})\.json$/.exec(key)?.[1];
-      return id === undefined ? [] : [{ id, version: mark }];
-    });
-  }
-
-  async #readSummary(id: string, version: string | null): Promise<ArchiveStoreEntry | null> {
-    const cached = this.#summaries.get(id);
-    if (version !== null && cached?.version === version) return cached.listed;
-    let listed: ArchiveStoreEntry;
+  async #writeSignature(id: string, signature: Buffer): Promise<void> {
     try {
-      listed = summarizeManifest(await this.#readManifest(id));
+      await this.#objects.write(signatureKey(id), signature);
     } catch (error) {
-      const fault = asFault(error, 'ARCHIVE_FAILED');
-      if (fault.code === 'ARCHIVE_MISSING') return null;
-      // One archive that is encrypted to another key must not hide the others.
-      if (!isContentFault(fault) && fault.code !== 'ARCHIVE_KEY_WRONG') throw fault;
-      return { kind: 'damaged', id, code: fault.code, why: fault.message };
+      ignoreCodes('ARCHIVE_DENIED')(error);
+      // A locked bucket refuses to overwrite the signature that an interrupted attempt has left.
+      const existing = await this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES);
+      if (existing === null || !signature.equals(existing)) throw error;
     }
-    if (version !== null) this.#summaries.set(id, { version, listed });
-    return listed;
   }
 
   /** Removes what crashed writers left behind: temporary files, signatures without a manifest, and old markers. */
-  async #removeLeftovers(ids: ReadonlySet<string>, mayDelete: () => boolean): Promise<void> {
+  async #removeLeftovers(strayKeys: readonly string[], mayDelete: () => boolean): Promise<void> {
     const remove = async (key: string): Promise<void> => {
       if (mayDelete()) await this.#objects.remove(key);
     };
     for (const { key } of await this.#objects.list(INCOMING)) await remove(key);
-    for (const { key } of await this.#objects.list(MANIFESTS)) {
-      const id = /^manifests\/([0-9a-f]{64})\.sig$/.exec(key)?.[1];
-      if (id !== undefined && !ids.has(id)) await remove(key);
-    }
+    for (const key of strayKeys) await remove(key);
     const markers: RemoteObjectInfo[] = [];
     for (const folder of [WRITER_MARKERS, COLLECTOR_MARKERS, SMALL_TEMP_FOLDER])
       markers.push(...(await this.#objects.list(folder)));
@@ -410,7 +387,5 @@ export class RemoteStore implements ArchiveStore {
 
 const uncheckedBlobKey = (digest: string): string => `${BLOBS}${digest.slice(0, 2)}/${digest}`;
 const blobKey = (digest: string): string => uncheckedBlobKey(requireDigest(digest));
-const manifestKey = (id: string): string => `${MANIFESTS}${requireDigest(id)}.json`;
-const signatureKey = (id: string): string => `${MANIFESTS}${id}.sig`;
 
 const ignoreDamaged = ignoreCodes('ARCHIVE_DAMAGED');

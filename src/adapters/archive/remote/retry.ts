@@ -10,13 +10,16 @@ export class TransientError extends Error {
 
 export interface RemoteRetryPolicy {
   readonly tries: number;
-  /** The time limit for one attempt. */
+  /** The time limit for one attempt. It starts again whenever the attempt reports progress. */
   readonly deadlineMs: number;
   /** The delay before the first retry. It doubles for each further retry. */
   readonly pauseMs: number;
-  /** No retry starts later than this after the first attempt began. Defaults to twice the deadline. */
+  /** No retry starts later than this after the start or the last progress. Defaults to twice the deadline. */
   readonly lastTryMs?: number;
 }
+
+/** A transfer calls `onProgress` as its bytes move, so that a slow link is not taken for a dead one. */
+export type TimedWork<T> = (signal: AbortSignal, onProgress: () => void) => Promise<T>;
 
 export const DEFAULT_REMOTE_RETRY: RemoteRetryPolicy = { tries: 5, deadlineMs: 60_000, pauseMs: 300 };
 const MAX_BACKOFF_MS = 10_000;
@@ -26,19 +29,24 @@ export async function retryTransient<T>(
   summary: string,
   policy: RemoteRetryPolicy,
   signal: AbortSignal | undefined,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: TimedWork<T>,
 ): Promise<T> {
-  const startedMs = performance.now();
+  let progressMs = performance.now();
   const lastTryMs = policy.lastTryMs ?? 2 * policy.deadlineMs;
   for (let attempts = 1; ; attempts++) {
     throwIfCancelled(signal);
     try {
-      return await withDeadline(policy.deadlineMs, signal, work);
+      return await withDeadline(policy.deadlineMs, signal, (attemptSignal, onProgress) =>
+        work(attemptSignal, () => {
+          progressMs = performance.now();
+          onProgress();
+        }),
+      );
     } catch (error) {
       throwIfCancelled(signal);
       if (!(error instanceof TransientError)) throw error;
       // Limit the total time too, or a very slow server would use up the full deadline on every attempt.
-      if (attempts >= policy.tries || performance.now() - startedMs >= lastTryMs)
+      if (attempts >= policy.tries || performance.now() - progressMs >= lastTryMs)
         throw storeUnreachableFault(summary, error, attempts);
     }
     await waitForRetry(policy, attempts, signal);
@@ -63,7 +71,7 @@ export async function waitForRetry(
 export async function withDeadline<T>(
   deadlineMs: number,
   signal: AbortSignal | undefined,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: TimedWork<T>,
 ): Promise<T> {
   const controller = new AbortController();
   const { promise: interrupted, reject: interrupt } = Promise.withResolvers<never>();
@@ -78,7 +86,7 @@ export async function withDeadline<T>(
   };
   signal?.addEventListener('abort', onAbort, { once: true });
   try {
-    const working = work(controller.signal);
+    const working = work(controller.signal, () => void timer.refresh());
     working.catch(() => {});
     return await Promise.race([working, interrupted]);
   } finally {

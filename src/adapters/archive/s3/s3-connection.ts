@@ -4,13 +4,16 @@ import { Readable } from 'node:stream';
 import type { $Command, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-s3';
 import { Fault } from '../../../core/fault.ts';
 import { asArchiveFault } from '../archive-fault.ts';
-import { type RemoteRetryPolicy, retryTransient, TransientError } from '../remote/retry.ts';
+import { type RemoteRetryPolicy, retryTransient, type TimedWork, TransientError } from '../remote/retry.ts';
 import { formatS3Url, type LoadedS3Client, loadS3Client, type S3Config, type S3Sdk } from './s3-client.ts';
 import { mapS3NetworkError, mapS3ResponseError } from './s3-errors.ts';
 import { checkS3Response, type RawS3Response } from './s3-response.ts';
 
 /** A server-side copy gets a longer deadline, because the server moves all the data before it responds. */
 const COPY_DEADLINE_FACTOR = 10;
+/** How much of a request body may still wait in the network's buffers after its last slice was handed over. */
+const BUFFERED_BYTES = 4 * 1024 * 1024;
+const SLICE_BYTES = 256 * 1024;
 
 type CommandFactory<Input extends ServiceInputTypes, Output extends ServiceOutputTypes> = (
   sdk: S3Sdk,
@@ -67,17 +70,18 @@ export class S3Connection {
     createCommand: CommandFactory<Input, Output>,
     options: RequestOptions = {},
   ): Promise<S3Result<Output>> {
-    return this.withRetry(summary, (signal) => this.sendOnce(summary, createCommand, signal), options);
+    return this.withRetry(summary, (...attempt) => this.sendOnce(summary, createCommand, ...attempt), options);
   }
 
   async withRetry<T>(
     summary: string,
-    work: (signal: AbortSignal) => Promise<T>,
+    work: TimedWork<T>,
     { signal, bodyBytes = 0, isCopy = false }: RequestOptions = {},
   ): Promise<T> {
     await this.load();
     const deadlineMs =
-      this.#retry.deadlineMs * (isCopy ? COPY_DEADLINE_FACTOR : 1) + bodyBytes / this.#slowestBytesPerMs;
+      this.#retry.deadlineMs * (isCopy ? COPY_DEADLINE_FACTOR : 1) +
+      Math.min(bodyBytes, BUFFERED_BYTES) / this.#slowestBytesPerMs;
     const delayMs = bodyBytes === 0 ? 0 : (this.#config.uploadLimit?.getMaxDelayMs(bodyBytes) ?? 0);
     const policy = { ...this.#retry, deadlineMs: deadlineMs + delayMs };
     return await retryTransient(`${this.url}: ${summary}`, policy, signal, work);
@@ -88,6 +92,7 @@ export class S3Connection {
     summary: string,
     createCommand: CommandFactory<Input, Output>,
     signal: AbortSignal,
+    onProgress: () => void = () => {},
   ): Promise<S3Result<Output>> {
     const { sdk, client } = await this.load();
     const fullSummary = `${this.url}: ${summary}`;
@@ -100,8 +105,10 @@ export class S3Connection {
           // The request is signed and has its Content-Length by now, so its body can be sent in slices.
           const request = args.request as { body?: unknown };
           const { uploadLimit } = this.#config;
-          if (uploadLimit && request.body instanceof Uint8Array)
-            request.body = Readable.from(uploadLimit.pace([request.body]), { objectMode: false });
+          if (request.body instanceof Uint8Array && (uploadLimit || request.body.length > BUFFERED_BYTES)) {
+            const slices = sliceBody(request.body, onProgress);
+            request.body = Readable.from(uploadLimit?.pace(slices) ?? slices, { objectMode: false });
+          }
           const result = await next(args).catch((error: unknown) => {
             throw mapS3NetworkError(error, signal);
           });
@@ -129,6 +136,14 @@ export class S3Connection {
     const loaded = await this.#client?.catch(() => null);
     this.#client = null;
     loaded?.client.destroy();
+  }
+}
+
+/** The socket asks for a slice when it has room again, which shows that the upload moves. */
+function* sliceBody(body: Uint8Array, onProgress: () => void): Generator<Uint8Array> {
+  for (let offset = 0; offset < body.length; offset += SLICE_BYTES) {
+    if (offset >= BUFFERED_BYTES) onProgress();
+    yield body.subarray(offset, offset + SLICE_BYTES);
   }
 }
 

@@ -22,6 +22,9 @@ const NO_SPACE_CODES: ReadonlySet<string> = new Set([
 /** S3's answer to a GET of an object in Glacier, Deep Archive or an archive tier of Intelligent-Tiering. */
 export const IN_COLD_STORAGE = 'InvalidObjectState';
 
+/** Cloudflare R2's answer, with status 409, to deleting or overwriting an object under a bucket lock. */
+export const OBJECT_LOCKED = 'ObjectLockedByBucketPolicy';
+
 export interface S3ResponseHead {
   readonly statusCode: number;
   readonly headers: Readonly<Record<string, string | undefined>>;
@@ -69,6 +72,7 @@ export function mapS3ResponseError(error: unknown, response: S3ResponseHead, sum
     const problem = "the object is in cold storage, such as Glacier; restore it with the provider's tools first";
     return new S3ResponseFault(`${summary}: ${problem}`, status, code, 'ARCHIVE_DENIED');
   }
+  if (code === OBJECT_LOCKED) return new S3ResponseFault(`${summary}: ${detail}`, status, code, 'ARCHIVE_DENIED');
   if (status === 401 || status === 403 || status === 407) {
     const help = code === 'RequestTimeTooSkewed' ? "; check this host's clock" : '';
     return new Fault('ARCHIVE_DENIED', `${summary}: ${detail}${help}`);

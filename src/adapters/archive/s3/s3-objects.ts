@@ -1,12 +1,12 @@
 // Stores remote objects in an S3 bucket. Every request body is signed with its SHA-256, which the server verifies.
 import type { BlobRef } from '../../../core/archive/manifest.ts';
-import { ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import { MAX_LISTED_KEYS, type RemoteObjectInfo, type RemoteObjects, type Upload } from '../remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy } from '../remote/retry.ts';
 import type { S3Config } from './s3-client.ts';
 import { S3Connection, withContentMd5 } from './s3-connection.ts';
 import { readS3Object, readS3ObjectSize, streamS3Object } from './s3-download.ts';
-import { hasS3Code, hasS3Status, IN_COLD_STORAGE, isS3Refusal } from './s3-errors.ts';
+import { hasS3Code, hasS3Status, IN_COLD_STORAGE, isS3Refusal, OBJECT_LOCKED, S3ResponseFault } from './s3-errors.ts';
 import { listS3Objects, listStaleS3Uploads } from './s3-listing.ts';
 import { MultipartUpload, type S3Segment } from './s3-multipart.ts';
 import { S3Upload } from './s3-upload.ts';
@@ -16,8 +16,8 @@ const PART_BYTES = 16 * MIB;
 const COPY_PART_BYTES = 512 * MIB;
 /** The most that one temporary object of an upload holds. That is 8,192 parts, below S3's limit of 10,000. */
 const SEGMENT_BYTES = 128 * 1024 * MIB;
-/** Upload deadlines allow for an uplink as slow as 128 KiB/s. */
-const SLOWEST_BYTES_PER_MS = (128 * 1024) / 1000;
+/** Upload deadlines allow for a connection as slow as 8 KiB/s, because several uploads share the uplink. */
+const SLOWEST_BYTES_PER_MS = (8 * 1024) / 1000;
 const IDLE_MS = 60_000;
 
 /** The optional fields let tests use smaller sizes and timeouts. */
@@ -67,7 +67,15 @@ export class S3Objects implements RemoteObjects {
   }
 
   async write(key: string, bytes: Uint8Array): Promise<number> {
-    return (await this.#put(key, bytes)).serverMs ?? Date.now();
+    try {
+      return (await this.#put(key, bytes)).serverMs ?? Date.now();
+    } catch (error) {
+      if (!hasS3Code(error, OBJECT_LOCKED)) throw error;
+      // An earlier attempt may have stored the object although its answer was lost.
+      const existing = await this.read(key, bytes.length).catch(ignoreCodes('ARCHIVE_DAMAGED'));
+      if (existing === null || Buffer.compare(existing, bytes) !== 0) throw error;
+      return Date.now();
+    }
   }
 
   async create(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean> {
@@ -76,7 +84,7 @@ export class S3Objects implements RemoteObjects {
         await this.#put(key, bytes, signal, { IfNoneMatch: '*' });
         return true;
       } catch (error) {
-        if (hasS3Status(error, 412)) return false;
+        if (hasS3Status(error, 412) || hasS3Code(error, OBJECT_LOCKED)) return false;
         if (!hasS3Status(error, 501) && !hasS3Code(error, 'NotImplemented')) throw error;
         this.#supportsConditionalWrites = false;
       }
@@ -105,7 +113,9 @@ export class S3Objects implements RemoteObjects {
   async remove(key: string): Promise<boolean> {
     // Check first, because S3 also reports success when it deletes a missing object.
     if ((await this.getSize(key)) === null) return false;
-    await this.#s3.send(`cannot remove ${key}`, (sdk) => new sdk.DeleteObjectCommand(this.#s3.locate(key)));
+    await this.#s3
+      .send(`cannot remove ${key}`, (sdk) => new sdk.DeleteObjectCommand(this.#s3.locate(key)))
+      .catch(rethrowAsDenied);
     return true;
   }
 
@@ -157,6 +167,13 @@ export class S3Objects implements RemoteObjects {
     const options = { signal, bodyBytes: bytes.length };
     return this.#s3.send(`cannot write ${key}`, (sdk) => new sdk.PutObjectCommand(input), options);
   }
+}
+
+/** Servers differ in how they refuse to delete a locked object, so any client error counts as such a refusal. */
+function rethrowAsDenied(error: unknown): never {
+  const isRefused =
+    error instanceof S3ResponseFault && error.status >= 400 && error.status < 500 && error.status !== 404;
+  throw isRefused ? new Fault('ARCHIVE_DENIED', error.message) : error;
 }
 
 function ignoreRefusal(error: unknown): void {

@@ -7,6 +7,8 @@ import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
 
 const IDLE_CLOSE_MS = 30_000;
 const KEEPALIVE_MS = 15_000;
+/** On a slow link, a keepalive waits behind megabytes of data. The deadlines of the requests find a dead link. */
+const MAX_UNANSWERED_KEEPALIVES = 120;
 
 export interface SftpLogin {
   readonly privateKey?: string;
@@ -42,6 +44,8 @@ interface Session {
   readonly sftp: SFTPWrapper;
   /** The reject functions of the requests in flight. */
   readonly waiting: Set<(error: Error) => void>;
+  /** The functions that restart the deadlines of the requests in flight, in the order in which they were sent. */
+  readonly deadlines: Set<() => void>;
   ended: Error | null;
 }
 
@@ -116,12 +120,13 @@ export class SftpConnection {
   }
 
   async #sendWithDeadline<T>(session: Session, request: SftpRequest<T>, signal: AbortSignal | undefined): Promise<T> {
-    return await withDeadline(this.#deadlineMs, signal, (requestSignal) => {
+    return await withDeadline(this.#deadlineMs, signal, (requestSignal, restart) => {
       requestSignal.addEventListener('abort', () => {
         // A timeout closes the whole connection. A cancellation leaves it open for the other requests.
         if (requestSignal.reason instanceof TransientError) this.#endSession(session, requestSignal.reason);
       });
-      return sendRequest(session, request);
+      session.deadlines.add(restart);
+      return sendRequest(session, request).finally(() => restartLaterDeadlines(session, restart));
     });
   }
 
@@ -214,7 +219,7 @@ export class SftpConnection {
               new Fault('ARCHIVE_DENIED', `${address} does not support SFTP: ${error.message}`, { cause: error }),
             );
           clearTimeout(timer);
-          session = { client, sftp, waiting: new Set(), ended: null };
+          session = { client, sftp, waiting: new Set(), deadlines: new Set(), ended: null };
           sftp.on('error', fail);
           resolve(session);
         });
@@ -227,7 +232,7 @@ export class SftpConnection {
         tryKeyboard: login.password !== undefined,
         readyTimeout: this.#deadlineMs,
         keepaliveInterval: KEEPALIVE_MS,
-        keepaliveCountMax: 4,
+        keepaliveCountMax: MAX_UNANSWERED_KEEPALIVES,
         algorithms: { serverHostKey: types as never },
         hostVerifier: (key: Buffer) => {
           if (keys.isKnown(key)) return true;
@@ -243,6 +248,16 @@ export class SftpConnection {
       }
     });
   }
+}
+
+/** On a slow link, a request waits behind the data of earlier ones. That time must not count against the server. */
+function restartLaterDeadlines({ deadlines }: Session, answered: () => void): void {
+  let isLater = false;
+  for (const restart of deadlines) {
+    if (isLater) restart();
+    isLater ||= restart === answered;
+  }
+  deadlines.delete(answered);
 }
 
 function sendRequest<T>(session: Session, request: SftpRequest<T>): Promise<T> {

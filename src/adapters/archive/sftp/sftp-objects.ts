@@ -4,9 +4,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { FileEntryWithStats, Stats } from 'ssh2';
-import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
+import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
 import { throwIfCancelled } from '../archive-fault.ts';
+import { NO_CACHE } from '../remote/disk-cache.ts';
 import {
   MAX_LISTED_KEYS,
   type RemoteObjectInfo,
@@ -26,6 +27,7 @@ import {
   type SftpHandle,
   SftpStatusError,
 } from './sftp-connection.ts';
+import { listSftpFolder } from './sftp-listing.ts';
 import { type SftpFileWriter, SftpUpload } from './sftp-upload.ts';
 
 const CHUNK_BYTES = 128 * 1024;
@@ -33,7 +35,8 @@ const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
 /** When a write fails without a reason, less free space than this is reported as a full disk. */
 const MIN_FREE_BYTES = 4 * 1024 * 1024;
-const CONCURRENCY = 8;
+/** The time limit of a whole write allows for a link this slow. A dead link fails much sooner, at a single request. */
+const SLOWEST_BYTES_PER_MS = 1;
 /** Stops an endless directory listing. A few empty packets are normal, because ssh2 filters out `.` and `..`. */
 const MAX_EMPTY_PACKETS = 100;
 /** The statuses for a full disk and an exceeded quota, which were added after SFTP version 3. */
@@ -41,6 +44,7 @@ const NO_SPACE: ReadonlySet<number> = new Set([14, 15]);
 
 export interface SftpObjectsOptions {
   readonly config: SftpConfig;
+  readonly cache?: FileCache | undefined;
   readonly retry?: RemoteRetryPolicy;
   /** Lets tests lower the listing limit. */
   readonly maxKeys?: number;
@@ -55,9 +59,19 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   readonly #retry: RemoteRetryPolicy;
   readonly #maxKeys: number;
   readonly #folders = new Map<string, Promise<void>>();
+  readonly #cache: FileCache;
+  /** The server's time at the last write. */
+  #serverMs = 0;
 
-  constructor({ config, retry = DEFAULT_REMOTE_RETRY, maxKeys = MAX_LISTED_KEYS, uploadLimit }: SftpObjectsOptions) {
+  constructor({
+    config,
+    cache = NO_CACHE,
+    retry = DEFAULT_REMOTE_RETRY,
+    maxKeys = MAX_LISTED_KEYS,
+    uploadLimit,
+  }: SftpObjectsOptions) {
     this.uploadLimit = uploadLimit;
+    this.#cache = cache;
     this.#root = config.path;
     this.#maxKeys = maxKeys;
     this.#retry = retry;
@@ -67,7 +81,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   async read(key: string, maxBytes: number): Promise<Uint8Array | null> {
     return await this.#withRetry(`cannot read ${key}`, async () => {
-      const stream = await this.#open(key, 0, undefined, maxBytes);
+      const stream = await this.#open(key, 0, undefined, { maxFileBytes: maxBytes });
       if (stream === null) return null;
       return Buffer.concat(await Array.fromAsync(stream));
     });
@@ -77,9 +91,10 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     key: string,
     fromByte: number,
     signal: AbortSignal | undefined,
+    maxBytes = Number.POSITIVE_INFINITY,
   ): Promise<AsyncIterable<Uint8Array> | null> {
     try {
-      return await this.#open(key, fromByte, signal, Number.POSITIVE_INFINITY);
+      return await this.#open(key, fromByte, signal, { maxBytes });
     } catch (error) {
       throw this.#mapError(`cannot read ${key}`, error);
     }
@@ -94,7 +109,8 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       await this.#put(key, bytes);
       const stats = await this.#stat(key);
       if (stats === null) throw new TransientError('the file disappeared after it was written');
-      return stats.mtime * 1000;
+      this.#serverMs = stats.mtime * 1000;
+      return this.#serverMs;
     };
     return await this.#withRetry(`cannot write ${key}`, put, bytes.length);
   }
@@ -116,8 +132,12 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     return await this.#withRetry(`cannot remove ${key}`, () => this.#unlink(key));
   }
 
-  async list(folder: string): Promise<readonly RemoteObjectInfo[]> {
-    return await this.#withRetry(`cannot list ${folder}`, () => this.#list(folder.replace(/\/$/, ''), 2, { seen: 0 }));
+  async list(folder: string, freshness: Freshness = 'fresh'): Promise<readonly RemoteObjectInfo[]> {
+    const readFolder = (path: string): AsyncIterable<FileEntryWithStats> => this.#readFolder(path);
+    const source = { url: this.url, maxKeys: this.#maxKeys, cache: this.#cache, serverMs: this.#serverMs, readFolder };
+    return await this.#withRetry(`cannot list ${folder}`, () =>
+      listSftpFolder(source, folder.replace(/\/$/, ''), freshness),
+    );
   }
 
   /** Does nothing: incomplete uploads are ordinary files here, which garbage collection finds by listing. */
@@ -255,7 +275,8 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       // Each request has its own deadline. This longer one limits the whole operation.
       const { deadlineMs } = this.#retry;
       const delayMs = bodyBytes === 0 ? 0 : (this.uploadLimit?.getMaxDelayMs(bodyBytes) ?? 0);
-      const policy = { lastTryMs: 2 * deadlineMs, ...this.#retry, deadlineMs: deadlineMs * 10 + delayMs };
+      const totalMs = deadlineMs * 10 + delayMs + bodyBytes / SLOWEST_BYTES_PER_MS;
+      const policy = { lastTryMs: 2 * deadlineMs, ...this.#retry, deadlineMs: totalMs };
       return await retryTransient(`${this.url}: ${summary}`, policy, undefined, work);
     } catch (error) {
       throw this.#mapError(summary, error);
@@ -295,32 +316,6 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       await upload.discard().catch(() => {});
       throw error;
     }
-  }
-
-  /** `count` is shared by the recursive calls, so that the limit applies to the whole listing. */
-  async #list(folder: string, depth: number, count: { seen: number }): Promise<readonly RemoteObjectInfo[]> {
-    const objects: RemoteObjectInfo[] = [];
-    const folders: string[] = [];
-    for await (const { filename, attrs } of this.#readFolder(folder)) {
-      if (++count.seen > this.#maxKeys)
-        throw new Fault(
-          'ARCHIVE_FAILED',
-          `${this.url}: cannot list ${folder}: it contains more than ${this.#maxKeys} files`,
-        );
-      if (!/^[a-z0-9][a-z0-9._-]{0,254}$/.test(filename)) continue;
-      const key = `${folder}/${filename}`;
-      if (attrs.isDirectory()) folders.push(key);
-      else if (attrs.isFile())
-        objects.push({ key, sizeBytes: attrs.size, modifiedAtMs: attrs.mtime * 1000, version: null });
-    }
-    if (depth <= 1) return objects;
-    const listings: RemoteObjectInfo[][] = [objects];
-    await forEachConcurrently(
-      folders,
-      CONCURRENCY,
-      async (subfolder) => void listings.push([...(await this.#list(subfolder, depth - 1, count))]),
-    );
-    return listings.flat();
   }
 
   /** Reads a directory one packet at a time, so that the caller can stop at its limit. */
@@ -387,23 +382,25 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   async #hashFile(key: string): Promise<string | null> {
-    const stream = await this.#open(key, 0, undefined, Number.POSITIVE_INFINITY);
+    const stream = await this.#open(key, 0, undefined, {});
     if (stream === null) return null;
     const hash = createHash('sha256');
     for await (const chunk of stream) hash.update(chunk);
     return hash.digest('hex');
   }
 
+  /** Reads at most `maxBytes`, and throws ARCHIVE_DAMAGED for a file that is larger than `maxFileBytes`. */
   async #open(
     key: string,
     fromByte: number,
     signal: AbortSignal | undefined,
-    maxBytes: number,
+    { maxBytes = Number.POSITIVE_INFINITY, maxFileBytes = Number.POSITIVE_INFINITY },
   ): Promise<AsyncIterable<Uint8Array> | null> {
     const stats = await this.#stat(key);
     if (stats === null) return null;
-    if (stats.size > maxBytes)
-      throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} has ${stats.size} bytes; the limit is ${maxBytes}`);
+    if (stats.size > maxFileBytes)
+      throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} has ${stats.size} bytes; the limit is ${maxFileBytes}`);
+    const endByte = Math.min(stats.size, fromByte + maxBytes);
     let handle: SftpHandle;
     try {
       handle = await this.#connection.open(this.#resolvePath(key), 'r', FILE_MODE, signal);
@@ -423,8 +420,8 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
       const pendingReads: Promise<Buffer>[] = [];
       let nextOffset = fromByte;
       const readAhead = (): void => {
-        while (nextOffset < stats.size && pendingReads.length < MAX_IN_FLIGHT_BYTES / CHUNK_BYTES) {
-          const length = Math.min(CHUNK_BYTES, stats.size - nextOffset);
+        while (nextOffset < endByte && pendingReads.length < MAX_IN_FLIGHT_BYTES / CHUNK_BYTES) {
+          const length = Math.min(CHUNK_BYTES, endByte - nextOffset);
           const reading = read(nextOffset, length);
           reading.catch(() => {});
           pendingReads.push(reading);

@@ -7,6 +7,7 @@ import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { parseJsonMap, type UnknownMap } from '../../../core/json.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
+import { withCache } from '../cached-files.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { MAX_SMALL_FILE_BYTES, type RepositoryKey } from '../repository-key.ts';
 import { copyKeyFiles, SpooledFiles } from './spooled-files.ts';
@@ -58,7 +59,8 @@ export class BackupFiles implements RepositoryFiles {
    * Reads the config, the keys and the list of indexes in advance, so that a backup pass asks the store for as little
    * as possible.
    */
-  static async open(store: RepositoryFiles, key: RepositoryKey, isTrusted: boolean): Promise<BackupFiles> {
+  static async open(repository: RepositoryFiles, key: RepositoryKey, isTrusted: boolean): Promise<BackupFiles> {
+    const store = withCache(repository);
     const indexes = (await store.list('index/')).filter(({ name }) => ID.test(name));
     const files = new BackupFiles(store, key, indexes, isTrusted);
     await copyKeyFiles(store, files.#local, MAX_SMALL_FILE_BYTES);

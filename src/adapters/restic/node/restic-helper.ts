@@ -34,10 +34,13 @@ const RESTIC_COMMAND = [
   ...['env', `TMPDIR=${HELPER_TMP}`, `RESTIC_CACHE_DIR=${HELPER_TMP}/cache`, 'RESTIC_PROGRESS_FPS=2', 'GOGC=100'],
   ...['sh', '-c', START_SCRIPT, 'restic', '--insecure-no-password', '--json'],
   ...['-o', 'rest.connections=3', '-o', 'rclone.connections=3'],
+  // The store has its own deadlines. restic would give up on a pack that takes five minutes to reach a slow store.
+  '--stuck-request-timeout=24h',
 ];
 const RELAY_FLAGS = ['--repo=rclone:', '-o', 'rclone.program=sh', '-o', `rclone.args=-c '${RELAY_SCRIPT}'`];
 const PROBE_SCRIPT = `restic version; ${IDENTIFY_SCRIPT}`;
 const MIN_MINOR_VERSION = 18;
+const STORE_POLL_MS = 500;
 const MAX_ERRORS = 20;
 const MAX_ERROR_LENGTH = 500;
 /** The time limit for work during which restic reports no progress. */
@@ -176,9 +179,13 @@ export class ResticHelper {
     const output = new ResticOutput(options);
     let activity = Promise.withResolvers<void>();
     const onErrorLine = (line: string): void => {
-      // Waiting for the store does not count as a stall, because the store has its own time limits.
-      if (output.add(line) || bridge.isBusy) activity.resolve();
+      if (output.add(line)) activity.resolve();
     };
+    // Waiting for the store does not count as a stall, because the store has its own time limits.
+    const storeWatch = setInterval(
+      () => bridge.isBusy && activity.resolve(),
+      Math.min(STORE_POLL_MS, this.#stallMs / 4),
+    );
     let child: HelperProcess | undefined;
     try {
       const socket = this.#hasSocket ? await this.#socketFolder?.listen(bridge) : undefined;
@@ -209,6 +216,7 @@ export class ResticHelper {
         );
       return { exitCode, errors, exitMessage, summary };
     } finally {
+      clearInterval(storeWatch);
       await child?.kill();
       bridge.close();
       await bridge.drain();

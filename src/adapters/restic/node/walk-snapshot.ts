@@ -4,6 +4,7 @@ import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import { asList, asMap, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { withCache } from '../cached-files.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { unquoteName } from './quoted-name.ts';
@@ -35,7 +36,7 @@ export async function walkSnapshot(
   onNode: (path: string, node: UnknownMap) => void,
 ): Promise<void> {
   const key = await RepositoryKey.open(files);
-  const blobs = await locateTrees(files, key, signal);
+  const blobs = await locateTrees(withCache(files), key, signal);
   const fail = (problem = 'a folder that cannot be read'): never => {
     throw new Fault('ARCHIVE_DAMAGED', `restic snapshot ${snapshot} has ${problem}`);
   };

@@ -48,9 +48,15 @@ export async function askOffsite(interview: Interview): Promise<void> {
 }
 
 /** The inverse of `askStore`. */
-function formatAddress({ kind, directory = '', url, bucket, prefix }: ArchiveStoreConfig): string {
-  if (kind === 's3') return [url ?? 's3:/', bucket, prefix].filter(Boolean).join('/');
-  return url ?? directory;
+function formatAddress({ kind = 'dir', directory = '', url, bucket, prefix }: ArchiveStoreConfig): string {
+  switch (kind) {
+    case 'dir':
+      return directory;
+    case 's3':
+      return [url ?? 's3:/', bucket, prefix].filter(Boolean).join('/');
+    case 'sftp':
+      return url ?? '';
+  }
 }
 
 /** `known` is the store that the settings have at this address. */
