@@ -1,6 +1,7 @@
 // A write-once store of blobs by digest and manifests by ID. It lists only complete archives.
 import type { RestoreCaveat } from '../core/archive/caveats.ts';
 import type { BlobRef } from '../core/archive/manifest.ts';
+import type { Fault } from '../core/fault.ts';
 import type { NodeRepositories, TreeReader, VerificationDepth } from './blob-repository.ts';
 import type { Freshness } from './file-cache.ts';
 
@@ -61,6 +62,15 @@ export interface ArchiveIntegrity {
   }[];
 }
 
+/** Follows the removal of several archives, which may end with an error after some of them are gone. */
+export interface RemovalObserver {
+  /** Asked just before an archive is removed. With false, the archive stays. */
+  mayRemove(id: string): boolean;
+  onRemoved(id: string, existed: boolean): void;
+  /** Receives ARCHIVE_IN_USE for a member of a group, which stays. */
+  onRefused(id: string, fault: Fault): void;
+}
+
 /** Receives how much of one blob or snapshot has been read. The total is null if it is unknown. */
 export type OnBlobBytes = (digest: string, doneBytes: number, totalBytes: number | null) => void;
 
@@ -106,6 +116,8 @@ export interface ArchiveStore {
    * a group.
    */
   remove(id: string): Promise<boolean>;
+  /** Works like `remove`, but locks and lists the store once for all of the archives. */
+  removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void>;
   /**
    * Removes the leftovers of crashed writers, and the blobs that no manifest, active writer or digest in `pins`
    * references.

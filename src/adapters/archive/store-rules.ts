@@ -19,6 +19,7 @@ import type {
   ArchiveStore,
   ArchiveStoreEntry,
   OnBlobBytes,
+  RemovalObserver,
   StoredManifest,
 } from '../../ports/archive-store.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
@@ -101,13 +102,53 @@ export function sortArchivesNewestFirst(listed: readonly ArchiveStoreEntry[]): r
   return [...listed].sort((a, b) => getTimestamp(b) - getTimestamp(a) || (a.id < b.id ? -1 : 1));
 }
 
-/** Throws ARCHIVE_IN_USE if the archive is a member of a group archive. */
-export function assertNotGroupMember(id: string, listed: readonly ArchiveStoreEntry[]): void {
-  for (const other of listed)
-    if (other.kind === 'group' && other.members.some((member) => member.archive === id))
-      throw new Fault('ARCHIVE_IN_USE', `cannot remove archive ${id}: it is a member of group archive ${other.id}`, {
-        data: { archive: id, group: other.id },
-      });
+/** Reports the members of group archives as refused, and returns the other IDs. */
+export function refuseGroupMembers(
+  ids: readonly string[],
+  listed: readonly ArchiveStoreEntry[],
+  observer: RemovalObserver,
+): readonly string[] {
+  const groups = new Map<string, string>();
+  for (const entry of listed)
+    if (entry.kind === 'group') for (const { archive } of entry.members) groups.set(archive, entry.id);
+  for (const id of ids) {
+    const group = groups.get(id);
+    if (group === undefined) continue;
+    const message = `cannot remove archive ${id}: it is a member of group archive ${group}`;
+    observer.onRefused(id, new Fault('ARCHIVE_IN_USE', message, { data: { archive: id, group } }));
+  }
+  return ids.filter((id) => !groups.has(id));
+}
+
+/** Implements `ArchiveStore.remove` as a batch of one. */
+export async function removeOne(store: Pick<ArchiveStore, 'removeMany'>, id: string): Promise<boolean> {
+  let hasExisted = false;
+  await store.removeMany([id], {
+    mayRemove: () => true,
+    onRemoved(_, existed) {
+      hasExisted = existed;
+    },
+    onRefused(_, fault) {
+      throw fault;
+    },
+  });
+  return hasExisted;
+}
+
+export const describeRemoval = (ids: readonly string[]): string =>
+  ids.length === 1 ? `cannot remove archive ${ids[0]}` : `cannot remove ${ids.length} archives`;
+
+/** Reports the missing archives at the start of `ids`, so that a store that has none of them is not even locked. */
+export async function skipMissingArchives(
+  ids: readonly string[],
+  exists: (id: string) => Promise<boolean>,
+  observer: RemovalObserver,
+): Promise<readonly string[]> {
+  for (const [index, id] of ids.entries()) {
+    if (await exists(id)) return ids.slice(index);
+    observer.onRemoved(id, false);
+  }
+  return [];
 }
 
 /** Checks that every blob and member that a manifest references exists. Throws ARCHIVE_MISSING or ARCHIVE_INVALID. */

@@ -1,7 +1,14 @@
 // Wraps one archive store with what the controller remembers of it: that it held archives, and which of its blobs are
 // damaged. Nothing in a store could tell that it is gone, because an unmounted disk looks like a store that is new.
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoreMemory } from '../../ports/archive-store.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  RemovalObserver,
+  StoreMemory,
+} from '../../ports/archive-store.ts';
+import { removeOne } from './store-rules.ts';
 
 /**
  * How many of the store's archive IDs are remembered. Finding one of them proves that this is the same store. The
@@ -84,6 +91,30 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     return integrity;
   }
 
+  function forget(id: string): void {
+    const remembered = memory.listArchives();
+    if (remembered.includes(id)) memory.putArchives(remembered.filter((other) => other !== id));
+  }
+
+  async function removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
+    await assertPresent();
+    await store.removeMany(ids, {
+      ...observer,
+      mayRemove(id) {
+        if (!observer.mayRemove(id)) return false;
+        // The archive is forgotten before it is removed, so that a store whose last archive was removed is never taken
+        // for gone, even after a crash.
+        forget(id);
+        return true;
+      },
+      onRemoved(id, existed) {
+        // A concurrent listing may have remembered the archive again during the removal.
+        forget(id);
+        observer.onRemoved(id, existed);
+      },
+    });
+  }
+
   return {
     async putBlob(source, signal, expected) {
       await assertRecentlyPresent();
@@ -103,17 +134,8 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     },
     manifest: (id, freshness) => store.manifest(id, freshness).catch(rethrow),
     list,
-    async remove(id) {
-      await assertPresent();
-      // The archive is forgotten before it is removed, so that a store whose last archive was removed is never taken
-      // for gone, even after a crash.
-      const forget = () => memory.putArchives(memory.listArchives().filter((other) => other !== id));
-      forget();
-      const existed = await store.remove(id);
-      // A concurrent listing may have remembered the archive again during the removal.
-      forget();
-      return existed;
-    },
+    remove: (id) => removeOne({ removeMany }, id),
+    removeMany,
     async collect(pins) {
       await assertPresent();
       return await store.collect(pins);

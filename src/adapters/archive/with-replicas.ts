@@ -91,6 +91,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     },
     list: () => store.list(),
     remove: (id) => store.remove(id),
+    removeMany: (ids, observer) => store.removeMany(ids, observer),
     collect: (pins) => store.collect(pins),
     verify,
     freeBytes: () => store.freeBytes(),

@@ -7,7 +7,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
 import type { OnBytes, SnapshotCheck, SnapshotReader, VerificationDepth } from '../../ports/blob-repository.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
-import { listArchivePayloads } from './store-rules.ts';
+import { listArchivePayloads, removeOne } from './store-rules.ts';
 
 const CONCURRENCY = 8;
 
@@ -24,7 +24,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(isOwn) : [];
   const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
     listResticPayloads(parsed).flatMap(({ restic }) => restic ?? []);
-  const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
+  const loadManifest = async (id: string) => readManifest((await store.manifest(id, 'cached')).bytes);
 
   /**
    * Caches the restic payloads of the archives that were last listed, by archive ID. A manifest never changes, and
@@ -149,6 +149,17 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     return { ...verification, sizeBytes, ...(sampled && { sampled }), wrong: problems };
   };
 
+  const removeMany: ArchiveStore['removeMany'] = async (ids, observer) => {
+    // The snapshots are marked as unreferenced before the manifests that list them are removed. If an archive stays
+    // after all, its manifest still protects them. The snapshots of a damaged manifest stay, which only wastes space.
+    const places: ResticLocation[] = [];
+    await forEachConcurrently(repository === null ? [] : ids, CONCURRENCY, async (id) => {
+      places.push(...listSnapshots(await loadManifest(id).catch(ignoreUnreadable)));
+    });
+    await repository?.markUnreferenced(places);
+    await store.removeMany(ids, observer);
+  };
+
   return {
     putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
     hasBlob,
@@ -164,13 +175,8 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     },
     manifest: (id, freshness) => store.manifest(id, freshness),
     list: () => store.list(),
-    async remove(id) {
-      // The archive's snapshots are marked as unreferenced before the manifest that lists them is removed. The
-      // snapshots of a damaged manifest stay in the repository, which only wastes space.
-      const places = repository === null ? [] : listSnapshots(await loadManifest(id).catch(ignoreUnreadable));
-      await repository?.markUnreferenced(places);
-      return await store.remove(id);
-    },
+    remove: (id) => removeOne({ removeMany }, id),
+    removeMany,
     async collect(pins = []) {
       const collected = await store.collect(pins);
       await repository?.collect(async () => {

@@ -22,6 +22,7 @@ import type { ReportBytes } from '../transfer-meter.ts';
 import { findArchivesInUse, isRequestFinished } from './archives-in-use.ts';
 import { getBackupSettings } from './backup-settings.ts';
 import { assertRestorableEntries } from './check-entries.ts';
+import { confirmKeptArchives } from './confirm-kept.ts';
 import { decideArchives } from './decide-archives.ts';
 import { withPackedFilesListed } from './packed-files.ts';
 import { recordRetention } from './record-retention.ts';
@@ -30,7 +31,7 @@ import {
   findWantedCopies,
   hasOwnRetention,
   type RetainingReplica,
-  recordPrunedCopy,
+  recordPrunedCopies,
   recordReplicaRetention,
 } from './replica-retention.ts';
 import { listReplicaStatuses } from './replica-status.ts';
@@ -248,19 +249,15 @@ export class ArchiveCatalog {
     const decisions: (RetentionDecision & { stack: string })[] = [];
     for (const name of [...stacks].filter((name) => stack === undefined || name === stack)) {
       const found = await this.#decide(snapshot, name, { entries, pins, isScheduled });
+      if (remove) await confirmKeptArchives(this.#archiveStore, this.#archives, entries, found);
       decisions.push(...found.map((decision) => ({ ...decision, stack: name })));
     }
     if (!remove) return decisions;
     const removed: string[] = [];
     try {
-      for (const [index, { id, stack: owner, isKept, why }] of decisions.entries()) {
-        if (isKept) continue;
-        // Check again whether the archive is in use: an operation may have started to use it while others were deleted.
-        const reason =
-          findArchivesInUse(this.#deps).get(id) ?? (await this.#deleteUnlessReferenced(id, owner, why.join(', ')));
-        if (reason === null) removed.push(id);
-        else decisions[index] = { id, stack: owner, isKept: true, why: [`pinned by ${reason}`] };
-      }
+      const spared = await this.#deleteExpired(decisions, removed);
+      for (const [index, { id, stack: owner }] of decisions.entries())
+        if (spared.has(id)) decisions[index] = { id, stack: owner, isKept: true, why: [`pinned by ${spared.get(id)}`] };
       await this.#archiveStore.collect();
     } catch (error) {
       throw withRemovedArchives(removed, error);
@@ -298,7 +295,9 @@ export class ArchiveCatalog {
       );
     const removal = { id, what: describeArchive(listed), warnings: this.#listRemovalWarnings(listed, entries) };
     if (!remove) return removal;
-    await this.#deleteArchive(id, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, ${why}`);
+    const existed = await this.#archiveStore.remove(id);
+    if (this.#retaining) recordPrunedCopies(this.#deps.state, this.#retaining, [id]);
+    this.#recordRemoval(id, existed, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, ${why}`);
     // Another unreadable manifest may block garbage collection. The removal itself has still succeeded.
     await this.#archiveStore.collect().catch((error: unknown) => {
       if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);
@@ -306,26 +305,43 @@ export class ArchiveCatalog {
     return removal;
   }
 
-  /** Returns null after deleting the archive, or a description of what still references it. */
-  async #deleteUnlessReferenced(id: string, stack: string, why: string): Promise<string | null> {
+  /** Deletes the archives that are not kept, and adds each to `removed`. Returns what still needs the others, by ID. */
+  async #deleteExpired(
+    decisions: readonly (RetentionDecision & { readonly stack: string })[],
+    removed: string[],
+  ): Promise<ReadonlyMap<string, string>> {
+    const expired = new Map(decisions.filter(({ isKept }) => !isKept).map((decision) => [decision.id, decision]));
+    const spared = new Map<string, string>();
+    if (expired.size === 0) return spared;
     try {
-      await this.#deleteArchive(id, stack, why);
-      return null;
-    } catch (error) {
-      if (!(error instanceof Fault && error.code === 'ARCHIVE_IN_USE')) throw error;
-      return 'a group archive created during the prune';
+      await this.#archiveStore.removeMany([...expired.keys()], {
+        mayRemove: (id) => {
+          // An operation may have started to use the archive while others were deleted.
+          const reason = findArchivesInUse(this.#deps).get(id);
+          if (reason !== undefined) spared.set(id, reason);
+          return reason === undefined;
+        },
+        onRemoved: (id, existed) => {
+          const { stack, why } = expired.get(id)!;
+          removed.push(id);
+          this.#recordRemoval(id, existed, stack, why.join(', '));
+        },
+        onRefused: (id) => spared.set(id, 'a group archive created during the prune'),
+      });
+    } finally {
+      if (this.#retaining && removed.length > 0) recordPrunedCopies(this.#deps.state, this.#retaining, removed);
     }
+    return spared;
   }
 
-  /** Deletes the archive and the state records about it. */
-  async #deleteArchive(id: string, stack: string, why: string): Promise<void> {
-    if (await this.#archiveStore.remove(id)) {
+  /** Announces the removal of an archive, and deletes the state records about it. */
+  #recordRemoval(id: string, existed: boolean, stack: string, why: string): void {
+    if (existed) {
       const message = `removed archive ${id.slice(0, 12)}${this.#isReplica ? ` from replica ${this.#replica}` : ''}: ${why}`;
       publishEvent(this.#deps, { stack, level: 'info', reason: 'ArchiveRemoved', message, revision: '' });
     }
     const { state } = this.#deps;
     clearDamage(state, id, this.#replica);
-    if (this.#retaining) recordPrunedCopy(state, this.#retaining, id);
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);

@@ -34,6 +34,8 @@ export interface CopyOptions {
    */
   readonly repair?: boolean;
   readonly report?: ReportBytes | undefined;
+  /** The payloads whose snapshots `copyArchives` has copied already, and still protects from a prune. */
+  readonly copiedPayloads?: readonly NodePayload[];
 }
 
 export interface ArchiveCopyResult {
@@ -112,15 +114,58 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
 }
 
 /**
- * Copies the payloads in the nodes' restic repositories. A dump or tar is skipped, and copied as a plain blob later, if
+ * Copies several archives of one stack with a single run of restic, which costs far more to start than a small snapshot
+ * costs to copy. It copies nothing if the archives have no snapshots. Throws like `copyArchive`.
+ */
+export async function copyArchives(
+  stack: string,
+  ids: readonly string[],
+  options: CopyOptions,
+  onCopied: (id: string, result: ArchiveCopyResult) => void,
+): Promise<void> {
+  const payloads = new Map<string, readonly NodePayload[]>();
+  for (const id of ids) {
+    const { bytes, signature } = await options.from.manifest(id, 'cached');
+    options.check(bytes, signature);
+    const parsed = readManifest(bytes);
+    if (parsed.kind === 'archive')
+      payloads.set(id, await selectNodePayloads(parsed.manifest, listManifestBlobs(parsed), options));
+  }
+  const copied = await sendNodePayloads(stack, [...payloads.values()].flat(), options);
+  if (copied === null) return;
+  try {
+    for (const [id, copiedPayloads] of payloads) {
+      options.signal.throwIfAborted();
+      const result = await copyArchive(id, { ...options, copiedPayloads });
+      // The snapshots share their data, so its size is counted once.
+      onCopied(id, { ...result, sizeBytes: result.sizeBytes + (id === ids[0] ? copied.sizeBytes : 0) });
+    }
+  } finally {
+    copied.release();
+  }
+}
+
+async function copyNodePayloads(
+  manifest: Manifest,
+  wanted: readonly BlobRef[],
+  options: CopyOptions,
+): Promise<CopiedSnapshots | null> {
+  const { copiedPayloads } = options;
+  if (copiedPayloads)
+    return { digests: new Set(copiedPayloads.map(({ blob }) => blob.digest)), sizeBytes: 0, release: () => {} };
+  return await sendNodePayloads(manifest.stack, await selectNodePayloads(manifest, wanted, options), options);
+}
+
+/**
+ * Selects the payloads in the nodes' restic repositories. A dump or tar is skipped, and copied as a plain blob later, if
  * either store has it as a blob, as after an import.
  */
-async function copyNodePayloads(
-  { stack, payloads }: Manifest,
+async function selectNodePayloads(
+  { payloads }: Manifest,
   wanted: readonly BlobRef[],
-  { from: { trees: source }, to, signal, repair = false, report }: CopyOptions,
-): Promise<CopiedSnapshots | null> {
-  if (!source || !to.repositories) return null;
+  { from: { trees: source }, to, signal }: CopyOptions,
+): Promise<readonly NodePayload[]> {
+  if (!source || !to.repositories) return [];
   const selected: NodePayload[] = [];
   for (const payload of payloads.filter(isNodePayload)) {
     const { format, blob, restic } = payload;
@@ -128,9 +173,17 @@ async function copyNodePayloads(
     if (format === 'restic' || ((await source.locate(restic, signal)) && !(await to.hasBlob(blob.digest))))
       selected.push(payload);
   }
-  if (selected.length === 0) return null;
+  return selected;
+}
+
+async function sendNodePayloads(
+  stack: string,
+  payloads: readonly NodePayload[],
+  { from: { trees: source }, to, signal, repair = false, report }: CopyOptions,
+): Promise<CopiedSnapshots | null> {
+  if (!source || !to.repositories || payloads.length === 0) return null;
   const onBytes: OnBytes = (...bytes) => report?.(`copying the snapshots of ${stack}`, ...bytes);
-  return await to.repositories.copyFrom(selected, { source, stack, repair, signal, onBytes });
+  return await to.repositories.copyFrom(payloads, { source, stack, repair, signal, onBytes });
 }
 
 /** Returns false if the destination already had the blob. */

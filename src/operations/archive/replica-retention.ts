@@ -105,19 +105,15 @@ export async function updateSkippedCopies(
 }
 
 /**
- * Records that a prune has removed an archive from the replica. Otherwise the status would still list that copy, and
+ * Records that a prune has removed archives from the replica. Otherwise the status would still list those copies, and
  * the controller would see the replica as behind.
  */
-export function recordPrunedCopy(state: State, replica: RetainingReplica, id: string): void {
+export function recordPrunedCopies(state: State, replica: RetainingReplica, ids: readonly string[]): void {
   const { replicaSkips, replicaCopies, replicaOnlyIds } = state.archive;
-  replicaSkips.put(replica.name, { keep: replica.keep, ids: [...listSkippedCopies(state, replica), id] });
-  replicaCopies.delete(toCopyId(replica.name, id));
+  replicaSkips.put(replica.name, { keep: replica.keep, ids: [...listSkippedCopies(state, replica), ...ids] });
+  for (const id of ids) replicaCopies.delete(toCopyId(replica.name, id));
   const onlyIds = replicaOnlyIds.get(replica.name);
-  if (onlyIds?.includes(id))
-    replicaOnlyIds.put(
-      replica.name,
-      onlyIds.filter((other) => other !== id),
-    );
+  if (onlyIds) replicaOnlyIds.put(replica.name, [...new Set(onlyIds).difference(new Set(ids))]);
 }
 
 /**

@@ -3,17 +3,20 @@
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
-import type { ArchiveStore } from '../../ports/archive-store.ts';
+import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
-import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
+import { type ArchiveCopyResult, type CopyOptions, copyArchive, copyArchives } from './copy-archive.ts';
 import { confirmRepair, isDamage, PER_ARCHIVE_ERRORS, repairMainStore } from './repair-archives.ts';
 import { updateSkippedCopies } from './replica-retention.ts';
 import { isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
 import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
+
+/** No archive of a batch is off-site before the snapshots of all are, so a batch stays small. */
+const BATCH_SIZE = 25;
 
 export interface ReplicationResult extends ArchiveCopyResult {
   readonly replica: string;
@@ -75,6 +78,36 @@ export async function replicate(
       if (fault) failures.push({ id: entry.id, code: fault.code, message: deps.redact(fault.message) });
       else note(`${replica.name}: archive ${entry.id.slice(0, 12)}: repaired in the main store`);
     }
+  const transfer = <T>(repair: boolean, work: (copy: CopyOptions) => Promise<T>): Promise<T> =>
+    withTransferMeter(clock, options, (report) =>
+      work({
+        from,
+        to: replica.store,
+        copySnapshots,
+        check,
+        sleep,
+        signal,
+        repair,
+        report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
+      }),
+    );
+  const recordCopy = (id: string): void => {
+    const copyId = toCopyId(replica.name, id);
+    if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
+  };
+  const onCopied = (id: string, result: ArchiveCopyResult): void => {
+    replicaIds.add(id);
+    recordCopy(id);
+    sum.blobs += result.blobs;
+    sum.sizeBytes += result.sizeBytes;
+    sum.manifests += result.manifests;
+    if (result.manifests + result.blobs > 0) copied.push(id);
+    note(`${replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
+  };
+  const backlog = new Set(
+    wanted.filter((id) => !replicaIds.has(id) && !isCopyDamaged(id) && findDamage(state, id) === null),
+  );
+  const batches = planBatches(options.ids ? [] : listed.filter(({ id }) => backlog.has(id)));
   for (const id of wanted) {
     signal.throwIfAborted();
     if (failures.some((failure) => failure.id === id)) continue;
@@ -83,22 +116,15 @@ export async function replicate(
       failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
       continue;
     }
+    const batch = batches.get(id);
+    if (batch)
+      await transfer(false, (copy) => copyArchives(batch.stack, batch.ids, copy, onCopied)).catch(ignoreArchiveError);
     const repair = options.ids !== undefined || isCopyDamaged(id);
     if (!replicaIds.has(id) || repair)
       try {
-        const copy = { from, to: replica.store, copySnapshots, check, sleep, signal, repair };
-        const result = await withTransferMeter(clock, options, (report) =>
-          copyArchive(id, {
-            ...copy,
-            report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
-          }),
-        );
+        const result = await transfer(repair, (copy) => copyArchive(id, copy));
         if (isCopyDamaged(id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
-        sum.blobs += result.blobs;
-        sum.sizeBytes += result.sizeBytes;
-        sum.manifests += result.manifests;
-        if (result.manifests + result.blobs > 0) copied.push(id);
-        note(`${replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
+        onCopied(id, result);
       } catch (error) {
         const fault = asFault(error, 'ARCHIVE_FAILED');
         if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
@@ -110,10 +136,34 @@ export async function replicate(
         continue;
       }
     if (isCopyDamaged(id)) clearDamage(state, id, replica.name);
-    const copyId = toCopyId(replica.name, id);
-    if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
+    recordCopy(id);
   }
+  // Listing the replica reads the new manifests into the cache, so that the next backup does not pay for this backlog.
+  if (copied.length > 1) await replica.store.list();
   return { replica: replica.name, ...sum, archives: copied, failures };
+}
+
+interface Batch {
+  readonly stack: string;
+  readonly ids: readonly string[];
+}
+
+/** Returns each batch under the ID of its first archive. A stack's newest archive is in none, so that it waits for none. */
+function planBatches(backlog: readonly ArchiveStoreEntry[]): ReadonlyMap<string, Batch> {
+  const batches = new Map<string, Batch>();
+  const archives = backlog.filter((entry) => entry.kind === 'archive');
+  for (const [stack, entries] of Map.groupBy(archives, (entry) => entry.stack))
+    for (let start = 1; start < entries.length - 1; start += BATCH_SIZE) {
+      const ids = entries.slice(start, start + BATCH_SIZE).map(({ id }) => id);
+      batches.set(ids[0]!, { stack, ids });
+    }
+  return batches;
+}
+
+/** The rest of a failed batch is copied one by one, which shows the archive that is at fault. */
+function ignoreArchiveError(error: unknown): void {
+  const fault = asFault(error, 'ARCHIVE_FAILED');
+  if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
 }
 
 const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>

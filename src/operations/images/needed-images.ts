@@ -92,7 +92,7 @@ export async function listArchivedImages(
     if (!imageIds && entry.kind === 'damaged' && entry.code === 'ARCHIVE_FAILED')
       throw new Fault(entry.code, `cannot tell which images archive ${id.slice(0, 12)} needs: ${entry.why}`);
     if (!imageIds && kind === 'archive') {
-      const read = readManifest((await store.manifest(id)).bytes);
+      const read = readManifest((await store.manifest(id, 'cached')).bytes);
       imageIds = read.kind === 'archive' ? read.manifest.images.flatMap(({ imageId }) => imageId ?? []) : [];
       state.archive.imageIds.put(id, imageIds);
     }

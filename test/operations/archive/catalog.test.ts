@@ -246,7 +246,11 @@ describe('pruning', () => {
     const old = await backUp('one', 'old');
     await backUp('one', 'new');
     const { store } = sim.deps.archives!;
-    vi.spyOn(store, 'remove').mockRejectedValueOnce(new Fault('ARCHIVE_IN_USE', 'a group names it'));
+    const removeMany = store.removeMany.bind(store);
+    vi.spyOn(store, 'removeMany').mockImplementationOnce(([first, ...others], observer) => {
+      observer.onRefused(first!, new Fault('ARCHIVE_IN_USE', 'a group names it'));
+      return removeMany(others, observer);
+    });
     expect((await archives.prune(snapshot, 'one', true)).find(({ id }) => id === old)).toMatchObject({
       isKept: true,
       why: [expect.stringContaining('group archive')],

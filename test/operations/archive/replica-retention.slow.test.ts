@@ -167,7 +167,7 @@ it('prunes nothing after a bootstrap until the recovery has ended', async () => 
 });
 
 it('warns once of a replica that refuses deletions, and goes on copying', async () => {
-  getReplica().remove = () => Promise.reject(new Fault('ARCHIVE_DENIED', 'the key may not delete'));
+  getReplica().removeMany = () => Promise.reject(new Fault('ARCHIVE_DENIED', 'the key may not delete'));
   await storeAndCopy(3);
   nowMs += DAY_MS;
   await storeAndCopy(1);

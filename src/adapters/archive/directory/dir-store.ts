@@ -20,6 +20,7 @@ import type {
   ArchiveStore,
   ArchiveStoreEntry,
   CollectedBlobs,
+  RemovalObserver,
   StoredManifest,
 } from '../../../ports/archive-store.ts';
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
@@ -27,12 +28,15 @@ import { syncFolder } from '../../files/fsync-directory.ts';
 import { asArchiveFault, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
 import { withStoreLock } from '../store-lock.ts';
 import {
-  assertNotGroupMember,
   assertReferencesExist,
+  describeRemoval,
   loadStoredManifest,
   MAX_SIGNATURE_BYTES,
   parseSignedManifest,
+  refuseGroupMembers,
+  removeOne,
   requireDigest,
+  skipMissingArchives,
   sortArchivesNewestFirst,
   summarizeManifest,
   verifyArchive,
@@ -195,19 +199,26 @@ export class DirStore implements ArchiveStore {
     });
   }
 
-  async remove(id: string): Promise<boolean> {
-    const path = this.#manifestPath(id);
-    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
-      if (!(await isFile(path))) return false;
-      return await this.#withLock(async () => {
-        assertNotGroupMember(id, await this.list());
-        const existed = await removeIfExists(unlink(path));
-        // Sync before removing the signature. A manifest that reappeared unsigned after a power cut would count as
+  remove(id: string): Promise<boolean> {
+    return removeOne(this, id);
+  }
+
+  async removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
+    await this.#mapErrors(describeRemoval(ids), async () => {
+      const pending = await skipMissingArchives(ids, (id) => isFile(this.#manifestPath(id)), observer);
+      if (pending.length === 0) return;
+      await this.#withLock(async () => {
+        const removed: string[] = [];
+        for (const id of refuseGroupMembers(pending, await this.list(), observer)) {
+          if (!observer.mayRemove(id)) continue;
+          observer.onRemoved(id, await removeIfExists(unlink(this.#manifestPath(id))));
+          this.#summaries.delete(id);
+          removed.push(id);
+        }
+        // Sync before removing the signatures. A manifest that reappeared unsigned after a power cut would count as
         // damaged and block garbage collection.
         await syncFolder(this.#manifests);
-        await removeIfExists(unlink(signaturePath(path)));
-        this.#summaries.delete(id);
-        return existed;
+        for (const id of removed) await removeIfExists(unlink(signaturePath(this.#manifestPath(id))));
       });
     });
   }
@@ -220,6 +231,8 @@ export class DirStore implements ArchiveStore {
       await this.#ensureLayout();
       return await this.#withLock(async () => {
         await this.#writer.removeAbandoned();
+        // An interrupted removal may not be durable yet, and its manifest must not reappear without its blobs.
+        await syncFolder(this.#manifests);
         const needed = new Set([...pins, ...(await this.#writer.listRetained(this.#nowMs()))]);
         const ids = await this.#listIds();
         for (const id of ids)

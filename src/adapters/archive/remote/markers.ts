@@ -3,7 +3,7 @@
 // others, so of two concurrent processes at least one sees the other.
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RemoteObjectInfo, RemoteObjects } from './remote-objects.ts';
 
 /**
@@ -76,24 +76,30 @@ export class RemoteMarkers {
 
   /**
    * Runs `work` while a marker in the store tells writers that objects are being deleted. `mayDelete` turns false well
-   * before that marker expires.
+   * before that marker expires. A full store must still be pruned, so there `work` runs without the marker.
    */
   async asCollector<T>(
     work: (collector: {
       readonly otherWriters: readonly RemoteObjectInfo[];
+      readonly isMarked: boolean;
       readonly mayDelete: () => boolean;
     }) => Promise<T>,
   ): Promise<T> {
     const key = `${COLLECTOR_MARKERS}${randomBytes(12).toString('hex')}`;
     const startedMs = performance.now();
-    const nowMs = await this.#objects.write(key, Buffer.from('{}'));
+    const serverMs = await this.#objects.write(key, Buffer.from('{}')).catch(ignoreCodes('ARCHIVE_NO_SPACE'));
+    const nowMs = serverMs ?? Date.now();
     try {
       const markers = await this.#objects.list(WRITER_MARKERS);
       const otherWriters = markers.filter(
         (marker) =>
           !marker.key.startsWith(`${WRITER_MARKERS}${this.writerId}`) && nowMs - marker.modifiedAtMs < WRITER_TTL_MS,
       );
-      return await work({ otherWriters, mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS });
+      return await work({
+        otherWriters,
+        isMarked: serverMs !== null,
+        mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS,
+      });
     } finally {
       // If the credentials may not delete, the marker is emptied instead. Otherwise every writer would wait until it
       // expires. A locked bucket refuses that too, and gets a second, empty marker that cancels the first.
@@ -105,14 +111,14 @@ export class RemoteMarkers {
     }
   }
 
-  /** Whether this writer or another is storing a group archive that includes the archive `id`. */
-  async isPendingMember(id: string, otherWriters: readonly RemoteObjectInfo[]): Promise<boolean> {
-    if (this.pendingMembers.has(id)) return true;
+  /** Returns a test of whether this writer or another is storing a group archive that includes an archive. */
+  async readPendingMembers(otherWriters: readonly RemoteObjectInfo[]): Promise<(id: string) => boolean> {
+    const texts: string[] = [];
     for (const writer of otherWriters) {
       const memberIds = await this.#objects.read(writer.key, MAX_MARKER_BYTES);
-      if (memberIds !== null && Buffer.from(memberIds).toString('latin1').includes(id)) return true;
+      if (memberIds !== null) texts.push(Buffer.from(memberIds).toString('latin1'));
     }
-    return false;
+    return (id) => this.pendingMembers.has(id) || texts.some((text) => text.includes(id));
   }
 
   /** Writes a marker and waits for the running collectors. Calls must not overlap. */

@@ -17,16 +17,20 @@ import type {
   ArchiveStore,
   ArchiveStoreEntry,
   CollectedBlobs,
+  RemovalObserver,
   StoredManifest,
 } from '../../../ports/archive-store.ts';
 import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import {
-  assertNotGroupMember,
   assertReferencesExist,
+  describeRemoval,
   MAX_SIGNATURE_BYTES,
   parseSignedManifest,
+  refuseGroupMembers,
+  removeOne,
   requireDigest,
+  skipMissingArchives,
   sortArchivesNewestFirst,
   verifyArchive,
 } from '../store-rules.ts';
@@ -218,23 +222,37 @@ export class RemoteStore implements ArchiveStore {
     return sortArchivesNewestFirst(await this.#mapErrors('cannot list archives', () => this.#manifests.list()));
   }
 
-  async remove(id: string): Promise<boolean> {
-    const key = manifestKey(id);
-    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
-      if ((await this.#objects.getSize(key)) === null) return false;
-      return await this.#markers.asCollector(async ({ otherWriters }) => {
-        if (await this.#markers.isPendingMember(id, otherWriters))
-          throw new Fault(
-            'ARCHIVE_IN_USE',
-            `cannot remove archive ${id}: a group archive that includes it is being stored`,
-            { data: { archive: id } },
-          );
-        assertNotGroupMember(id, await this.list());
-        const existed = await this.#objects.remove(key);
-        await this.#objects.remove(signatureKey(id));
+  remove(id: string): Promise<boolean> {
+    return removeOne(this, id);
+  }
+
+  async removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
+    await this.#mapErrors(describeRemoval(ids), async () => {
+      const exists = async (id: string): Promise<boolean> => (await this.#objects.getSize(manifestKey(id))) !== null;
+      let pending = await skipMissingArchives(ids, exists, observer);
+      while (pending.length > 0) pending = await this.#removeRound(pending, observer);
+    });
+  }
+
+  /** Removes archives for as long as one marker allows, and returns those that are left. */
+  async #removeRound(ids: readonly string[], observer: RemovalObserver): Promise<readonly string[]> {
+    return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
+      const isPendingMember = await this.#markers.readPendingMembers(otherWriters);
+      const removable = refuseGroupMembers(ids, await this.list(), observer);
+      const left: string[] = [];
+      await forEachConcurrently(removable, CONCURRENCY, async (id) => {
+        // The first archive always goes, or a store that is very slow to list could never be pruned.
+        if (id !== removable[0] && !mayDelete()) return void left.push(id);
+        if (isPendingMember(id)) {
+          const message = `cannot remove archive ${id}: a group archive that includes it is being stored`;
+          return observer.onRefused(id, new Fault('ARCHIVE_IN_USE', message, { data: { archive: id } }));
+        }
+        if (!observer.mayRemove(id)) return;
+        observer.onRemoved(id, await this.#objects.remove(manifestKey(id)));
         await this.#manifests.forget(id);
-        return existed;
+        await this.#objects.remove(signatureKey(id));
       });
+      return left;
     });
   }
 
@@ -271,7 +289,7 @@ export class RemoteStore implements ArchiveStore {
   async #collectRound(pinned: ReadonlySet<string>): Promise<CollectedBlobs & { readonly isDone: boolean }> {
     // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
     // lists.
-    return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
+    return await this.#markers.asCollector(async ({ otherWriters, mayDelete, isMarked }) => {
       const { ids, strayKeys } = await this.#manifests.listIds();
       const needed = new Set([...pinned, ...this.#retainedBlobs]);
       // Read the manifests even if nothing will be removed, so that a damaged one is reported. A cached manifest
@@ -284,13 +302,18 @@ export class RemoteStore implements ArchiveStore {
       let sizeBytes = 0;
       // A blob that an outdated listing lacks is removed by a later collection.
       const stored = await this.#objects.list(BLOBS, 'cached');
-      await forEachConcurrently(stored, CONCURRENCY, async ({ key, sizeBytes: size }) => {
-        const digest = key.slice(-64);
-        if (key !== uncheckedBlobKey(digest) || needed.has(digest)) return;
+      const unneeded = stored.filter(
+        ({ key }) => key === uncheckedBlobKey(key.slice(-64)) && !needed.has(key.slice(-64)),
+      );
+      // A store that is too full for a marker holds off new writers only until there is room. So only the largest blob
+      // goes, and the next round tries to write the marker again.
+      const selected = isMarked ? unneeded : unneeded.toSorted((a, b) => b.sizeBytes - a.sizeBytes).slice(0, 1);
+      await forEachConcurrently(selected, CONCURRENCY, async ({ key, sizeBytes: size }) => {
         if (!mayDelete() || !(await this.#objects.remove(key))) return;
         blobs += 1;
         sizeBytes += size;
       });
+      if (!isMarked && blobs > 0) return { blobs, sizeBytes, isDone: false };
       await this.#removeLeftovers(strayKeys, mayDelete);
       return { blobs, sizeBytes, isDone: mayDelete() };
     });
