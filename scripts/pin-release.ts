@@ -242,6 +242,8 @@ await commit({ 'stacks/pin-new/compose.yaml': PLAIN_COMPOSE });
 await recordCommands(archives);
 for (const file of ['windlass.yaml', 'kit.age']) cpSync(join(ROOT, file), join(target, file));
 await git('bundle', 'create', '-q', join(target, 'fleet.bundle'), '--all');
+// The reserve holds only random bytes, which would enlarge the fixture.
+rmSync(join(ROOT, 'state/reserve'), { force: true });
 await pack('state.tar.gz', ROOT, 'state', 'overlay', 'api-token', 'client-secret', 'restic', 'restic-password');
 await pack('encrypted-store.tar.gz', replica.pathOf(''), 'store');
 const restores = {

@@ -14,6 +14,7 @@ import type { ExternalRepository } from '../adapters/restic/external-repository.
 import { CopiedTars } from '../adapters/restic/in-store/copied-tars.ts';
 import { StoreRepositories } from '../adapters/restic/in-store/store-repositories.ts';
 import { type OpenRepositoryFiles, openFolderFiles } from '../adapters/restic/repository-files.ts';
+import { renewStateReserve } from '../adapters/sqlite/state-reserve.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
 import type { StoreEncryption } from '../ports/archive-backend.ts';
@@ -43,7 +44,9 @@ export function openArchiveStore(
     (await (location.node === undefined ? current : nodes).contains(location)) ||
     ((await tools.holdsElsewhere?.(location)) ?? false);
   const beforeAdding = async (): Promise<void> => {
-    if (place.kind === 'dir') await assertDurable(place.directory, stateDir);
+    if (place.kind !== 'dir') return;
+    await assertDurable(place.directory, stateDir);
+    await renewStateReserve(stateDir);
   };
   const {
     store: bare,

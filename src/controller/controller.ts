@@ -38,6 +38,7 @@ import { cleanUpDrills } from './schedules/drills.ts';
 import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import { Replication } from './schedules/replication.ts';
 import { SelfBackupSchedule } from './schedules/self-backup.ts';
+import { createFreeingWork } from './schedules/unfreed-space.ts';
 import type { ControllerScope } from './scope.ts';
 import { SinglePass } from './single-pass.ts';
 import { SourceReconciler } from './source-reconciler.ts';
@@ -168,7 +169,7 @@ export class Controller {
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
     const replication = new Replication({ deps, revision, emit: (...event) => emit(FLEET, ...event), log, signal });
-    this.#storeWork = [replication];
+    this.#storeWork = [createFreeingWork(scope), replication];
     this.#schedulers = new Map(
       this.#nodes.all.map((node) => [node.scope.node, new Scheduler(node, this.#nodes, refresh)]),
     );

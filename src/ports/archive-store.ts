@@ -43,6 +43,8 @@ export type ArchiveStoreEntry =
   | { readonly kind: 'damaged'; readonly id: string; readonly code: string; readonly why: string };
 
 export interface CollectedBlobs {
+  /** Why some space is left for a later call. Absent if none is. */
+  readonly deferred?: string;
   readonly blobs: number;
   readonly sizeBytes: number;
 }

@@ -129,9 +129,9 @@ export interface BlobRepository {
   /**
    * Removes only the snapshots that were marked unreferenced or were never referenced, and keeps any that
    * `listReferenced` returns. Returns how many it removed. Throws REPOSITORY_LOCKED while another process uses the
-   * repository.
+   * repository. `onDeferred` learns why some space is left for a later call.
    */
-  collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number>;
+  collect(listReferenced: () => Promise<ReadonlySet<string>>, onDeferred?: (reason: string) => void): Promise<number>;
 }
 
 /** What an archive store needs of a repository that holds some of its payloads. */

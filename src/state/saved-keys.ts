@@ -19,6 +19,7 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack, ac
     // A session that was ended after the backup must not come back.
     controller.sessions,
     archive.drillClaims,
+    archive.unfreedSpace,
     stack.jobLogs,
     stack.jobWaiters,
     ...Object.values(activity),

@@ -18,6 +18,7 @@ export const PROTECTION: Readonly<Record<Rating, Appearance>> = {
   unproven: { label: 'Dump unproven', tone: 'warn' },
   'drill-overdue': { label: 'Drill overdue', tone: 'warn' },
   'not-copied': { label: 'Replica behind', tone: 'warn' },
+  'not-pruned': { label: 'Space not freed', tone: 'warn' },
   unknown: { label: 'Unknown', tone: 'neutral' },
   ok: { label: 'Backed up', tone: 'good' },
   'not-deployed': { label: 'Not deployed', tone: 'neutral' },

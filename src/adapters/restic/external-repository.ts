@@ -154,9 +154,11 @@ export class ExternalRepository extends RepositoryDriver implements BlobReposito
     for (const { snapshot } of locations) await this.records.put('unneeded', snapshot);
   }
 
-  async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
+  async collect(...[listReferenced, onDeferred]: Parameters<BlobRepository['collect']>): Promise<number> {
     await this.records.adopt(this.#idDirectory);
-    return this.#options.isFolder ? 0 : await pruneRepository(this, { listReferenced, freeBytes: async () => null });
+    return this.#options.isFolder
+      ? 0
+      : await pruneRepository(this, { listReferenced, onDeferred, freeBytes: async () => null });
   }
 
   // --- internals

@@ -33,7 +33,7 @@ const COPY_TIMEOUT_MS = 7 * 86_400_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_SMALL_OUTPUT_BYTES = 1024 * 1024;
 const MAX_LOCKS = 50;
-const FORGET_BATCH_SIZE = 100;
+const SNAPSHOTS_PER_CALL = 1000;
 const ID = /^[0-9a-f]{64}$/;
 
 export interface ResticOptions {
@@ -329,19 +329,34 @@ export class Restic {
     this.#assertSuccess(result, 'cannot repair restic packs');
   }
 
+  /** Replaces the snapshots by new ones, which leave out the data that is lost. */
+  async repairSnapshots(snapshots: readonly string[], signal: AbortSignal): Promise<void> {
+    for (let offset = 0; offset < snapshots.length; offset += SNAPSHOTS_PER_CALL) {
+      const ids = snapshots.slice(offset, offset + SNAPSHOTS_PER_CALL).map(requireSnapshotId);
+      const args = ['repair', 'snapshots', '--quiet', '--forget', ...ids];
+      const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS });
+      this.#assertSuccess(result, 'cannot read the damaged restic snapshots');
+    }
+  }
+
   async forget(snapshots: readonly string[], signal: AbortSignal): Promise<void> {
-    for (let offset = 0; offset < snapshots.length; offset += FORGET_BATCH_SIZE) {
-      const ids = snapshots.slice(offset, offset + FORGET_BATCH_SIZE).map(requireSnapshotId);
-      const result = await this.#run(['forget', ...ids], signal);
+    for (let offset = 0; offset < snapshots.length; offset += SNAPSHOTS_PER_CALL) {
+      const ids = snapshots.slice(offset, offset + SNAPSHOTS_PER_CALL).map(requireSnapshotId);
+      const result = await this.#run(['forget', ...ids], signal, { deadlineMs: PRUNE_TIMEOUT_MS });
       this.#assertSuccess(result, 'cannot remove restic snapshots');
     }
   }
 
-  /** Removes unreferenced data. The packs that it rewrites, because a part is still needed, add up to `repackBytes`. */
-  async prune(repackBytes: number, signal: AbortSignal): Promise<void> {
-    const args = ['prune', '--quiet', '--max-repack-size', String(repackBytes)];
+  /**
+   * Removes unreferenced data, and returns the percentage of the repository that is still unused. The packs that it
+   * rewrites, because a part of them is still needed, add up to at most `repackBytes`.
+   */
+  async prune(repackBytes: number, signal: AbortSignal): Promise<number> {
+    const args = ['prune', '--max-repack-size', String(repackBytes)];
     const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS });
     this.#assertSuccess(result, 'cannot prune the restic repository');
+    // restic prints no percentage for an empty repository.
+    return Number(/^unused size after prune: .*\(([\d.]+)%/m.exec(result.stdout)?.[1] ?? 0);
   }
 
   // --- internals

@@ -1,11 +1,12 @@
 // Opens, checks and migrates a SQLite file that several processes share. It never deletes or repairs a damaged file.
 
 import { chmodSync, closeSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type SQLOutputValue } from 'node:sqlite';
 import type { Durability } from '../../ports/store.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { createCorruptFault, createTooNewFault, getSqliteCode, SQLITE, withSqliteFaults } from './sqlite-fault.ts';
+import { releaseStateReserveIfFull } from './state-reserve.ts';
 
 export interface Migration {
   readonly what: string;
@@ -48,6 +49,7 @@ export function openDatabase(input: OpenInput): Database {
   const path = join(input.directory, input.name);
   const busyTimeoutMs = input.busyTimeoutMs ?? BUSY_TIMEOUT_MS;
   return withSqliteFaults(path, () => {
+    releaseStateReserveIfFull(input.directory);
     createFile(input.directory, path);
     if (hasWriteAheadLog(path)) checkAfterCrash(path);
     const sqlite = new DatabaseSync(path, { timeout: busyTimeoutMs });
@@ -101,6 +103,7 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
         } catch (error) {
           // SQLite may already have rolled back, for example on a full disk.
           if (sqlite.isTransaction) sqlite.exec('ROLLBACK');
+          releaseStateReserveIfFull(dirname(path));
           throw error;
         }
       });

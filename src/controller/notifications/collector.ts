@@ -22,6 +22,7 @@ import { observeFleet } from './observe-fleet.ts';
 import { observeJobs } from './observe-jobs.ts';
 import { observeProtection, observeReplicaLag } from './observe-protection.ts';
 import { RequestObserver } from './observe-requests.ts';
+import { observeRetention } from './observe-retention.ts';
 import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
 
 /** More than the event log holds, so that a round never sees a state whose events it has not read. */
@@ -127,6 +128,7 @@ export class Collector {
     this.#observePart('registry checks', findings, () => observeImageChecks(observation));
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
     const isSummary = this.#observePart('backups', findings, () => this.#observeBackups(observation)) ?? false;
+    this.#observePart('retention', findings, () => observeRetention(observation));
     this.#observePart('jobs', findings, () => observeJobs(observation));
     this.#observePart('replicas', findings, () => observeReplicas(observation));
     this.#observePart('stores', findings, () => observeSelfBackups(observation));

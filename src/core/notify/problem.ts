@@ -76,6 +76,7 @@ export type ProblemKind =
   | 'self-backup'
   | 'node'
   | 'disk'
+  | 'retention'
   | 'prune'
   | 'request'
   | 'unreadable'

@@ -11,6 +11,7 @@ import type { HookRecord } from '../../core/status/event.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
+import { freeSpace } from '../archive/free-space.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
@@ -25,6 +26,7 @@ import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { BackupOptions } from './backup-options.ts';
 import { type BackupTurn, withBackupTurn } from './backup-turn.ts';
+import { retryWithRoom } from './make-room.ts';
 import { type BackupSubject, loadBackupSubject } from './recorded-subject.ts';
 import { openResticWriter } from './restic-writer.ts';
 import { StoreWaits } from './store-waits.ts';
@@ -66,7 +68,7 @@ export async function backup(parent: OperationContext, stack: string, options: B
     const { archives } = ctx.deps;
     // restic keeps what a failed backup has uploaded, which would leave the disk full for the stacks too.
     if (archives && error instanceof Fault && error.code === 'ARCHIVE_NO_SPACE')
-      await raceAbort(getMainStore(archives).collect(), options.signal).catch(() => {});
+      await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
     throw error;
   });
 }
@@ -100,14 +102,14 @@ async function runBackup(
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
   const waits = new StoreWaits(clock, signal);
   await waits.waitFor(probeMainStore(ctx.deps));
-  if (!options.isNested) await waits.waitFor(probeRepository(ctx, subject.stack, signal));
+  if (!options.isNested)
+    await retryWithRoom(ctx, stack, options, () => waits.waitFor(probeRepository(ctx, subject.stack, signal)));
   const restartFaults: Fault[] = [];
   const work = async (isCold = options.move !== undefined): Promise<BackupResult> => {
-    const written = await writeArchive(
-      ctx,
-      { subject, isCold, options, turn },
-      (fault) => void restartFaults.push(fault),
-    );
+    const written = await retryWithRoom(ctx, stack, options, async (isRepeat) => {
+      if (isRepeat) await turn.resumeRead();
+      return writeArchive(ctx, { subject, isCold, options, turn }, (fault) => void restartFaults.push(fault));
+    });
     if (written) return written;
     await turn.resumeRead();
     return work(isCold);

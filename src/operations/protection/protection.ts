@@ -7,6 +7,7 @@ import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { BackupNeeds } from '../../state/records/backup.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
+import { listUnfreedWarnings } from '../archive/free-space.ts';
 import { findBackupNeeds } from '../backup/backup-needs.ts';
 import { type BackupStatus, getBackupStatus, getDeclaredSchedule } from '../backup/backup-schedule.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -27,6 +28,7 @@ const WARNING_KINDS = [
   'unproven',
   'drill-overdue',
   'not-copied',
+  'not-pruned',
 ] as const;
 
 export type WarningKind = (typeof WARNING_KINDS)[number];
@@ -178,6 +180,8 @@ function* listArchiveWarnings(
       sinceMs,
       replica,
     };
+  for (const { message, help, sinceMs } of listUnfreedWarnings(deps))
+    yield { kind: 'not-pruned', message, help, sinceMs };
 }
 
 /** Describes the data that backups leave out. Returns an empty string if the backup settings cover all data. */

@@ -97,3 +97,10 @@ export interface ReplicaPrune {
   readonly fullAtMs: number;
   readonly failure?: { readonly code: string; readonly message: string };
 }
+
+/** Space that retention should have freed, and has not. */
+export interface UnfreedSpace {
+  readonly sinceMs: number;
+  readonly triedAtMs: number;
+  readonly reason: string;
+}

@@ -1,7 +1,13 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { StateStore } from '../../ports/store.ts';
-import type { FailingReplica, GroupBackupProgress, ReplicaPrune, ReplicaSkips } from '../records/backup.ts';
+import type {
+  FailingReplica,
+  GroupBackupProgress,
+  ReplicaPrune,
+  ReplicaSkips,
+  UnfreedSpace,
+} from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
 import type { ActiveProof } from '../records/dump-proof.ts';
 import type { SyntheticCommit } from '../records/synthetic-commit.ts';
@@ -32,6 +38,8 @@ export function defineArchiveScope(store: StateStore) {
 
     /** The history of each stack's retention. It outlives the stack, whose name may be used again. */
     retention: new Repository<RetentionHistory>(store, 'retention/'),
+    /** The ID is `REPLICA/` for a replica, `/` for the main store, and `/STACK` for one stack's archives there. */
+    unfreedSpace: new Repository<UnfreedSpace>(store, 'space-unfreed/'),
     /** The commits that Windlass built from archives to deploy restored stacks, by commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
     /** The blobs of deployed synthetic commits that git lacks, in base64, by digest. Host files stay sealed. */

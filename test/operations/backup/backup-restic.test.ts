@@ -200,8 +200,8 @@ describe('a backup into a repository', () => {
       expect(await codeOf(run())).toBe(stage === 'writing' ? 'ARCHIVE_NO_SPACE' : 'PAYLOAD_CHANGED');
       expect(state()).toBe('running');
       expect(repository.calls.at(-1)).toBe('close running');
-      // Only a full store is pruned at once. Otherwise the next backup reuses what was uploaded.
-      expect(collect).toHaveBeenCalledTimes(stage === 'writing' ? 1 : 0);
+      // Only a full store is pruned, after each attempt. Otherwise the next backup reuses what was uploaded.
+      expect(collect).toHaveBeenCalledTimes(stage === 'writing' ? 2 : 0);
       expect(await new ArchiveCatalog(sim.deps).list()).toEqual([]);
       repository.breaks = null;
       archives.broken.clear();

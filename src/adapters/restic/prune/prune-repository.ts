@@ -1,36 +1,40 @@
 // Frees the space of removed archives in one repository. A snapshot is removed only if this controller has recorded it as
 // its own, because a manifest that names it may be in a store that this controller cannot see.
 
-import { NodeRepository } from '../in-store/node-repository.ts';
+import { ignoreFault } from '../../../core/fault.ts';
 import type { RepositoryDriver } from '../repository-driver.ts';
-import { TEMP_FOLDER } from '../repository-files.ts';
-import type { ResticSnapshot } from '../restic.ts';
+import { OWN_TAG, type ResticSnapshot } from '../restic.ts';
 import { formatRunTag, formatStackTag } from '../snapshot-tags.ts';
+import { freeUnusedData } from './free-unused-data.ts';
+import { openPruneTarget } from './prune-target.ts';
+import { LOW_SPACE_BYTES } from './reserve.ts';
 
 /** A prune does not wait for a backup, which may take hours. The next prune does the work. */
 const WAIT_MS = 3_000;
 /** How long the data of an interrupted first backup is kept for the next attempt. */
 const PROGRESS_KEPT_MS = 14 * 86_400_000;
-/** If the store has less free space than this, the data of an interrupted first backup is deleted instead of kept. */
-const FULL_STORE_BYTES = 1024 ** 3;
 
 export interface PruneInput {
   /** Lists the snapshots that the store's manifests name. */
   readonly listReferenced: () => Promise<ReadonlySet<string>>;
   /** Returns the store's free space, or null if that is unknown. */
   readonly freeBytes: () => Promise<number | null>;
+  /** Learns why some space is left for a later prune. */
+  readonly onDeferred?: ((reason: string) => void) | undefined;
 }
 
 /** Returns how many snapshots it removed. Every step can be repeated after a crash. */
 export async function pruneRepository(repository: RepositoryDriver, input: PruneInput): Promise<number> {
   const { records } = repository;
-  const pending = await Promise.all([records.list('running'), records.list('finished'), records.list('unneeded')]);
-  if (pending.flat().length === 0 && !(await records.read('flag', 'unpruned'))) return 0;
+  const isOwed = (await records.list('unneeded')).length > 0 || (await records.read('flag', 'unpruned')) !== null;
+  if (!isOwed && (await records.list('running')).length + (await records.list('finished')).length === 0) return 0;
   if (!(await repository.exists())) return 0;
   let count = 0;
-  await repository.holdAlone(WAIT_MS, undefined, async () => {
+  const isDone = await repository.holdAlone(WAIT_MS, undefined, async () => {
     count = await pruneAlone(repository, input);
   });
+  if (!isDone && isOwed)
+    input.onDeferred?.(`a backup, restore or copy is using the restic repository ${repository.url}`);
   return count;
 }
 
@@ -54,27 +58,24 @@ async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Prom
   const isLeftOver = ({ id, tags }: ResticSnapshot): boolean =>
     !archived.has(id) && tags.some((tag) => endedTags.has(tag));
   const obsolete = snapshots.filter((snapshot) => !isNeeded(snapshot) && (isRemoved(snapshot) || isLeftOver(snapshot)));
-  if (obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
+  // A removed archive leaves its data behind even if its snapshot was lost.
+  const hasRemovals = unneeded.values().some((id) => !needed.has(id));
+  if (hasRemovals || obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
   const ids = obsolete.map(({ id }) => id);
-  await repository.runAlone(undefined, (session) => repository.forget(session, ids));
+  const isShared = snapshots.some(({ tags }) => !tags.includes(OWN_TAG));
+  const target = openPruneTarget(repository, input.freeBytes, isShared);
+  if (ids.length > 0) await target.run((session) => repository.forget(session, ids));
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
+  if (!(await records.read('flag', 'unpruned'))) return obsolete.length;
   // The prune waits while a first backup can be resumed, because restic would delete the packs that it has uploaded.
-  if (resumable.size === 0 && (await records.read('flag', 'unpruned'))) {
-    const repackBytes = Math.min(
-      2 * 1024 ** 3,
-      Math.floor(((await input.freeBytes()) ?? Number.POSITIVE_INFINITY) / 2),
-    );
-    await repository.runAlone(undefined, ({ restic, signal }) =>
-      restic.runLocking(() => restic.prune(repackBytes, signal), signal),
-    );
-    if (repository instanceof NodeRepository) {
-      const { files } = repository.options;
-      for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);
-    }
-    await records.delete('flag', 'unpruned');
-  }
+  const deferred =
+    resumable.size > 0
+      ? `the restic repository ${repository.url} keeps the progress of an interrupted first backup or copy`
+      : await freeUnusedData(target).finally(() => target.finish().catch(ignoreFault));
+  if (deferred === null) await records.delete('flag', 'unpruned');
+  else input.onDeferred?.(deferred);
   return obsolete.length;
 }
 
@@ -96,5 +97,6 @@ async function listResumableRuns(
     resumable.add(run);
   }
   if (resumable.size === 0) return resumable;
-  return ((await freeBytes()) ?? FULL_STORE_BYTES) < FULL_STORE_BYTES ? new Set() : resumable;
+  // A store that is nearly full needs the space more than the next attempt needs the data.
+  return ((await freeBytes()) ?? LOW_SPACE_BYTES) < LOW_SPACE_BYTES ? new Set() : resumable;
 }
