@@ -1,6 +1,6 @@
 // Tests that archives with payloads in restic are listed, read, verified, exported and collected like any others.
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
@@ -169,6 +169,20 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
     await store.collect();
     expect(snapshots()).toBe(1);
     expect(await store.verify(kept.id)).toMatchObject({ wrong: [] });
+  });
+
+  it('finishes the removals and interrupted backups that earlier releases have recorded', async () => {
+    const { store } = setUp();
+    const run = 'a'.repeat(32);
+    const backUp = (tags: string): string =>
+      JSON.parse(world.restic('backup', '--json', '--quiet', '--tag', tags, world.passwordFile)).snapshot_id;
+    const [removed, foreign] = [backUp('windlass'), backUp('by-hand')];
+    backUp(`windlass,run=${run}`);
+    const records = join(world.dir, 'archives/restic');
+    mkdirSync(records, { recursive: true });
+    for (const name of [`unneeded-${removed}`, `begun-${run}`]) writeFileSync(join(records, name), '');
+    await store.collect();
+    expect(readdirSync(join(world.repository, 'snapshots'))).toEqual([foreign]);
   });
 
   it('keeps its data when its manifest is unreadable or missing', async () => {

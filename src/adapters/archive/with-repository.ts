@@ -3,8 +3,8 @@
 import { readManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
-import { Fault, ignoreCodes } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import type { ArchiveIntegrity, ArchiveStore, CollectedBlobs } from '../../ports/archive-store.ts';
 import type { OnBytes, SnapshotCheck, SnapshotReader, VerificationDepth } from '../../ports/blob-repository.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
 import { listArchivePayloads, removeOne } from './store-rules.ts';
@@ -158,7 +158,39 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     });
     await repository?.markUnreferenced(places);
     await store.removeMany(ids, observer);
+    // A prune in between has dropped the marks, because the manifests still named those snapshots.
+    await repository?.markUnreferenced(places);
   };
+
+  async function listReferenced(): Promise<ReadonlySet<string>> {
+    const snapshots = new Set<string>();
+    for (const listed of await store.list()) {
+      if (listed.kind === 'damaged')
+        throw new Fault(
+          'ARCHIVE_DAMAGED',
+          `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
+          { data: { archive: listed.id } },
+        );
+      const parsed = await loadManifest(listed.id);
+      // All snapshots count, because the folder of `archives.restic` holds those of two layouts.
+      if (parsed.kind === 'archive')
+        for (const { restic } of parsed.manifest.payloads) if (restic) snapshots.add(restic.snapshot);
+    }
+    return snapshots;
+  }
+
+  async function collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
+    let collected = await store.collect(pins).catch(async (error: unknown) => {
+      // One repository that is full, locked or damaged must not keep the store's others from being pruned.
+      ignoreCodes('ARCHIVE_NO_SPACE', 'ARCHIVE_DAMAGED', 'REPOSITORY_LOCKED')(error);
+      await repository?.collect(listReferenced).catch(ignoreFault);
+      throw error;
+    });
+    await repository?.collect(listReferenced, (deferred) => {
+      collected = { ...collected, deferred };
+    });
+    return collected;
+  }
 
   return {
     putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
@@ -177,26 +209,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     list: () => store.list(),
     remove: (id) => removeOne({ removeMany }, id),
     removeMany,
-    async collect(pins = []) {
-      const collected = await store.collect(pins);
-      await repository?.collect(async () => {
-        const snapshots = new Set<string>();
-        for (const listed of await store.list()) {
-          if (listed.kind === 'damaged')
-            throw new Fault(
-              'ARCHIVE_DAMAGED',
-              `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
-              { data: { archive: listed.id } },
-            );
-          const parsed = await loadManifest(listed.id);
-          // All snapshots count, because the folder of `archives.restic` holds those of two layouts.
-          if (parsed.kind === 'archive')
-            for (const { restic } of parsed.manifest.payloads) if (restic) snapshots.add(restic.snapshot);
-        }
-        return snapshots;
-      });
-      return collected;
-    },
+    collect,
     verify,
     freeBytes: () => store.freeBytes(),
     close: () => store.close(),

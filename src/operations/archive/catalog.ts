@@ -24,6 +24,7 @@ import { getBackupSettings } from './backup-settings.ts';
 import { assertRestorableEntries } from './check-entries.ts';
 import { confirmKeptArchives } from './confirm-kept.ts';
 import { decideArchives } from './decide-archives.ts';
+import { clearRetentionFailures, freeSpace } from './free-space.ts';
 import { withPackedFilesListed } from './packed-files.ts';
 import { recordRetention } from './record-retention.ts';
 import {
@@ -258,7 +259,8 @@ export class ArchiveCatalog {
       const spared = await this.#deleteExpired(decisions, removed);
       for (const [index, { id, stack: owner }] of decisions.entries())
         if (spared.has(id)) decisions[index] = { id, stack: owner, isKept: true, why: [`pinned by ${spared.get(id)}`] };
-      await this.#archiveStore.collect();
+      if (!this.#isReplica) clearRetentionFailures(this.#deps, stack);
+      await freeSpace(this.#deps, this.#archiveStore, this.#replica);
     } catch (error) {
       throw withRemovedArchives(removed, error);
     }
@@ -299,7 +301,7 @@ export class ArchiveCatalog {
     if (this.#retaining) recordPrunedCopies(this.#deps.state, this.#retaining, [id]);
     this.#recordRemoval(id, existed, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, ${why}`);
     // Another unreadable manifest may block garbage collection. The removal itself has still succeeded.
-    await this.#archiveStore.collect().catch((error: unknown) => {
+    await freeSpace(this.#deps, this.#archiveStore, this.#replica).catch((error: unknown) => {
       if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);
     });
     return removal;

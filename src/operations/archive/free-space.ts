@@ -35,7 +35,8 @@ export async function freeSpace(deps: Dependencies, store: ArchiveStore, replica
 
 /** Records why the stack's old archives could not be removed from the main store. */
 export function recordRetentionFailure(deps: Dependencies, stack: string, reason: string): void {
-  record(deps, toId(undefined, stack), reason);
+  // A failure to free the space has its own record, which the controller's next attempt can end.
+  if (deps.state.archive.unfreedSpace.get(toId()) === null) record(deps, toId(undefined, stack), reason);
 }
 
 /** Without `stack`, this applies to all stacks. */

@@ -1,0 +1,61 @@
+// Tests that a backup makes room in a full store, and that space which does not come back becomes a warning.
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { isFreeingDue } from '../../../src/operations/archive/free-space.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { getProtection } from '../../../src/operations/protection/protection.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const DAY_MS = 86_400_000;
+const signal = new AbortController().signal;
+const declare = (name: string): Record<string, string> => ({
+  [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { keep: { last: 1 } }\n',
+  [`stacks/${name}/compose.yaml`]:
+    'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n',
+});
+
+async function setUp() {
+  const sim = new SimEnvironment();
+  onTestFinished(() => sim.dispose());
+  const disk = new SimArchives(sim);
+  for (const name of ['shop', 'wiki']) disk.volumes.set(`${name}_data`, { 'rows.txt': 'rows' });
+  const snapshot = await sim.ctx.reader.read(sim.source.push({ ...declare('shop'), ...declare('wiki') }));
+  await sim.apply();
+  const backUp = async (name: string): Promise<string> => {
+    await sim.clock.advance(60_000);
+    return (await sim.run(backup(sim.ctx, name, { signal }))).archive;
+  };
+  return { sim, snapshot, backUp, store: sim.deps.archives!.store, catalog: new ArchiveCatalog(sim.deps) };
+}
+
+it('applies retention and tries again when a backup finds no room, and spares other unscheduled stacks', async () => {
+  const { sim, store, catalog, backUp } = await setUp();
+  await backUp('shop');
+  const kept = [await backUp('shop'), await backUp('wiki'), await backUp('wiki')];
+  vi.spyOn(store, 'putManifest').mockRejectedValueOnce(new Fault('ARCHIVE_NO_SPACE', 'full'));
+  kept.push(await backUp('shop'));
+  expect((await catalog.list()).map(({ listed }) => listed.id).sort()).toEqual(kept.sort());
+  expect(sim.deps.store.runs({ outcome: 'failed', limit: 1 })).toEqual([]);
+});
+
+it('warns once prunes have failed or given way for two days, and until one frees the space', async () => {
+  const { sim, snapshot, store, catalog, backUp } = await setUp();
+  const prune = () => catalog.prune(snapshot, undefined, true);
+  await backUp('shop');
+  vi.spyOn(store, 'collect')
+    .mockRejectedValueOnce(new Fault('REPOSITORY_LOCKED', 'locked'))
+    .mockResolvedValueOnce({ blobs: 0, sizeBytes: 0, deferred: 'in use' });
+  await expect(prune()).rejects.toMatchObject({ code: 'REPOSITORY_LOCKED' });
+  expect(isFreeingDue(sim.deps)).toBe(false);
+  await sim.clock.advance(DAY_MS);
+  expect(isFreeingDue(sim.deps)).toBe(true);
+  await prune();
+  expect(getProtection(sim.deps, 'shop')?.state).toBe('ok');
+  await sim.clock.advance(DAY_MS);
+  expect(getProtection(sim.deps, 'shop')?.state).toBe('not-pruned');
+  await prune();
+  expect(getProtection(sim.deps, 'shop')?.state).toBe('ok');
+  expect(isFreeingDue(sim.deps)).toBe(false);
+});
