@@ -28,13 +28,13 @@ export function openBackupPlaces(
           () => false,
         );
       const beforeAdding = () => assertDurable(outer, stateDir);
-      return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), markManifests: null, isOffHost };
+      return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), changes: null, isOffHost };
     }
     const inner = locateSubfolder(place, folder);
     // The controller's own backups hold the keys to all nodes, so they are not encrypted to `archives.recipients`, who
     // may read only the archives of stacks.
-    const { store, markManifests } = openRemoteStore(inner, { ...tools, recipients: [], cache });
-    return { store, markManifests, isOffHost: async () => true };
+    const { store, changes } = openRemoteStore(inner, { ...tools, recipients: [], cache });
+    return { store, changes, isOffHost: async () => true };
   };
   return [
     open(options.place ?? { kind: 'dir', directory: null }),

@@ -34,6 +34,7 @@ import type { PullRequestReporter } from './pull-requests/pull-request-reporter.
 import { Queue, type ReconcileResult } from './queue.ts';
 import { Reporter } from './reporter.ts';
 import { Scheduler } from './scheduler.ts';
+import { checkClock, scheduleClockChecks } from './schedules/clock.ts';
 import { cleanUpDrills } from './schedules/drills.ts';
 import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import { Replication } from './schedules/replication.ts';
@@ -248,6 +249,7 @@ export class Controller {
    */
   async #startRecovery(): Promise<void> {
     const { deps } = this.#scope;
+    checkClock(this.#scope, !this.#isSinglePass);
     // The runs that a crash left open are closed. The resync picks their stacks up again, because their unfinished
     // deploys are stored.
     closeRunsAtStartup(deps, (stack) => isLocked(deps, stack));
@@ -286,7 +288,9 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      ...(archives ? [new DueLoop(this.#scope).watch([...this.#storeWork, this.#selfBackup])] : []),
+      ...(archives
+        ? [new DueLoop(this.#scope).watch([scheduleClockChecks(this.#scope), ...this.#storeWork, this.#selfBackup])]
+        : []),
       ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),
     );
@@ -361,6 +365,7 @@ export class Controller {
     await Promise.allSettled([...this.#nodes.all.map((node) => node.stop()), ...this.#loops, this.#source.idle()]);
     await this.#source.requests.idle();
     await this.#pullRequests?.idle();
+    if (this.#lease.isLastOwner()) checkClock(this.#scope, false);
     if (this.#selfBackup.isEnabled && !this.replaced.aborted) await this.#selfBackup.finish(false);
     this.#stopped.abort();
     this.#lease.release();

@@ -1,5 +1,6 @@
 // Finishes the work of crashed processes on one node: interrupted hooks, quiesced services and restores.
 import { asFault, type Fault } from '../core/fault.ts';
+import { isWaiting } from '../core/status/stored-times.ts';
 import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
 import {
   formatResumedPhase,
@@ -101,7 +102,7 @@ export class Recovery {
       for (const stack of this.#unquiesceRetries.keys())
         if (!unreleased.includes(stack)) this.#unquiesceRetries.delete(stack);
       for (const stack of unreleased) {
-        if (isBusy(stack) || (this.#unquiesceRetries.get(stack) ?? 0) > nowMs) continue;
+        if (isBusy(stack) || isWaiting(this.#unquiesceRetries.get(stack) ?? 0, UNQUIESCE_RETRY_MS, nowMs)) continue;
         this.#unquiesceRetries.set(stack, nowMs + UNQUIESCE_RETRY_MS);
         this.#startRecovery(stack);
       }
@@ -110,7 +111,7 @@ export class Recovery {
       const isSwitchStalled = this.#scope.deps.state.request.switchLocks
         .list()
         .some(({ stack }) => this.#scope.owns(stack) && !isBusy(stack));
-      if (isSwitchStalled && this.#monitor.isReachable && this.#switchRetryMs <= nowMs) {
+      if (isSwitchStalled && this.#monitor.isReachable && !isWaiting(this.#switchRetryMs, UNQUIESCE_RETRY_MS, nowMs)) {
         this.#switchRetryMs = nowMs + UNQUIESCE_RETRY_MS;
         void this.resumeRestores();
       }

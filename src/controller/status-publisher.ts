@@ -1,5 +1,5 @@
 // Keeps the status document up to date in the background, so that a slow or failing push never delays a deploy.
-import { backoffMs } from '../core/status/backoff.ts';
+import { backoffMs, isBackingOff } from '../core/status/backoff.ts';
 import type { ControllerScope } from './scope.ts';
 
 /** How often the controller checks whether the status has changed. */
@@ -18,7 +18,7 @@ export class StatusPublisher {
   async runDue(): Promise<void> {
     const { ctx, deps, reporter, stop } = this.#scope;
     const { clock } = deps;
-    if (!deps.statusWriter || clock.nowMs() < this.#retryAtMs) return;
+    if (!deps.statusWriter || isBackingOff(this.#retryAtMs, clock.nowMs())) return;
     try {
       const { publishStatus } = await import('../operations/published/publish-status.ts');
       const { failure, event } = await publishStatus(ctx, { signal: stop });

@@ -21,6 +21,8 @@ export type ArchiveStoreEntry =
       readonly group: string | null;
       readonly purpose: 'backup' | 'safety';
       readonly madeAtMs: number;
+      /** Takes the place of `madeAtMs` in the order of archives. Set only after a wrong clock. */
+      readonly orderMs?: number;
       /**
        * The size of the archive's distinct blobs. Archives share blobs, so their sizes add up to more than the disk
        * usage.
@@ -37,6 +39,8 @@ export type ArchiveStoreEntry =
       readonly id: string;
       readonly group: string;
       readonly madeAtMs: number;
+      /** Takes the place of `madeAtMs` in the order of archives. Set only after a wrong clock. */
+      readonly orderMs?: number;
       readonly members: readonly { readonly stack: string; readonly archive: string }[];
     }
   /** The archive exists, but its manifest is unreadable. It must never be treated as deleted. */
@@ -142,6 +146,10 @@ export interface StoreMemory {
   /** Lists some archives that the store held when it was last seen, newest first. Empty for a new store. */
   listArchives(): readonly string[];
   putArchives(ids: readonly string[]): void;
+  /** Adds `orderMs` to the archives whose order only the state knows. */
+  addOrder(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[];
+  /** Makes new archives follow the listed ones. */
+  putOrder(listed: readonly ArchiveStoreEntry[]): void;
   isBlobDamaged(digest: string): boolean;
   markBlob(digest: string, isDamaged: boolean): void;
 }

@@ -27,13 +27,20 @@ export interface BackupSeal {
   open(sealed: Uint8Array): Promise<string>;
 }
 
+/** Tells a controller on another host that a store is worth listing again. */
+export interface ChangeSignal {
+  /** Takes one request. The value differs after a manifest was added and `send` was called. */
+  read(): Promise<string>;
+  send(): Promise<void>;
+}
+
 /** The folder of one controller's backups in an archive store. It is a store itself, which the outer one never lists. */
 export interface BackupPlace {
   /** Absent for the main store. */
   readonly replica?: string;
   readonly store: ArchiveStore;
-  /** Returns a value that changes with the store's manifests, with one listing. Null for a folder, which is free to read. */
-  readonly markManifests: (() => Promise<string>) | null;
+  /** Null for a folder, which costs nothing to list. */
+  readonly changes: ChangeSignal | null;
   isOffHost(): Promise<boolean>;
 }
 

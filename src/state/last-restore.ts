@@ -3,6 +3,9 @@ import type { DataOrigin } from '../core/archive/last-state.ts';
 import type { RestoreRecord } from './records/restore.ts';
 import type { State } from './state.ts';
 
+/** Returns the place of the restore's end in the order of archives. */
+export const getRestoreOrderMs = ({ endedAtMs, orderMs }: RestoreRecord): number => orderMs ?? endedAtMs;
+
 export const findLastRestore = (state: State, stack: string): RestoreRecord | undefined =>
   listLastRestores(state).get(stack);
 
@@ -12,19 +15,21 @@ export const listLastRestores = (state: State): ReadonlyMap<string, RestoreRecor
     state.request.restores
       .list()
       .filter(({ plan, phase }) => phase === 'done' && !plan.upgrade)
-      .toSorted((a, b) => a.endedAtMs - b.endedAtMs)
+      .toSorted((a, b) => getRestoreOrderMs(a) - getRestoreOrderMs(b))
       .map((record) => [record.plan.target, record]),
   );
 
 /** Lists the restores that no backup has followed, so that their archives still hold their stacks' last state. */
 export const listRestoresWithoutBackup = (state: State): readonly RestoreRecord[] =>
-  [...listLastRestores(state).values()].filter(
-    ({ plan, endedAtMs }) => (state.stack.lastBackups.get(plan.target)?.atMs ?? 0) < endedAtMs,
-  );
+  [...listLastRestores(state).values()].filter((restore) => {
+    const last = state.stack.lastBackups.get(restore.plan.target);
+    return (last?.orderMs ?? last?.atMs ?? 0) < getRestoreOrderMs(restore);
+  });
 
-export const toDataOrigin = ({ plan, endedAtMs }: RestoreRecord): DataOrigin => ({
+export const toDataOrigin = ({ plan, endedAtMs, orderMs }: RestoreRecord): DataOrigin => ({
   id: plan.archive,
   stack: plan.stack,
   madeAtMs: plan.made.madeAtMs,
   restoredAtMs: endedAtMs,
+  ...(orderMs !== undefined && { restoredOrderMs: orderMs }),
 });

@@ -1,6 +1,7 @@
 // What the controller remembers of each archive store. A store is known by its name and location together, so one that
 // the settings have moved starts afresh.
 import type { StoreMemory } from '../ports/archive-store.ts';
+import { addFormerOrder, recordListedOrder } from './archive-order.ts';
 import type { State } from './state.ts';
 
 /** Here and below, `replica` is undefined for the main store. */
@@ -30,6 +31,8 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
     putArchives(archives) {
       if (storeArchives.get(id)?.join() !== archives.join()) storeArchives.put(id, archives);
     },
+    addOrder: (listed) => addFormerOrder(state, listed),
+    putOrder: (listed) => recordListedOrder(state, replica, listed),
     isBlobDamaged,
     markBlob(digest, isDamaged) {
       if (isDamaged) damagedBlobs.put(`${id} ${digest}`, true);

@@ -1,6 +1,7 @@
 // Scheduled backups under the controller, with a simulated clock and real archive files.
 
 import { afterEach, describe, expect, it } from 'vitest';
+import { withMemory } from '../../src/adapters/archive/with-memory.ts';
 import { getStack } from '../../src/app/stacks/details.ts';
 import { listStacks } from '../../src/app/stacks/status.ts';
 import { formatStatus } from '../../src/cli/views/status.ts';
@@ -10,8 +11,12 @@ import { formatLogEntry } from '../../src/core/status/log-entry.ts';
 import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
+import { getProtection } from '../../src/operations/protection/protection.ts';
+import { recordFormerOrder } from '../../src/state/archive-order.ts';
 import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
+import { openStoreMemory } from '../../src/state/store-memory.ts';
+import { readEarliestNowMs } from '../../src/state/watched-clock.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
@@ -276,3 +281,67 @@ it.each(['a request', 'another process'])(
     expect(log.filter(isDeployOrDrift)).toEqual([]);
   },
 );
+
+describe('a wrong clock', () => {
+  const DAY = 24 * HOUR;
+  const NIGHTLY = { 'stacks/shop/stack.yaml': stack('{ schedule: "0 0 * * *" }') };
+
+  it.each([400, -400])('that is off by %i days stops no backup, and the last one made is the latest', async (days) => {
+    const { sim, backups, log } = await setUp(NIGHTLY);
+    const startMs = sim.clock.nowMs();
+    const made: string[] = [];
+    for (const day of [1, days, 3, 4]) {
+      sim.clock.jump(startMs + day * DAY);
+      await sim.clock.advance(2 * MINUTE);
+      made.unshift(sim.deps.state.stack.lastBackups.get('shop')!.archive);
+      expect(backups()).toHaveLength(made.length);
+      expect(await new ArchiveCatalog(sim.deps).find('shop')).toBe(made[0]);
+    }
+    expect((await new ArchiveCatalog(sim.deps).list()).map(({ listed }) => listed.id)).toEqual(made);
+    expect(log.filter((line) => line.includes('the clock was set back'))).toHaveLength(1);
+  });
+
+  it('is reported, and ends no grace period, while no controller runs', async () => {
+    const { sim, controller } = await setUp(NIGHTLY);
+    await sim.run(controller.stop());
+    const rightMs = sim.clock.nowMs();
+    const backUp = () =>
+      sim.run(backup(new OperationContext(sim.deps), 'shop', { signal: new AbortController().signal }));
+    sim.clock.jump(rightMs + 400 * DAY);
+    await backUp();
+    expect(readEarliestNowMs(sim.deps)).toBeLessThan(rightMs + HOUR);
+    sim.clock.jump(rightMs + HOUR);
+    expect(getProtection(sim.deps, 'shop')?.state).toBe('misdated');
+    await backUp();
+    expect(getProtection(sim.deps, 'shop')?.state).toBe('ok');
+  });
+
+  it('does not mix up the archives of an earlier release, or those that a new host adds', async () => {
+    const { sim, controller } = await setUp(NIGHTLY);
+    await sim.run(controller.stop());
+    const { state, archives } = sim.deps;
+    const rightMs = sim.clock.nowMs();
+    const forgetOrder = (): void => {
+      for (const id of state.archive.highestOrderMs.ids()) state.archive.highestOrderMs.put(id, 0);
+    };
+    const made: string[] = [];
+    const backUpOn = async (day: number): Promise<void> => {
+      sim.clock.jump(rightMs + day * DAY);
+      const { signal } = new AbortController();
+      made.unshift((await sim.run(backup(new OperationContext(sim.deps), 'shop', { signal }))).archive);
+    };
+    const store = withMemory(archives!.store, openStoreMemory(state, undefined, 'test'), { location: 'test' });
+    const listIds = async () => (await store.list()).map(({ id }) => id);
+    await backUpOn(400);
+    forgetOrder();
+    await backUpOn(2);
+    expect(await listIds()).toEqual(made.toReversed());
+
+    state.archive.formerOrderMs.delete();
+    recordFormerOrder(sim.deps);
+    forgetOrder();
+    expect(await listIds()).toEqual(made);
+    await backUpOn(3);
+    expect(await listIds()).toEqual(made);
+  });
+});

@@ -112,6 +112,8 @@ const KEYS = {
     replicaPrunes: 'replica-pruned/',
     replicaRetention: 'replica-retention/',
     retention: 'retention/',
+    highestOrderMs: 'archive-order/',
+    formerOrderMs: 'archive-former-order',
     replicaCopies: 'replica-has/',
     copyDamagedAtMs: 'replica-damaged/',
     resticDamagedAtMs: 'restic-damaged/',
@@ -138,6 +140,7 @@ const KEYS = {
   controller: {
     heartbeat: 'controller',
     salt: 'salt',
+    watchedClock: 'watched-clock',
     overlay: 'overlay',
     storeSecrets: 'store-secret/',
     sessions: 'session/',

@@ -57,8 +57,8 @@ const BACKUP: Notes = {
   'drill.schedule': 'when to run a restore drill',
   'keep.last': 'the number of most recent archives to keep',
   ...each(
-    ['keep.daily', 'keep.weekly', 'keep.monthly'],
-    'the number of days, weeks or months for which one archive each is kept',
+    ['keep.hourly', 'keep.daily', 'keep.weekly', 'keep.monthly'],
+    'the number of hours, days, weeks or months for which one archive each is kept',
   ),
 };
 

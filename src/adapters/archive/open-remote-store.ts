@@ -9,12 +9,14 @@ import { Fault } from '../../core/fault.ts';
 import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { FileCache } from '../../ports/file-cache.ts';
+import type { ChangeSignal } from '../../ports/installation.ts';
 import { getErrnoCode } from '../files/errno.ts';
 import { type OpenRepositoryFiles, openRemoteFiles } from '../restic/repository-files.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
 import { ENCRYPTED_MANIFESTS, PLAIN_MANIFESTS, toEncryptedFolder } from './encryption/layout.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
+import { signalByFileSize, signalByListing } from './remote/change-signal.ts';
 import { NO_CACHE } from './remote/disk-cache.ts';
 import { type RemoteObjects, SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
 import { RemoteStore } from './remote/remote-store.ts';
@@ -44,8 +46,7 @@ export function openRemoteStore(
 ): {
   readonly store: ArchiveStore;
   readonly encryption: StoreEncryption | null;
-  /** Lists the folder to which new manifests are written, without reading the keys, and returns that listing as text. */
-  readonly markManifests: () => Promise<string>;
+  readonly changes: ChangeSignal;
   /**
    * Opens the files of the store's restic repositories. New snapshots go to the first entry. An encrypted store has a
    * second entry, for the snapshots from before it was encrypted.
@@ -61,21 +62,16 @@ export function openRemoteStore(
     objects: current,
     cache,
   });
-  const markManifests = async (): Promise<string> => {
-    const listed = await objects.list(encryption ? ENCRYPTED_MANIFESTS : PLAIN_MANIFESTS);
-    return listed
-      .map(({ key, sizeBytes, version }) => `${key} ${sizeBytes} ${version}`)
-      .sort()
-      .join();
-  };
+  const manifests = encryption ? ENCRYPTED_MANIFESTS : PLAIN_MANIFESTS;
+  const changes = config.kind === 'sftp' ? signalByFileSize(objects) : signalByListing(objects, manifests);
   if (encryption === null)
-    return { store, encryption, markManifests, repositories: [(folder) => openRemoteFiles(current, folder, cache)] };
+    return { store, encryption, changes, repositories: [(folder) => openRemoteFiles(current, folder, cache)] };
   const openEncrypted: OpenRepositoryFiles = (folder) =>
     openRemoteFiles(current, folder, cache, toEncryptedFolder(folder));
   return {
     store,
     encryption,
-    markManifests,
+    changes,
     repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder, cache)],
   };
 }

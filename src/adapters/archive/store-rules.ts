@@ -10,6 +10,7 @@ import {
   type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
+import { compareNewestFirst, markOrder, type Ordered } from '../../core/archive/order.ts';
 import { markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
@@ -77,7 +78,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
   const { id } = parsed;
   if (parsed.kind === 'group') {
     const { group, madeAtMs, members } = parsed.manifest;
-    return { kind: 'group', id, group, madeAtMs, members };
+    return { kind: 'group', id, group, madeAtMs, ...markOrder(parsed.manifest), members };
   }
   const { stack, group, purpose, madeAtMs } = parsed.manifest;
   const blobs = listManifestBlobs(parsed);
@@ -89,6 +90,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
     group,
     purpose,
     madeAtMs,
+    ...markOrder(parsed.manifest),
     sizeBytes,
     blobs: blobs.length,
     ...markPartial(parsed.manifest),
@@ -98,8 +100,8 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
 
 /** Damaged archives have no timestamp and sort last. */
 export function sortArchivesNewestFirst(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[] {
-  const getTimestamp = (archive: ArchiveStoreEntry): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
-  return [...listed].sort((a, b) => getTimestamp(b) - getTimestamp(a) || (a.id < b.id ? -1 : 1));
+  const toOrdered = (archive: ArchiveStoreEntry): Ordered => (archive.kind === 'damaged' ? { madeAtMs: 0 } : archive);
+  return [...listed].sort((a, b) => compareNewestFirst(toOrdered(a), toOrdered(b)) || (a.id < b.id ? -1 : 1));
 }
 
 /** Reports the members of group archives as refused, and returns the other IDs. */

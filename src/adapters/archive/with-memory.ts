@@ -8,7 +8,7 @@ import type {
   RemovalObserver,
   StoreMemory,
 } from '../../ports/archive-store.ts';
-import { removeOne } from './store-rules.ts';
+import { removeOne, sortArchivesNewestFirst } from './store-rules.ts';
 
 /**
  * How many of the store's archive IDs are remembered. Finding one of them proves that this is the same store. The
@@ -36,7 +36,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
 
   async function list(): Promise<readonly ArchiveStoreEntry[]> {
     const before = memory.listArchives();
-    const listed = await store.list();
+    const listed = sortArchivesNewestFirst(memory.addOrder(await store.list()));
     // Another process may have added and removed archives during the listing.
     const after = memory.listArchives();
     const isKnown = ({ id }: ArchiveStoreEntry): boolean => before.includes(id) || after.includes(id);
@@ -44,12 +44,13 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       checkedAtMs = Number.NEGATIVE_INFINITY;
       throw createGoneFault(identity, listed.length);
     }
-    if (listed.length > 0 && before.join() === after.join())
-      try {
+    try {
+      memory.putOrder(listed);
+      if (listed.length > 0 && before.join() === after.join())
         memory.putArchives(listed.slice(0, MAX_REMEMBERED).map(({ id }) => id));
-      } catch {
-        // A full state disk must not hide the archives. The earlier record still identifies the store.
-      }
+    } catch {
+      // A full state disk must not hide the archives. The earlier record still identifies the store.
+    }
     return listed;
   }
 

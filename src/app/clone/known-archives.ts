@@ -1,6 +1,7 @@
 // Resolves and checks the archive that a new request names, using what a controller is known to have.
 
 import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
+import { compareNewestFirst } from '../../core/archive/order.ts';
 import { isArchiveIdPrefix, LATEST, selectArchive } from '../../core/archive/select-archive.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive } from '../../core/published/document.ts';
@@ -43,7 +44,7 @@ export function describeKnownCaveats(request: Request, archives: readonly Publis
   if (isInPlaceRequest(request)) return [];
   const own = archives.filter((archive) => archive.kind === 'archive');
   if (request.kind !== 'Recover' && request.archive === undefined) {
-    const [newest] = own.filter(({ stack }) => stack === request.stack).sort((a, b) => b.madeAtMs - a.madeAtMs);
+    const [newest] = own.filter(({ stack }) => stack === request.stack).sort(compareNewestFirst);
     // A move carries the files of a database, in which its subscriptions stay as they are.
     return (newest?.caveats ?? [])
       .filter(({ kind }) => request.kind !== 'Move' || kind !== 'subscription')
@@ -83,7 +84,7 @@ export function listCandidates(inventory: ControllerInventory | null, need: Arch
   const candidates = inventory.archives
     .filter((archive) => archive.kind !== 'damaged')
     .filter((archive) => archive.damagedAtMs === null && fitsNeed(archive, need))
-    .sort((first, second) => second.madeAtMs - first.madeAtMs);
+    .sort(compareNewestFirst);
   if (candidates.length > 0) return candidates;
   throw new UsageError(
     `${inventory.origin} lists no usable archive of ${need.stacks.join(', ')}\n  help     see windlass backups list`,

@@ -38,6 +38,13 @@ const PROBLEMS: readonly {
     },
   },
   {
+    name: 'date',
+    ended: 'the last backup and drill have plausible dates',
+    alerts: {
+      misdated: { title: 'a backup or drill is dated in the future', reason: 'BackupMisdated', delayMs: SOON_MS },
+    },
+  },
+  {
     name: 'coverage',
     ended: 'backups cover all data',
     alerts: { partial: { title: 'backups leave out data', reason: 'BackupPartial', delayMs: SOON_MS } },

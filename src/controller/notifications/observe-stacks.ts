@@ -106,7 +106,7 @@ function readActivity(deps: Dependencies, stack: string, conditions: readonly Co
 }
 
 export function observeEvents({ scope, problems, events, findings, notices }: Observation): void {
-  for (const { stack, reason, message, revision } of events) {
+  for (const { stack, level, reason, message, revision } of events) {
     const describe = (summary: string) => ({ ...describeStack(stack, summary, revision), reason, message });
     const keys = [
       toProblemKey('stack', stack),
@@ -127,6 +127,11 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
     if (reason === 'RetentionTightened')
       notices.push({
         content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },
+        coveredBy: [],
+      });
+    if (reason === 'ClockJumped' && level === 'warning')
+      notices.push({
+        content: { title: 'the clock has jumped', reason, message, level, topic: 'backup' },
         coveredBy: [],
       });
     if (reason === 'ImageAvailable') {

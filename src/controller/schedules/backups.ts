@@ -3,6 +3,7 @@
 import { asFault, type Fault } from '../../core/fault.ts';
 import { listInDeployOrder } from '../../core/spec/fleet-index.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
+import { recordRetentionFailure } from '../../operations/archive/free-space.ts';
 import { backup } from '../../operations/backup/backup.ts';
 import {
   clearBackupFailures,
@@ -114,6 +115,7 @@ async function applyRetention({ deps, revision: { snapshot }, reporter }: NodeSc
       reporter.log(`removed archive ${id.slice(0, 12)}: ${why.join(', ')}`, { stack });
   } catch (error) {
     const message = deps.redact(asFault(error, 'ARCHIVE_FAILED').message);
+    recordRetentionFailure(deps, stack, message);
     reporter.log(`cannot remove the archives that exceed \`keep\`: ${message}`, { level: 'error', stack });
   }
 }

@@ -1,17 +1,18 @@
 // Copies archives to the replicas in the background, and prunes those that have their own `keep`. Each replica has its
 // own backoff and never delays or fails a backup.
-import { asFault } from '../../core/fault.ts';
+import { asFault, ignoreFault } from '../../core/fault.ts';
 import { isBackingOff } from '../../core/status/backoff.ts';
 import type { EventReason } from '../../core/status/event.ts';
 import type { Log } from '../../core/status/log-entry.ts';
 import { hasElapsed } from '../../core/status/stored-times.ts';
+import { freeSpace } from '../../operations/archive/free-space.ts';
 import { pruneReplicaIfDue } from '../../operations/archive/prune-replica.ts';
 import { hasOwnRetention, type RetainingReplica } from '../../operations/archive/replica-retention.ts';
 import { canRepairMainStore, isReplicaBehind, listReplicaStatuses } from '../../operations/archive/replica-status.ts';
 import { replicateAndRecord } from '../../operations/archive/replicate.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
-import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { DueRun, DueWork } from './due-loop.ts';
 
@@ -20,7 +21,7 @@ const REPLICA_CHECK_MS = 30_000;
 /** How often each replica's actual contents are listed, even if the stored status says that it is complete. */
 const FULL_CHECK_MS = 6 * 3600_000;
 /** How long a listing of a remote main store is reused. Only another host can change that store unnoticed. */
-const LISTING_VALID_MS = 3600_000;
+const LISTING_VALID_MS = FULL_CHECK_MS;
 const PRUNABLE_FAILURES: readonly string[] = ['ARCHIVE_NO_SPACE', 'ARCHIVE_FAILED'];
 
 export interface ReplicationOptions {
@@ -105,7 +106,7 @@ export class Replication implements DueWork {
     await pruneReplicaIfDue(deps, replica, revision.snapshot, listed, (message) => log({ level: 'info', message }));
   }
 
-  async #replicate(replica: Parameters<typeof replicateAndRecord>[1]): Promise<void> {
+  async #replicate(replica: Replica): Promise<void> {
     const { deps, emit, log, signal } = this.#options;
     const {
       done,
@@ -125,5 +126,14 @@ export class Replication implements DueWork {
     const message = `replica ${replica.name}: ${deps.redact(fault.message)}`;
     if (isNews) emit('error', 'ReplicationFailed', message);
     else log({ level: 'error', reason: 'ReplicationFailed', message });
+    if (fault.code === 'ARCHIVE_NO_SPACE') await this.#makeRoom(replica);
+  }
+
+  /** Frees what the failed copy has sent, and makes a prune of all stacks due unless the replica refuses deletions. */
+  async #makeRoom({ name, store }: Replica): Promise<void> {
+    const { deps } = this.#options;
+    const { replicaPrunes } = deps.state.archive;
+    if (!replicaPrunes.get(name)?.failure) replicaPrunes.delete(name);
+    await freeSpace(deps, store, name).catch(ignoreFault);
   }
 }

@@ -95,7 +95,7 @@ export class SelfBackupSchedule implements DueWork {
     if (backup === null) return;
     const checks = backup.stores
       .filter(({ name }) => !state.controller.backupCopies.get(name)?.failing)
-      .map((store) => backup.check(store).catch((error) => this.#noteReplacement(error)));
+      .map((store) => backup.list(store).catch((error) => this.#noteReplacement(error)));
     await waitAtMost(clock, MAX_WAIT_MS, Promise.all(checks));
   }
 
@@ -129,8 +129,8 @@ export class SelfBackupSchedule implements DueWork {
     return new SelfBackup(deps, id, { owner: deps.settings.owner, checkMs });
   }
 
-  #getCheckMs({ markManifests }: BackupPlace): number {
-    return markManifests === null ? this.#folderCheckMs : REMOTE_CHECK_MS;
+  #getCheckMs({ changes }: BackupPlace): number {
+    return changes === null ? this.#folderCheckMs : REMOTE_CHECK_MS;
   }
 
   async #findChanges(deps: BackupDependencies, backup: SelfBackup): Promise<Changes> {

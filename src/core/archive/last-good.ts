@@ -2,8 +2,9 @@
 // New rows alone can make a replay fail, even with a schema that replayed before, and only the next drill would show
 // that.
 import type { Manifest } from './manifest.ts';
+import { compareNewestFirst } from './order.ts';
 
-type Backup = Pick<Manifest, 'madeAtMs' | 'payloads'> & { readonly id: string };
+type Backup = Pick<Manifest, 'madeAtMs' | 'orderMs' | 'payloads'> & { readonly id: string };
 
 interface KnownDumps {
   readonly replayed: readonly { readonly dump: string }[];
@@ -18,7 +19,7 @@ export function findLastGoodArchives(
   backups: readonly Backup[],
   proofs: ReadonlyMap<string, KnownDumps>,
 ): ReadonlyMap<string, readonly string[]> {
-  const newestFirst = backups.toSorted((a, b) => b.madeAtMs - a.madeAtMs);
+  const newestFirst = backups.toSorted(compareNewestFirst);
   const services = new Set([
     ...(newestFirst[0]?.payloads ?? []).flatMap(({ kind, name }) => (kind === 'dump' ? name : [])),
     // The files of a server that cannot be dumped may be damaged, so its last good dump stays too.

@@ -1,16 +1,21 @@
 // Orders a stack's archives by how close each is to the data that the stack last had.
+import { compareNewestFirst, getOrderMs, type Ordered } from './order.ts';
 
-interface ListedArchive {
+interface ListedArchive extends Ordered {
   readonly id: string;
   readonly stack: string;
   readonly purpose: 'backup' | 'safety';
-  readonly madeAtMs: number;
 }
 
 /** Describes the last restore into a stack. `stack` and `madeAtMs` describe the archive that was restored. */
 export interface DataOrigin extends Omit<ListedArchive, 'purpose'> {
   readonly restoredAtMs: number;
+  /** Takes the place of `restoredAtMs` in the order of archives. Set only after a wrong clock. */
+  readonly restoredOrderMs?: number;
 }
+
+export const followsRestore = (archive: Ordered, origin: DataOrigin): boolean =>
+  getOrderMs(archive) >= (origin.restoredOrderMs ?? origin.restoredAtMs);
 
 /**
  * Sorts the archives so that the one closest to the stack's last data comes first. The backups whose data a restore has
@@ -22,16 +27,15 @@ export function rankArchives<Entry extends ListedArchive>(
   origin: DataOrigin | undefined,
 ): readonly Entry[] {
   const listBackups = (name: string): readonly Entry[] =>
-    listed
-      .filter((entry) => entry.stack === name && entry.purpose === 'backup')
-      .sort((a, b) => b.madeAtMs - a.madeAtMs);
+    listed.filter((entry) => entry.stack === name && entry.purpose === 'backup').sort(compareNewestFirst);
   const own = listBackups(stack);
   if (!origin) return own;
+  const restored = listed.filter(({ id }) => id === origin.id);
   return [
     ...new Set([
-      ...own.filter(({ madeAtMs }) => madeAtMs >= origin.restoredAtMs),
-      ...listed.filter(({ id }) => id === origin.id),
-      ...listBackups(origin.stack).filter(({ madeAtMs }) => madeAtMs <= origin.madeAtMs),
+      ...own.filter((entry) => followsRestore(entry, origin)),
+      ...restored,
+      ...listBackups(origin.stack).filter((entry) => getOrderMs(entry) <= getOrderMs(restored[0] ?? origin)),
       ...own,
     ]),
   ];

@@ -1,9 +1,10 @@
 // Finds the backups after which a stack lost its data. A stack that is redeployed empty keeps producing valid backups,
 // which would otherwise displace the last one that is worth restoring.
 import type { Manifest } from './manifest.ts';
+import { compareNewestFirst } from './order.ts';
 import type { PayloadRecord } from './payload.ts';
 
-export type BackupContents = Pick<Manifest, 'madeAtMs' | 'payloads' | 'dataCreatedAt' | 'restoredFrom'> & {
+export type BackupContents = Pick<Manifest, 'madeAtMs' | 'orderMs' | 'payloads' | 'dataCreatedAt' | 'restoredFrom'> & {
   readonly id: string;
 };
 
@@ -21,14 +22,18 @@ export const hasData = ({ kind, entries, rebuilt }: PayloadRecord): boolean =>
  * backups of one stack, in any order.
  */
 export function findLastBeforeLoss(backups: readonly BackupContents[]): ReadonlyMap<string, string> {
-  const oldestFirst = backups.toSorted((a, b) => a.madeAtMs - b.madeAtMs);
+  const newestFirst = backups.toSorted(compareNewestFirst);
   const reasons = new Map<string, string>();
-  for (const [index, backup] of oldestFirst.entries()) {
-    const later = oldestFirst.slice(index + 1);
-    const [next] = later;
-    if (!next || !backup.payloads.some(hasData)) continue;
-    const loss = findShrinkage(backup, next, later) ?? findReplacement(backup, next, later);
-    if (loss !== null) reasons.set(backup.id, loss);
+  const later: BackupContents[] = [];
+  const restoredLater = new Set<string | undefined>();
+  for (const backup of newestFirst) {
+    const next = later.at(-1);
+    if (next && backup.payloads.some(hasData)) {
+      const loss = findShrinkage(backup, next, later) ?? findReplacement(backup, next, restoredLater);
+      if (loss !== null) reasons.set(backup.id, loss);
+    }
+    later.push(backup);
+    restoredLater.add(backup.restoredFrom);
   }
   return reasons;
 }
@@ -40,10 +45,10 @@ export function findLastBeforeLoss(backups: readonly BackupContents[]): Readonly
 function findReplacement(
   backup: BackupContents,
   next: BackupContents,
-  later: readonly BackupContents[],
+  restoredLater: ReadonlySet<string | undefined>,
 ): string | null {
   const isRestored = next.restoredFrom !== undefined && next.restoredFrom !== backup.restoredFrom;
-  if (isRestored || later.some(({ restoredFrom }) => restoredFrom === backup.id)) return null;
+  if (isRestored || restoredLater.has(backup.id)) return null;
   for (const [key, createdAt] of Object.entries(next.dataCreatedAt ?? {})) {
     const before = backup.dataCreatedAt?.[key];
     const payload = backup.payloads.find((candidate) => toDataKey(candidate) === key);
@@ -68,7 +73,7 @@ function findShrinkage(backup: BackupContents, next: BackupContents, later: read
     if (successor?.rebuilt && !payload.rebuilt) continue;
     // A stack may stop archiving one of its volumes on purpose.
     const hasShrunk = successor ? !holdsShare(successor, payload, 0.1) : !next.payloads.some(hasData);
-    if (hasShrunk && !later.some((other) => holdsShare(findSame(other), payload, 0.5))) return `${key} was emptied`;
+    if (hasShrunk && !later.findLast((other) => holdsShare(findSame(other), payload, 0.5))) return `${key} was emptied`;
   }
   return null;
 }

@@ -21,7 +21,7 @@ const GROUP_FORMAT = 'windlass-group';
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`. Version 9
- * adds `caveats`, and 10 adds `unfinishedDeploy`.
+ * adds `caveats`, and 10 adds `unfinishedDeploy` and `orderMs`.
  */
 export const MANIFEST_VERSION = 10;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
@@ -261,6 +261,8 @@ const derivableFields = {
 
 /** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
+  /** Takes the place of `madeAtMs` in the order of archives, if an earlier archive has a later date. */
+  orderMs: Type.Optional(Count),
   /**
    * The one-shots that failed in a rollback without stopping it, because they refuse the archived data. They may fail
    * in a restore too.
@@ -368,6 +370,7 @@ const Group = Type.Object(
     format: Type.Literal(GROUP_FORMAT),
     version: Type.Integer({ minimum: 1, maximum: MANIFEST_VERSION }),
     madeAtMs: AtMs,
+    orderMs: optionalFields.orderMs,
     group: Name,
     /** The archive ID of each stack in the group. */
     members: Type.Array(Type.Object({ stack: StackId, archive: Digest }, strict), { minItems: 1, maxItems: 10_000 }),
@@ -432,6 +435,14 @@ export function chooseManifestVersion(
   if (hasCaveats) return 9;
   if (payloads.some(needsVersion8)) return 8;
   return hasReplay || payloads.some(({ ownerBase }) => ownerBase) ? 7 : 6;
+}
+
+/** Gives a manifest its date and order. Only an order that differs from the date needs a newer version. */
+export function dateManifest<Fields extends { readonly version: number }>(
+  fields: Fields,
+  date: Pick<Manifest, 'madeAtMs' | 'orderMs'>,
+): Fields & typeof date {
+  return { ...fields, ...date, version: date.orderMs === undefined ? fields.version : Math.max(fields.version, 10) };
 }
 
 /** Throws a plain Error if the manifest is invalid, because that is a bug in Windlass. */

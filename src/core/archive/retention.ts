@@ -1,11 +1,11 @@
 // Decides which archives of a stack the retention policy keeps, and why. Doubtful cases are kept.
 
-export interface RetentionPolicy {
-  readonly last?: number;
-  readonly daily?: number;
-  readonly weekly?: number;
-  readonly monthly?: number;
-}
+import { isInFuture } from '../status/stored-times.ts';
+import { compareNewestFirst, getOrderMs, type Ordered } from './order.ts';
+
+export const KEEP_COUNTS = ['last', 'hourly', 'daily', 'weekly', 'monthly'] as const;
+
+export type RetentionPolicy = { readonly [Count in (typeof KEEP_COUNTS)[number]]?: number };
 
 /** What `setup` writes for a new replica. It reaches further back than a main store, for losses that are noticed late. */
 export const REPLICA_KEEP = { last: 3, daily: 7, weekly: 4, monthly: 6 } as const;
@@ -16,13 +16,13 @@ export const REPLICA_KEEP = { last: 3, daily: 7, weekly: 4, monthly: 6 } as cons
  */
 export interface FormerRetention {
   readonly keep: RetentionPolicy | null;
+  /** When the policy was replaced, in the order of archives. */
   readonly endedAtMs: number;
   readonly untilMs: number;
 }
 
-export interface RetentionCandidate {
+export interface RetentionCandidate extends Ordered {
   readonly id: string;
-  readonly madeAtMs: number;
   /** A `safety` archive is taken before a restore. It has its own retention period and does not count toward `keep`. */
   readonly purpose: 'backup' | 'safety';
   /** When the archive last passed a drill, or null if it never has. */
@@ -45,6 +45,8 @@ export interface RetentionInput {
   /** Maps archive IDs to the request, drill or group archive that needs them. Pinned archives are always kept. */
   readonly pins: ReadonlyMap<string, string>;
   readonly nowMs: number;
+  /** The times that may be right instead of `nowMs`, because the clock has jumped lately. */
+  readonly otherTimesMs?: readonly number[];
 }
 
 export interface RetentionDecision {
@@ -54,11 +56,13 @@ export interface RetentionDecision {
   readonly why: readonly string[];
 }
 
+const HOUR_MS = 3600_000;
 const DAY_MS = 86_400_000;
 const SAFETY_RETENTION_MS = 7 * DAY_MS;
 
 /** Buckets use UTC, so that retention does not depend on the local time zone. */
 const BUCKETS = {
+  hourly: (ms: number) => String(Math.floor(ms / HOUR_MS)),
   daily: (ms: number) => String(Math.floor(ms / DAY_MS)),
   // Day 0 was a Thursday; weeks begin on Monday.
   weekly: (ms: number) => String(Math.floor((Math.floor(ms / DAY_MS) + 3) / 7)),
@@ -66,7 +70,7 @@ const BUCKETS = {
 } as const;
 
 const newestFirst = (a: RetentionCandidate, b: RetentionCandidate): number =>
-  b.madeAtMs - a.madeAtMs || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
+  compareNewestFirst(a, b) || Number(a.id > b.id) - Number(a.id < b.id);
 
 /** Yields the ID and the reason for each rule that keeps one of the archives, which are sorted newest first. */
 function* applyPolicy(
@@ -82,17 +86,32 @@ function* applyPolicy(
     const limit = keep[name] ?? 0;
     const filled = new Set<string>();
     for (const { id, madeAtMs } of archives) {
+      if (filled.size >= limit) break;
       const bucket = toBucket(madeAtMs);
-      if (filled.has(bucket) || filled.size >= limit) continue;
+      if (filled.has(bucket)) continue;
       filled.add(bucket);
       yield [id, `${name} ${filled.size} of ${limit}`];
     }
   }
 }
 
+/**
+ * Lists the archives that the counts of hours, days, weeks and months keep if it is `atMs` now. An archive with a wrong
+ * date opens a period of its own, which must not push out the oldest real one.
+ */
+function listKeptByDate(
+  keep: RetentionPolicy | null,
+  archives: readonly RetentionCandidate[],
+  atMs: number,
+): readonly string[] {
+  const past = archives.filter(({ madeAtMs }) => !isInFuture(madeAtMs, atMs)).sort((a, b) => b.madeAtMs - a.madeAtMs);
+  return [...applyPolicy({ ...keep, last: 0 }, past)].map(([id]) => id);
+}
+
 /** Returns one decision per archive, newest first. */
 export function decideRetention(input: RetentionInput): readonly RetentionDecision[] {
-  const { keep, pins, nowMs } = input;
+  const { keep, pins, nowMs, otherTimesMs = [] } = input;
+  const earliestNowMs = Math.min(nowMs, ...otherTimesMs);
   const archives = [...input.archives].sort(newestFirst);
   const reasons = new Map<string, string[]>(archives.map(({ id }) => [id, []]));
   const addReason = (id: string, reason: string) => reasons.get(id)?.push(reason);
@@ -104,14 +123,17 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
       addReason(archive.id, 'DAMAGED, does not count toward `keep`; delete it with `windlass backups remove`');
   for (const [id, reason] of applyPolicy(keep, counted)) addReason(id, reason);
   for (const { keep: formerKeep, endedAtMs, untilMs } of input.former ?? []) {
-    const existing = untilMs > nowMs ? counted.filter(({ madeAtMs }) => madeAtMs < endedAtMs) : [];
+    const existing = untilMs > earliestNowMs ? counted.filter((archive) => getOrderMs(archive) < endedAtMs) : [];
     for (const [id] of applyPolicy(formerKeep, existing))
       if (reasons.get(id)?.length === 0)
         addReason(id, `kept by the former settings until ${new Date(untilMs).toISOString()}`);
   }
+  for (const atMs of [nowMs, ...otherTimesMs])
+    for (const id of listKeptByDate(keep, counted, atMs))
+      if (reasons.get(id)?.length === 0) addReason(id, 'within `keep` but for a jump of the clock');
   // Keep the newest archive even if every count is zero.
   if (counted[0]) addReason(counted[0].id, 'the newest');
-  const lastDrilled = archives.filter((archive) => archive.verifiedAtMs !== null).sort((a, b) => newestFirst(a, b))[0];
+  const lastDrilled = archives.find((archive) => archive.verifiedAtMs !== null);
   if (lastDrilled) addReason(lastDrilled.id, 'the newest that passed a drill');
   const lastVerified = archives.find((archive) => typeof archive.readAtMs === 'number');
   if (lastVerified) addReason(lastVerified.id, 'the newest that passed verification');
@@ -122,7 +144,7 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
       addReason(archive.id, `the newest that is known to restore database ${service}`);
     const pin = pins.get(archive.id);
     if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
-    if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < SAFETY_RETENTION_MS)
+    if (archive.purpose === 'safety' && earliestNowMs - archive.madeAtMs < SAFETY_RETENTION_MS)
       addReason(archive.id, 'recent safety archive');
   }
   return archives.map(({ id, purpose }) => {

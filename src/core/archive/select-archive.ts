@@ -2,6 +2,7 @@
 import { Fault } from '../fault.ts';
 import { findClosestMatch, formatNameList } from '../spec/suggest.ts';
 import { formatStackId, getNodeName, getProjectName } from '../state/stack-id.ts';
+import { compareNewestFirst, type Ordered } from './order.ts';
 
 export const LATEST = 'latest';
 
@@ -13,6 +14,7 @@ export type SelectableArchive =
       readonly stack: string;
       readonly purpose: string;
       readonly madeAtMs: number;
+      readonly orderMs?: number;
       readonly damagedAtMs?: number | null;
     }
   | { readonly kind: 'group' | 'damaged'; readonly id: string };
@@ -40,12 +42,12 @@ export function selectArchive<Archive extends SelectableArchive>(
   if (byId.length > 1) throw new Fault('USAGE', `archive ID ${name} matches ${byId.length} archives; use more digits`);
   if (byId[0]) return byId[0];
   const owner = name === LATEST ? stack : findOwner(listStacks(archives), name, stack);
-  let newest: { readonly archive: Archive; readonly madeAtMs: number } | null = null;
+  let newest: { readonly archive: Archive; readonly entry: Ordered } | null = null;
   for (const archive of archives) {
     const entry: SelectableArchive = archive;
     if (entry.kind !== 'archive' || entry.purpose === 'safety' || (entry.damagedAtMs ?? null) !== null) continue;
-    if (entry.stack === (owner ?? entry.stack) && (newest === null || entry.madeAtMs > newest.madeAtMs))
-      newest = { archive, madeAtMs: entry.madeAtMs };
+    if (entry.stack === (owner ?? entry.stack) && (newest === null || compareNewestFirst(entry, newest.entry) < 0))
+      newest = { archive, entry };
   }
   return newest?.archive ?? null;
 }

@@ -1,6 +1,7 @@
 // Finds the ways in which a change leaves a stack with less backup coverage.
 
 import { posix } from 'node:path';
+import { KEEP_COUNTS } from '../archive/retention.ts';
 import { listDatabases } from '../databases/declared.ts';
 import { isWithin } from '../paths.ts';
 import { isIncludedInBackup } from '../spec/backup-selection.ts';
@@ -19,7 +20,6 @@ export interface BackedUpStack {
   readonly desired?: Desired | undefined;
 }
 
-const KEEP_COUNTS = ['last', 'daily', 'weekly', 'monthly'] as const;
 const COMPARED_RUNS = 30;
 
 /** A fixed start and time zone keep the result the same from day to day. */

@@ -46,11 +46,12 @@ export function estimateHistory(
       ? { archives: 1, days: 0 }
       : { archives: Math.ceil(UNLIMITED_DAYS / gapDays), days: UNLIMITED_DAYS };
   const gap = gapDays ?? 1;
-  const { last = 0, daily = 0, weekly = 0, monthly = 0 } = keep;
+  const { last = 0, hourly = 0, daily = 0, weekly = 0, monthly = 0 } = keep;
   let [archives, days] = [last, last * gap];
   // Over this many days, the rules so far keep the last archive of every day.
   let denseDays = days;
   for (const [count, period] of [
+    [hourly, 1 / 24],
     [daily, 1],
     [weekly, 7],
     [monthly, 30],
@@ -59,7 +60,7 @@ export function estimateHistory(
     const shared = archives === 0 ? 0 : Math.max(1, Math.floor(denseDays / step));
     archives += Math.max(0, count - shared);
     days = Math.max(days, count * step);
-    if (step === Math.max(gap, 1)) denseDays = days;
+    if (step <= Math.max(gap, 1)) denseDays = days;
   }
   return { archives: Math.max(1, archives), days };
 }

@@ -31,6 +31,7 @@ export type PublishedArchive = ArchiveFacts &
         readonly group: string | null;
         readonly purpose: 'backup' | 'safety';
         readonly madeAtMs: number;
+        readonly orderMs?: number;
         readonly sizeBytes: number;
         readonly blobs: number;
         readonly uncovered?: readonly string[];
@@ -40,6 +41,7 @@ export type PublishedArchive = ArchiveFacts &
         readonly kind: 'group';
         readonly group: string;
         readonly madeAtMs: number;
+        readonly orderMs?: number;
         readonly members: readonly { readonly stack: string; readonly archive: string }[];
       }
     | { readonly kind: 'damaged'; readonly code: string; readonly why: string }

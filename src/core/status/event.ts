@@ -60,6 +60,7 @@ export type EventReason =
   | 'Resumed'
   | 'RetiredMarkFailed'
   | 'RetentionTightened'
+  | 'ClockJumped'
   | 'StatusPublished'
   | 'StatusPublishFailed'
   | 'SafetyArchive'

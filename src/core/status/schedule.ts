@@ -1,6 +1,8 @@
 // Decides what is due, for jobs, backups, drills and image checks. However many runs were missed, only one is due.
 import { Cron } from 'croner';
 import { getErrorMessage } from '../fault.ts';
+import { DISRUPTIVE_BACKOFF, isBackingOff } from './backoff.ts';
+import { isInFuture } from './stored-times.ts';
 
 export interface ZonedSchedule {
   readonly cron: string;
@@ -111,11 +113,32 @@ function readOffsetMs(timeZone: string, atMs: number): number {
 }
 
 /**
+ * Whether waiting for a stored time would stall the schedule, because the clock has been set back since. A step back
+ * over a single scheduled time does not, so that a correction of some hours does not repeat a nightly job.
+ */
+function stallsSchedule(schedule: Schedule, atMs: number, nowMs: number): boolean {
+  if (!isInFuture(atMs, nowMs)) return false;
+  const secondMs = nextRunMs(schedule, nextRunMs(schedule, nowMs) ?? nowMs);
+  return atMs - nowMs >= DAY_MS || (secondMs !== null && secondMs <= atMs);
+}
+
+/**
+ * Returns the time up to which a schedule is done with: the latest of the stored times that does not stall it. If all
+ * of them do, it returns one of those, which makes a run due.
+ */
+export function findLastMs(schedule: Schedule, storedMs: readonly (number | undefined)[], nowMs: number): number {
+  const times = storedMs.filter((atMs): atMs is number => Boolean(atMs));
+  const usable = times.filter((atMs) => !stallsSchedule(schedule, atMs, nowMs));
+  return Math.max(0, ...(usable.length > 0 ? usable : times));
+}
+
+/**
  * Whether a scheduled time has passed since `lastMs`, which is the last run or else when the schedule was first seen.
  */
 export function isDue(schedule: Schedule, lastMs: number, nowMs: number): boolean {
-  // Setting the clock back must not postpone the next run.
-  const next = nextRunMs(schedule, Math.min(lastMs, nowMs));
+  // Nothing tells how long ago the last run really was. The next one replaces the wrong time.
+  if (stallsSchedule(schedule, lastMs, nowMs)) return true;
+  const next = nextRunMs(schedule, lastMs);
   return next !== null && next <= nowMs;
 }
 
@@ -144,9 +167,9 @@ export interface ScheduleVerdict {
 /** The one rule that says whether a backup, a drill or a job is due, and whether it is overdue. */
 export function judgeSchedule(schedule: Schedule, nowMs: number, progress: ScheduleProgress): ScheduleVerdict {
   const { lastMs, durationMs, retryAtMs = 0, triedAtMs = 0, isUnderWay } = progress;
-  const missedMs = findMissedRun(schedule, Math.max(lastMs, triedAtMs), durationMs, nowMs);
+  const missedMs = findMissedRun(schedule, findLastMs(schedule, [lastMs, triedAtMs], nowMs), durationMs, nowMs);
   return {
-    isDue: isDue(schedule, lastMs, nowMs) && retryAtMs <= nowMs,
+    isDue: isDue(schedule, lastMs, nowMs) && !isBackingOff(retryAtMs, nowMs, DISRUPTIVE_BACKOFF),
     overdueSinceMs: missedMs === null || isUnderWay() ? null : missedMs,
   };
 }

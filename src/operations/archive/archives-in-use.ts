@@ -4,6 +4,7 @@ import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
 import { listOperationArchives } from '../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** Maps the ID of each archive that is in use to a description of that use. */
@@ -25,7 +26,7 @@ export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, strin
   for (const { id, archive, endedAtMs } of state.request.clones.list())
     if (endedAtMs === 0 && archive !== null && !isRequestFinished(deps, id)) needed.set(archive, `the request ${id}`);
   for (const { group, sinceMs, archives } of state.archive.groupBackups.list())
-    if (deps.clock.nowMs() - sinceMs < GROUP_BACKUP_EXPIRY_MS)
+    if (readEarliestNowMs(deps) - sinceMs < GROUP_BACKUP_EXPIRY_MS)
       for (const archive of archives) needed.set(archive, `the backup of the group ${group}`);
   // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
   // start.

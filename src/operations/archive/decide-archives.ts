@@ -4,6 +4,7 @@
 import { findLastGoodArchives } from '../../core/archive/last-good.ts';
 import { findLastBeforeLoss } from '../../core/archive/lost-data.ts';
 import { type Manifest, readManifest } from '../../core/archive/manifest.ts';
+import { markOrder } from '../../core/archive/order.ts';
 import {
   decideRetention,
   type RetentionCandidate,
@@ -14,6 +15,7 @@ import { asFault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { listDumpProofs } from '../../state/dump-proofs.ts';
+import { readOtherTimes } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findDamage } from './verification-records.ts';
 
@@ -26,7 +28,7 @@ export interface StoredArchive {
   readonly replica: string | undefined;
 }
 
-interface Rules extends Omit<RetentionInput, 'archives'> {
+interface Rules extends Omit<RetentionInput, 'archives' | 'otherTimesMs'> {
   /** Also keeps the archives of other controllers whose keys are trusted, and does not count them. */
   readonly sparesOthers: boolean;
 }
@@ -36,11 +38,12 @@ interface Rules extends Omit<RetentionInput, 'archives'> {
  * because the controller's state may have been lost together with the data.
  */
 export async function decideArchives(
-  { state }: Dependencies,
+  deps: Dependencies,
   keys: Pick<ArchiveBackend, 'sign' | 'check'>,
   stored: readonly StoredArchive[],
   { sparesOthers, ...rules }: Rules,
 ): Promise<readonly RetentionDecision[]> {
+  const { state } = deps;
   const candidates: RetentionCandidate[] = [];
   const backups: (Manifest & { readonly id: string })[] = [];
   const foreign: RetentionDecision[] = [];
@@ -48,9 +51,9 @@ export async function decideArchives(
     void foreign.push({ id, isKept: true, why: [`signed by ${signer}, does not count toward \`keep\``] });
   const ownKey = sparesOthers ? getOwnKey(keys) : null;
   for (const { archive, store, replica } of stored) {
-    const { id, madeAtMs, purpose } = archive;
+    const { id, madeAtMs, orderMs, purpose } = archive;
     try {
-      const { bytes, signature } = await store.manifest(id);
+      const { bytes, signature } = await store.manifest(id, 'cached');
       const signer = keys.check(bytes, signature);
       if (ownKey !== null && signer !== ownKey) {
         spare(id, 'another controller');
@@ -59,8 +62,9 @@ export async function decideArchives(
       const read = readManifest(bytes);
       const isDamaged = findDamage(state, id, replica) !== null;
       const [verifiedAtMs, readAtMs] = [state.archive.drilledAtMs.get(id), state.archive.verifiedAtMs.get(id)];
-      candidates.push({ id, madeAtMs, purpose, verifiedAtMs, readAtMs, isDamaged });
-      if (read.kind === 'archive' && purpose === 'backup' && !isDamaged) backups.push({ id, ...read.manifest });
+      candidates.push({ id, madeAtMs, orderMs, purpose, verifiedAtMs, readAtMs, isDamaged });
+      if (read.kind === 'archive' && purpose === 'backup' && !isDamaged)
+        backups.push({ id, ...read.manifest, ...markOrder(archive) });
     } catch (error) {
       const { code } = asFault(error, 'ARCHIVE_FAILED');
       if (code === 'ARCHIVE_UNTRUSTED') spare(id, 'a key that this controller does not trust');
@@ -76,7 +80,7 @@ export async function decideArchives(
     loss: losses.get(candidate.id),
     lastGoodOf: lastGood?.get(candidate.id),
   }));
-  return [...decideRetention({ ...rules, archives }), ...foreign];
+  return [...decideRetention({ ...rules, archives, otherTimesMs: readOtherTimes(deps) }), ...foreign];
 }
 
 /** Finds this controller's signing key by signing an empty message, because a signature names the key that made it. */

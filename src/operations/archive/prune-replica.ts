@@ -4,6 +4,7 @@
 import { canonicalText } from '../../core/archive/canonical-json.ts';
 import { asFault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
+import { hasElapsed, isInFuture } from '../../core/status/stored-times.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { toCopyId } from '../../state/store-memory.ts';
@@ -32,9 +33,14 @@ export async function pruneReplicaIfDue(
   const atMs = clock.nowMs();
   const last = state.archive.replicaPrunes.get(name);
   const isCurrent =
-    last !== null && atMs - last.fullAtMs < FULL_PRUNE_MS && canonicalText(last.keep) === canonicalText(keep);
-  const isNewCopy = (id: string): boolean =>
-    (state.archive.replicaCopies.get(toCopyId(name, id)) ?? Number.NEGATIVE_INFINITY) >= (last?.atMs ?? 0);
+    last !== null &&
+    !hasElapsed(last.fullAtMs, FULL_PRUNE_MS, atMs) &&
+    !isInFuture(last.atMs, atMs) &&
+    canonicalText(last.keep) === canonicalText(keep);
+  const isNewCopy = (id: string): boolean => {
+    const copiedAtMs = state.archive.replicaCopies.get(toCopyId(name, id));
+    return copiedAtMs !== null && copiedAtMs >= (last?.atMs ?? 0) && !isInFuture(copiedAtMs, atMs);
+  };
   const stacks = new Set(main.flatMap((entry) => (entry.kind === 'archive' && isNewCopy(entry.id) ? entry.stack : [])));
   if (isCurrent && (last.failure || stacks.size === 0)) return;
   const record = { keep, atMs, fullAtMs: isCurrent ? last.fullAtMs : atMs };

@@ -5,8 +5,10 @@ import { changeRetention, GRACE_PERIOD_MS } from '../../core/archive/retention-c
 import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import { formatInstant } from '../../core/spec/kinds/request.ts';
 import { toZonedSchedule } from '../../core/status/schedule.ts';
+import { getHighestOrderMs } from '../../state/archive-order.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { toCopyId } from '../../state/store-memory.ts';
+import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasOwnRetention, recordReplicaRetention } from './replica-retention.ts';
 
@@ -22,7 +24,10 @@ export function recordRetention(deps: Dependencies, stack: string, settings: Bac
   const history = state.archive.retention.get(stack);
   const next = schedule === undefined || keep === undefined ? null : { schedule: toZonedSchedule(schedule).cron, keep };
   if (history !== null && canonicalText(history.current) === canonicalText(next)) return;
-  const { isTighter, ...changed } = changeRetention(history, next, clock.nowMs());
+  const { isTighter, ...changed } = changeRetention(history, next, clock.nowMs(), {
+    earliestNowMs: readEarliestNowMs(deps),
+    highestOrderMs: getHighestOrderMs(state),
+  });
   // The event comes first, so that a crash repeats it instead of losing it.
   if (isTighter && history !== null && state.stack.lastBackups.get(stack) !== null) {
     const until = formatInstant(Math.floor((clock.nowMs() + GRACE_PERIOD_MS) / 1000) * 1000);

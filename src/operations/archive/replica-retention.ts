@@ -10,10 +10,12 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { toZonedSchedule } from '../../core/status/schedule.ts';
 import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { getHighestOrderMs } from '../../state/archive-order.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { State } from '../../state/state.ts';
 import { toCopyId } from '../../state/store-memory.ts';
 import { isDeclared } from '../../state/undeclared-stacks.ts';
+import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnrestoredHold } from '../reconcile/request-holds.ts';
 import { findArchivesInUse } from './archives-in-use.ts';
@@ -54,7 +56,8 @@ export async function findWantedCopies(
   { main, copies }: Listings,
 ): Promise<ReadonlySet<string>> {
   const inMain = selectStack(main, stack).filter(({ id }) => findDamage(deps.state, id) === null);
-  const onlyCopies = selectStack(copies, stack).filter(({ id }) => !inMain.some((archive) => archive.id === id));
+  const intactIds = new Set(inMain.map(({ id }) => id));
+  const onlyCopies = selectStack(copies, stack).filter(({ id }) => !intactIds.has(id));
   const stored = [
     ...inMain.map((archive) => ({ archive, store: archives.own ?? archives.store, replica: undefined })),
     ...onlyCopies.map((archive) => ({ archive, store: replica.store, replica: replica.name })),
@@ -63,7 +66,7 @@ export async function findWantedCopies(
   const decisions = await decideArchives(deps, archives, stored, rules);
   // An archive that is damaged in the main store is always wanted: the replica's copy may be all that is left, and a
   // failure to copy the archive must be reported.
-  const damaged = selectStack(main, stack).filter((archive) => !inMain.includes(archive));
+  const damaged = selectStack(main, stack).filter(({ id }) => !intactIds.has(id));
   return new Set([...decisions.filter(({ isKept }) => isKept), ...damaged].map(({ id }) => id));
 }
 
@@ -142,7 +145,10 @@ export function recordReplicaRetention(
   if (history !== null && canonicalText(history.current) === canonicalText(next)) return history.former;
   const started = history?.current?.schedule === UNKNOWN_SCHEDULE ? history.current : null;
   const previous = started ? { current: { ...started, schedule: next.schedule }, former: [] } : history;
-  const { isTighter, ...changed } = changeRetention(previous, next, clock.nowMs());
+  const { isTighter, ...changed } = changeRetention(previous, next, clock.nowMs(), {
+    earliestNowMs: readEarliestNowMs(deps),
+    highestOrderMs: getHighestOrderMs(state),
+  });
   // A change of the schedule alone is announced for the main store. The event comes first, so that no crash loses it.
   if (isTighter && canonicalText(history?.current?.keep ?? null) !== canonicalText(keep)) {
     const until = formatInstant(Math.floor((clock.nowMs() + GRACE_PERIOD_MS) / 1000) * 1000);

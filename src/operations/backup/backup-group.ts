@@ -1,7 +1,8 @@
 // Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
 
-import { encodeGroup } from '../../core/archive/manifest.ts';
+import { dateManifest, encodeGroup, type GroupManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
+import { takeNextOrder } from '../../state/archive-order.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { type BackupResult, GROUP_BACKUP_EXPIRY_MS, type GroupBackupProgress } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
@@ -50,10 +51,9 @@ export async function backupGroup(
       const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };
       state.archive.groupBackups.put(runId, progress);
     }
-    const { bytes } = encodeGroup({
+    const manifest: Omit<GroupManifest, 'madeAtMs'> = {
       format: 'windlass-group',
       version: 1,
-      madeAtMs: clock.nowMs(),
       group,
       members: members.map(({ stack, archive }) => ({ stack, archive })),
       edges: stacks.flatMap((consumer) =>
@@ -64,7 +64,8 @@ export async function backupGroup(
         })),
       ),
       windlass: settings.version,
-    });
+    };
+    const { bytes } = encodeGroup(dateManifest(manifest, takeNextOrder(ctx.deps)));
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
     return { archive, members, ...(members.some(({ partial }) => partial) ? { partial: true } : {}) };
   } finally {

@@ -5,12 +5,14 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import {
   describeSchedule,
+  findLastMs,
   isSameSchedule,
   judgeSchedule,
   type Schedule,
   type ScheduleStatus,
   type ScheduleVerdict,
 } from '../../core/status/schedule.ts';
+import { isInFuture } from '../../core/status/stored-times.ts';
 import { listActivities } from '../../state/activities.ts';
 import { findInInventory, isInInventory } from '../../state/inventory.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
@@ -70,8 +72,9 @@ export function recordBackupSchedule({ state, clock }: Dependencies, name: strin
   const hasArchive = lastBackups.get(name) !== null;
   if (schedule !== null && !stored && !hasArchive && first === null) firstBackups.put(name, 'wanted');
   if (first !== null && (hasArchive || (schedule === null && stored))) firstBackups.delete(name);
-  if (schedule !== null && !(stored && isSameSchedule(stored.schedule, schedule)))
-    backupSchedules.put(name, { ...stored, schedule, sinceMs: stored?.sinceMs ?? clock.nowMs() });
+  const sinceMs = stored && !isInFuture(stored.sinceMs, clock.nowMs()) ? stored.sinceMs : clock.nowMs();
+  if (schedule !== null && !(stored?.sinceMs === sinceMs && isSameSchedule(stored.schedule, schedule)))
+    backupSchedules.put(name, { ...stored, schedule, sinceMs });
   if (schedule !== null || !stored) return;
   backupSchedules.delete(name);
   backupFailures.delete(name);
@@ -82,7 +85,7 @@ function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSche
   const { state, clock } = deps;
   const last = state.stack.lastBackups.get(name);
   return judgeSchedule(stored.schedule, clock.nowMs(), {
-    lastMs: Math.max(last?.atMs ?? stored.sinceMs, stored.skipsUntilMs ?? 0),
+    lastMs: findLastMs(stored.schedule, [last?.atMs ?? stored.sinceMs, stored.skipsUntilMs], clock.nowMs()),
     durationMs: last?.durationMs ?? 0,
     retryAtMs: state.stack.backupFailures.get(name)?.nextMs ?? 0,
     // A backup that is running is not overdue, and the first one may take hours.

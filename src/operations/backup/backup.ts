@@ -8,6 +8,7 @@ import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
+import { isMainOrderKnown, recordFormerOrder, takeNextOrder } from '../../state/archive-order.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
@@ -102,6 +103,9 @@ async function runBackup(
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
   const waits = new StoreWaits(clock, signal);
   await waits.waitFor(probeMainStore(ctx.deps));
+  recordFormerOrder(ctx.deps);
+  // A listing records the order of the store's archives, which the new one must follow.
+  if (ctx.deps.archives && !isMainOrderKnown(state)) await waits.waitFor(getMainStore(ctx.deps.archives).list());
   if (!options.isNested)
     await retryWithRoom(ctx, stack, options, () => waits.waitFor(probeRepository(ctx, subject.stack, signal)));
   const restartFaults: Fault[] = [];
@@ -148,7 +152,8 @@ async function runBackup(
       );
   // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
   if (purpose === 'backup') {
-    const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
+    const { madeAtMs: atMs, ...order } = takeNextOrder(ctx.deps);
+    const last: LastBackup = { ...result, atMs, ...order, durationMs: Math.max(0, atMs - startedAtMs) };
     const other = state.stack.lastBackups.get(stack);
     // A deploy may have taken a newer backup while this one was being stored.
     const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
@@ -158,7 +163,7 @@ async function runBackup(
     if (attempt?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE' && !attempt.isCancelled)
       resetOneShotAttempts(ctx.deps, stack);
   }
-  state.archive.backupDurationMs.put(result.archive, clock.nowMs() - startedAtMs);
+  state.archive.backupDurationMs.put(result.archive, Math.max(0, clock.nowMs() - startedAtMs));
   for (const { code, message, data } of restartFaults) {
     const summary = `archive ${result.archive} is complete, but after the backup ${message}`;
     // The enclosing deploy or restore replaces these containers, and may be what repairs them.

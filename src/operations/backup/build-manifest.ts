@@ -6,6 +6,7 @@ import { toDataKey } from '../../core/archive/lost-data.ts';
 import {
   chooseManifestVersion,
   type DatabaseRecord,
+  dateManifest,
   type Manifest,
   type ManifestVar,
 } from '../../core/archive/manifest.ts';
@@ -20,6 +21,7 @@ import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
 import { chooseBootMode } from '../../core/spec/restore-boot.ts';
 import { resolveVarValue } from '../../core/spec/validate/app-vars.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
+import { takeNextOrder } from '../../state/archive-order.ts';
 import { findLastRestore } from '../../state/last-restore.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
@@ -58,7 +60,7 @@ export async function prepareManifest(
   },
 ): Promise<(records: readonly PayloadRecord[], project: StoredProject) => Manifest> {
   const { deps } = ctx;
-  const { clock, settings } = deps;
+  const { settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
   const { writer, capture, databases, caveats } = contents;
@@ -92,14 +94,13 @@ export async function prepareManifest(
   const declaration = await describeDeclaration(deps, subject, contents.sealed.size > 0);
   const origin = await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double' && !hasReplay);
   const vault = await sealVaultValues(deps, subject, writer.put);
-  const madeAtMs = clock.nowMs();
-  return (records, project) => ({
+  const date = takeNextOrder(deps);
+  const describe = (records: readonly PayloadRecord[], project: StoredProject): Omit<Manifest, 'madeAtMs'> => ({
     format: 'windlass-archive',
     version: chooseManifestVersion(records, hasReplay, {
       hasCaveats: caveats.length > 0,
       hasUnfinishedDeploy: Boolean(unfinishedDeploy),
     }),
-    madeAtMs,
     stack: stack.name,
     payloads: [...records],
     purpose: contents.purpose,
@@ -140,6 +141,7 @@ export async function prepareManifest(
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
   });
+  return (records, project) => dateManifest(describe(records, project), date);
 }
 
 /** The fields from which a restore writes the Stack document. */

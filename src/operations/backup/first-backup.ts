@@ -2,7 +2,9 @@
 
 import { ignoreFault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { DISRUPTIVE_BACKOFF, isBackingOff } from '../../core/status/backoff.ts';
 import { checkDeployWindows, selectWindows } from '../../core/status/deploy-window.ts';
+import { isInFuture } from '../../core/status/stored-times.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore } from '../archive/store-presence.ts';
@@ -26,9 +28,11 @@ export function isFirstBackupDue(deps: Dependencies, stack: LoadedStack): boolea
   const applied = store.applied(name);
   if (!schedule || !applied || !state.stack.backupNeeds.get(name)?.hasData) return false;
   const nowMs = clock.nowMs();
-  if (nowMs < Math.max(schedule.sinceMs, applied.atMs) + (stack.firstBackupAfterMs ?? SETTLE_MS)) return false;
+  const deployedAtMs = isInFuture(applied.atMs, nowMs) ? 0 : applied.atMs;
+  if (nowMs < Math.max(schedule.sinceMs, deployedAtMs) + (stack.firstBackupAfterMs ?? SETTLE_MS)) return false;
   const failing = state.stack.backupFailures.get(name);
-  if (failing && (failing.failures >= MAX_ATTEMPTS || nowMs < failing.nextMs)) return false;
+  if (failing && (failing.failures >= MAX_ATTEMPTS || isBackingOff(failing.nextMs, nowMs, DISRUPTIVE_BACKOFF)))
+    return false;
   // The data that a restore is about to replace must not become the stack's latest archive.
   if (state.request.awaitedStacks.list().some((targets) => targets.includes(name))) return false;
   if (selectActiveHold(stack, store.holds(name), nowMs)?.kind === 'suspended') return false;

@@ -1,5 +1,7 @@
 // Reserves a stack for the urgent work, such as a rollback, that has cancelled a backup, so that no new backup starts
 // before that work does.
+
+import { isWaiting } from '../../core/status/stored-times.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** The reservation expires, because the process that wanted the stack may have been killed. */
@@ -9,7 +11,7 @@ export const reserveRemedyTurn = ({ state, clock }: Dependencies, stack: string)
   state.activity.remedyTurns.put(stack, clock.nowMs() + TURN_MS, 'soon');
 
 export const hasRemedyTurn = ({ state, clock }: Dependencies, stack: string): boolean =>
-  (state.activity.remedyTurns.get(stack) ?? 0) > clock.nowMs();
+  isWaiting(state.activity.remedyTurns.get(stack) ?? 0, TURN_MS, clock.nowMs());
 
 /** Ends the reservation. Call this under the stack's lease, which keeps backups out from then on. */
 export function endRemedyTurn({ state }: Dependencies, stack: string): void {

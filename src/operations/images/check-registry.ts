@@ -10,6 +10,7 @@ import type { DesiredService } from '../../core/state/desired.ts';
 import type { ImagePin, RegistryUpdate } from '../../core/state/image-pin.ts';
 import { readPlatform } from '../../core/state/service-fields.ts';
 import { isDue } from '../../core/status/schedule.ts';
+import { hasElapsed } from '../../core/status/stored-times.ts';
 import { createDigestPin } from '../../core/swarm/images.ts';
 import type { OperationContext } from '../context.ts';
 import { pullImage } from './fetched-images.ts';
@@ -44,7 +45,8 @@ export function isImageCheckDue({ deps }: OperationContext, { name, imageSchedul
   if (!last) checks.put(name, { checkedAtMs: nowMs, updates: {}, failing: [] });
   if (!last) return false;
   return (
-    isDue(imageSchedule, last.checkedAtMs, nowMs) || (last.failing.length > 0 && nowMs - last.checkedAtMs >= RETRY_MS)
+    isDue(imageSchedule, last.checkedAtMs, nowMs) ||
+    (last.failing.length > 0 && hasElapsed(last.checkedAtMs, RETRY_MS, nowMs))
   );
 }
 

@@ -1,7 +1,7 @@
 // Decides when a job is due or paused, and reports its status from the stored state.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied, AppliedJob } from '../../core/state/applied.ts';
-import { describeSchedule, judgeSchedule, type ScheduleStatus } from '../../core/status/schedule.ts';
+import { describeSchedule, findLastMs, judgeSchedule, type ScheduleStatus } from '../../core/status/schedule.ts';
 import { isLocked } from '../../state/leases.ts';
 import { type FinishedJob, type JobPause, type JobRecord, toJobId } from '../../state/records/job.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -23,12 +23,6 @@ export interface JobStatus extends ScheduleStatus {
   readonly failing: NonNullable<JobRecord['failing']> | null;
   readonly succeededAtMs: number | null;
 }
-
-/**
- * A stored time that lies further in the future is ignored. It comes from a clock that was wrong, and would stop the
- * schedule until then.
- */
-const MAX_AHEAD_MS = 86_400_000;
 
 /**
  * Lists the deployed jobs with `manual` or `schedule`, and any other that is running. It works without a controller.
@@ -56,14 +50,14 @@ export function getJobStatus(
   const { slotMs = 0, running, last = null, failing = null, succeededAtMs = null } = jobs.get(id) ?? {};
   const pause = jobPauses.get(id);
   const pausedBy = schedule ? (findStoredPause(deps, applied) ?? pause?.reason ?? null) : null;
-  const lastMs = Math.max(0, ...[sinceMs, slotMs, pause?.skipsUntilMs ?? 0].filter((ms) => ms < nowMs + MAX_AHEAD_MS));
+  const storedMs = [sinceMs, slotMs, pause?.skipsUntilMs];
   const active = pausedBy === null ? schedule : undefined;
   // A scheduled run is not overdue while it waits for the previous run, or for a deploy or backup.
   const isUnderWay = (): boolean =>
     (running && nowMs < running.deadlineMs && isLocked(deps, id)) || isLocked(deps, applied.stack);
   const durationMs = last ? last.endedAtMs - last.startedAtMs : 0;
   const { isDue, overdueSinceMs } = active
-    ? judgeSchedule(active, nowMs, { lastMs, durationMs, isUnderWay })
+    ? judgeSchedule(active, nowMs, { lastMs: findLastMs(active, storedMs, nowMs), durationMs, isUnderWay })
     : { isDue: false, overdueSinceMs: null };
   const result = failing ? 'failing' : succeededAtMs === null ? 'pending' : 'ok';
   return {

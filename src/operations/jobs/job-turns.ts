@@ -1,5 +1,7 @@
 // Keeps frequent jobs from starving other work. Work that waits for a stack's jobs reserves a turn, and then goes
 // before their next scheduled runs.
+
+import { isWaiting } from '../../core/status/stored-times.ts';
 import { toJobId } from '../../state/records/job.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listRunningJobs } from '../guards/blocking-states.ts';
@@ -43,7 +45,9 @@ export const isDeployWaiting = ({ store }: Dependencies, stack: string): boolean
 export function mustYieldTurn(deps: Dependencies, stack: string, job: string): boolean {
   const { state, clock } = deps;
   const nowMs = clock.nowMs();
-  const isReserved = state.stack.jobWaiters.list(`${stack}/`).some((untilMs) => untilMs > nowMs);
+  const isReserved = state.stack.jobWaiters
+    .list(`${stack}/`)
+    .some((untilMs) => isWaiting(untilMs, TURN_MS.request, nowMs));
   if (!isReserved && !isDeployWaiting(deps, stack)) return false;
   const last = state.stack.jobs.get(toJobId(stack, job))?.last;
   const expectedMs = last ? last.endedAtMs - last.startedAtMs : 0;

@@ -1,5 +1,6 @@
 // Finds the replicas that should have a stack's last archive by now, and do not. It contacts no store.
 
+import { hasElapsed, isInFuture } from '../../core/status/stored-times.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { LastBackup } from '../../state/records/backup.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
@@ -22,7 +23,7 @@ export function listLaggingReplicas(
     if (state.archive.replicaCopies.get(id) !== null) return [];
     const sinceMs = findFirstUncopiedMs(deps, stack, replica) ?? last.atMs;
     const isCopying = state.controller.heartbeat.get() !== null && state.archive.replicaFailures.get(replica) === null;
-    return isCopying && clock.nowMs() - sinceMs < GRACE_MS ? [] : { replica, sinceMs };
+    return isCopying && !hasElapsed(sinceMs, GRACE_MS, clock.nowMs()) ? [] : { replica, sinceMs };
   });
 }
 
@@ -30,12 +31,19 @@ export function listLaggingReplicas(
  * Returns when the oldest backup that the replica has yet to catch up with ended. The age of the last archive would not
  * do: with frequent backups it is always young, however long the replica has been stuck.
  */
-function findFirstUncopiedMs({ state, store }: Dependencies, stack: string, replica: string): number | undefined {
+function findFirstUncopiedMs(
+  { state, store, clock }: Dependencies,
+  stack: string,
+  replica: string,
+): number | undefined {
   const completeAtMs = state.archive.replicatedAtMs.get(replica) ?? 0;
   const copied = new Set(listKnownCopies(state, replica).map(formatBackupRunMessage));
   const backups = store
     .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
-    .filter(({ operation, endedAtMs }) => operation === 'backup' && endedAtMs > completeAtMs);
+    .filter(
+      ({ operation, endedAtMs }) =>
+        operation === 'backup' && endedAtMs > completeAtMs && !isInFuture(endedAtMs, clock.nowMs()),
+    );
   const newestCopy = backups.findIndex(({ message }) => copied.has(message));
   return (newestCopy < 0 ? backups : backups.slice(0, newestCopy)).at(-1)?.endedAtMs;
 }

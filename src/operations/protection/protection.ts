@@ -3,6 +3,7 @@
 
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { isInFuture } from '../../core/status/stored-times.ts';
 import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { BackupNeeds } from '../../state/records/backup.ts';
@@ -24,6 +25,7 @@ const WARNING_KINDS = [
   'never',
   'pending',
   'stale',
+  'misdated',
   'partial',
   'unproven',
   'drill-overdue',
@@ -118,7 +120,7 @@ function* listScheduleWarnings(stack: string, backup: BackupStatus | null): Gene
 }
 
 function* listDrillWarnings(deps: Dependencies, stack: string): Generator<ProtectionWarning> {
-  const { last, overdueSinceMs } = getDrillStatus({ deps }, stack) ?? {};
+  const { last, schedule, overdueSinceMs } = getDrillStatus({ deps }, stack) ?? {};
   const command = `run \`windlass backups drill ${stack}\``;
   if (last?.outcome === 'failed')
     yield {
@@ -126,6 +128,12 @@ function* listDrillWarnings(deps: Dependencies, stack: string): Generator<Protec
       message: `the last restore drill failed: ${last.message}`,
       help: `fix the cause, then back up and ${command}`,
       sinceMs: last.atMs,
+    };
+  else if (last && schedule && isInFuture(last.atMs, deps.clock.nowMs()))
+    yield {
+      kind: 'misdated',
+      message: `the last restore drill is dated in the future, ${new Date(last.atMs).toISOString()}`,
+      help: `check the host's clock, then ${command}`,
     };
   else if (overdueSinceMs)
     yield {
@@ -162,6 +170,12 @@ function* listArchiveWarnings(
   if (backup?.state === 'pending')
     yield { kind: 'pending', message: 'the data has no archive until the first scheduled backup', help: backUp };
   if (!last) return;
+  if (isInFuture(last.atMs, clock.nowMs()))
+    yield {
+      kind: 'misdated',
+      message: `the last archive is dated in the future, ${new Date(last.atMs).toISOString()}, so its age is unknown`,
+      help: `check the host's clock, then ${backUp}`,
+    };
   if (!schedule && clock.nowMs() - last.atMs > MAX_UNSCHEDULED_AGE_MS)
     yield { kind: 'stale', message: 'the last archive is over a week old, and no backups are scheduled', help: setUp };
   const damagedAtMs = state.archive.damagedAtMs.get(last.archive);

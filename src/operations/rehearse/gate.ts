@@ -1,11 +1,14 @@
 // Gives a deploy the result of its update's rehearsal. It takes the backups that are missing for it, and reuses an earlier
 // result where that still holds.
 import type { Manifest } from '../../core/archive/manifest.ts';
+import { getOrderMs } from '../../core/archive/order.ts';
 import { holdsData } from '../../core/archive/partial.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isCircumstance } from '../../core/status/circumstance.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { isInFuture } from '../../core/status/stored-times.ts';
 import { listDumpProblems } from '../../state/dump-proofs.ts';
+import { getRestoreOrderMs } from '../../state/last-restore.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
@@ -43,7 +46,9 @@ export const createRehearseAction =
     // An archive from this deploy counts as current even with an empty folder, which a service may empty whenever it
     // stops.
     const isFresh = (name: string, { madeAtMs }: Manifest): boolean =>
-      renewed.has(name) || madeAtMs > (ctx.deps.store.attempt(stack)?.startedAtMs ?? Infinity);
+      renewed.has(name) ||
+      (madeAtMs > (ctx.deps.store.attempt(stack)?.startedAtMs ?? Infinity) &&
+        !isInFuture(madeAtMs, ctx.deps.clock.nowMs()));
     // The backup after a failed replay takes the server's files, so it helps however new the archive is.
     const hasFailedDump = (name: string): boolean =>
       listDumpProblems(ctx.deps.state, name).some(({ kind }) => kind === 'failed');
@@ -112,10 +117,8 @@ async function lacksUsableArchive(
   const { id, manifest } = archive;
   const isReplaced = ctx.deps.state.request.restores
     .list()
-    .some(
-      ({ plan, phase, endedAtMs }) =>
-        plan.target === stack && phase === 'done' && endedAtMs > manifest.madeAtMs && plan.archive !== id,
-    );
+    .filter((restore) => getRestoreOrderMs(restore) > getOrderMs(manifest))
+    .some(({ plan, phase }) => plan.target === stack && phase === 'done' && plan.archive !== id);
   if (isReplaced) return true;
   const { missing, filledSince, live } = await compareData(ctx, { stack, manifest }, signal);
   if (filledSince.length > 0 && !isFresh(stack, manifest)) return true;

@@ -4,6 +4,7 @@
 import { asFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { type DataLocation, describeLocation, getLocationName } from '../../ports/data-mover.ts';
+import { takeNextOrder } from '../../state/archive-order.ts';
 import { GENERATION_FOLDER, putRetainedData } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
@@ -48,7 +49,8 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
     message: `from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
     revision: plan.commit,
   });
-  journal.save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
+  const { madeAtMs: endedAtMs, ...order } = takeNextOrder(journal.ctx.deps);
+  journal.save({ phase: 'done', endedAtMs, ...order, vaultBefore: null });
 }
 
 export async function endSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {

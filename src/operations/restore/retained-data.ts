@@ -12,6 +12,7 @@ import type { RetainedData } from '../../state/records/volume.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { State } from '../../state/state.ts';
 import { findUnfinishedRestore, listDueSafetyArchives } from '../../state/unfinished-restores.ts';
+import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasEnded, isTaskContainer, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
@@ -100,12 +101,13 @@ export async function removeDataFolder(
  * for a retry.
  */
 export async function removeExpiredData(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  const { state, clock, payloads, engine: runtime } = ctx.deps;
-  releaseSafetyArchives(state, clock.nowMs());
-  deleteExpiredRecords(state, clock.nowMs());
+  const { state, payloads, engine: runtime } = ctx.deps;
+  const nowMs = readEarliestNowMs(ctx.deps);
+  releaseSafetyArchives(state, nowMs);
+  deleteExpiredRecords(state, nowMs);
   const expired = state.volume.retained
     .list()
-    .filter(({ stack, untilMs }) => getNodeName(stack) === ctx.node.name && untilMs <= clock.nowMs());
+    .filter(({ stack, untilMs }) => getNodeName(stack) === ctx.node.name && untilMs <= nowMs);
   if (expired.length === 0 || payloads === null) return [];
   const { containers } = (await ctx.observer.observe('known')).observed;
   const removed: string[] = [];

@@ -54,11 +54,11 @@ export class BackupStore {
     return [...known.values()].sort((a, b) => compareRanks(b, a));
   }
 
-  /** Returns the same entries as `list`, but reuses the last ones while the store's manifests are unchanged. */
+  /** Like `list`, but reuses the last entries unless a probe or the backup of a successor may have arrived. */
   async listIfChanged(): Promise<readonly BackupEntry[]> {
-    if (this.place.markManifests === null) return await this.list();
+    if (this.place.changes === null) return await this.list();
     // The mark is read first, so that an entry that arrives during the listing changes the next mark.
-    const mark = await this.place.markManifests();
+    const mark = await this.place.changes.read();
     if (this.#lastCheck?.mark === mark) return this.#lastCheck.entries;
     const entries = await this.list();
     this.#lastCheck = { mark, entries };
@@ -66,7 +66,7 @@ export class BackupStore {
   }
 
   async #readEntry(id: string): Promise<BackupEntry | null> {
-    const stored = await this.place.store.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING'));
+    const stored = await this.place.store.manifest(id, 'cached').catch(ignoreCodes('ARCHIVE_MISSING'));
     if (stored === null || !this.#seal.isAuthentic(stored.bytes, stored.signature)) return null;
     return parseEntry(this.#controller, stored.bytes);
   }
@@ -87,7 +87,12 @@ export class BackupStore {
     try {
       const bytes = encodeEntry(this.#controller, { ...rank, blob });
       const entry = { ...rank, blob, id: await store.putManifest(bytes, this.#seal.sign(bytes)) };
+      const generations = new Set(this.#known.values().map(({ generation }) => generation));
+      const isRoutine = blob !== null && generations.size === 1 && generations.has(rank.generation);
+      // A controller on another host must notice a probe, and the backups of its successor.
+      if (!isRoutine) await this.place.changes?.send();
       this.#known.set(entry.id, entry);
+      this.#lastCheck = null;
       return entry;
     } finally {
       if (blob) await store.release([blob.digest]).catch(() => {});

@@ -1,7 +1,7 @@
 // Finds the trusted archive that is closest to each stack's last state, in whichever store has it.
 
 import type { DataOrigin } from '../../core/archive/last-state.ts';
-import { rankArchives } from '../../core/archive/last-state.ts';
+import { followsRestore, rankArchives } from '../../core/archive/last-state.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
@@ -66,12 +66,13 @@ export async function findLatestArchives(
   for (const stack of new Set([...backups.map(({ stack }) => stack), ...restores.keys()])) {
     const restore = restores.get(stack);
     const origin = restore && toDataOrigin(restore);
-    for (const { id, partial, store, replica, madeAtMs } of rankArchives(backups, stack, origin)) {
+    for (const backup of rankArchives(backups, stack, origin)) {
+      const { id, partial, store, replica } = backup;
       const { damagedAtMs, copyDamagedAtMs } = state.archive;
       if ((replica === undefined ? damagedAtMs.get(id) : copyDamagedAtMs.get(toCopyId(replica, id))) !== null) continue;
       const read = await readArchive({ ...archives, store }, id).catch(ignoreCodes('ARCHIVE_UNTRUSTED'));
       if (!read) continue;
-      const since = origin && madeAtMs < origin.restoredAtMs && { origin };
+      const since = origin && !followsRestore(backup, origin) && { origin };
       latest.set(stack, { id, manifest: read.manifest, isPartial: partial === true, ...since });
       break;
     }

@@ -29,12 +29,12 @@ import {
 } from './collect-setup.ts';
 
 /** A running controller backs itself up this often without a change, so an older backup shows that it is gone. */
-export const REFRESH_MS = 6 * 3600_000;
+export const REFRESH_MS = 12 * 3600_000;
 /**
- * How often a running controller checks an S3 or SFTP store for a probe or a successor. That makes 960 listings a day,
+ * How often a running controller checks an S3 or SFTP store for a probe or a successor. That makes 720 requests a day,
  * which leaves room for backups where a provider caps the daily requests.
  */
-export const REMOTE_CHECK_MS = 90_000;
+export const REMOTE_CHECK_MS = 120_000;
 /** While the state does not change, the files are checked this often. */
 const FILE_CHECK_MS = 15_000;
 /** An ID that no archive has. */

@@ -15,6 +15,8 @@ export interface BackupResult {
 /** The latest successful backup of a stack. */
 export interface LastBackup extends BackupResult {
   readonly atMs: number;
+  /** Takes the place of `atMs` in the order of archives and restores. Set only after a wrong clock. */
+  readonly orderMs?: number;
   readonly durationMs: number;
 }
 

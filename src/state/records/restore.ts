@@ -27,6 +27,8 @@ export interface RestoreRecord {
   readonly phase: RestorePhase;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
+  /** Takes the place of `endedAtMs` in the order of archives and restores. Set only after a wrong clock. */
+  readonly orderMs?: number;
   readonly before: {
     readonly generation: Generation | null;
     readonly hold: Hold | null;

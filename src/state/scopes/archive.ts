@@ -36,6 +36,11 @@ export function defineArchiveScope(store: StateStore) {
     /** The blobs that were found damaged. The ID is `STORE LOCATION DIGEST`. */
     damagedBlobs: new Repository<true>(store, 'blob-damaged/'),
 
+    /** The highest order of any archive, by where it was seen. See archive-order.ts. */
+    highestOrderMs: new Repository<number>(store, 'archive-order/'),
+    /** The order of the archives that earlier releases dated wrongly, by the message of their run. */
+    formerOrderMs: new SingleValue<Readonly<Record<string, number>>>(store, 'archive-former-order'),
+
     /** The history of each stack's retention. It outlives the stack, whose name may be used again. */
     retention: new Repository<RetentionHistory>(store, 'retention/'),
     /** The ID is `REPLICA/` for a replica, `/` for the main store, and `/STACK` for one stack's archives there. */

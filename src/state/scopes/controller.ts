@@ -1,6 +1,7 @@
 // The values that belong to the controller and its state directory as a whole.
 
 import type { StoredSession } from '../../core/sign-in/session.ts';
+import type { WatchedClock } from '../../core/status/clock-jumps.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { DeployStep } from '../records/deploy-steps.ts';
 import type { EngineRecord } from '../records/engine.ts';
@@ -16,6 +17,7 @@ export function defineControllerScope(store: StateStore) {
       store,
       'controller',
     ),
+    watchedClock: new SingleValue<WatchedClock>(store, 'watched-clock'),
     /** The random salt of the digests that cover secret values. */
     salt: new SingleValue<string>(store, 'salt'),
     /** The overlay in use, so that a later command without `--overlay` sees the same files. */

@@ -20,7 +20,14 @@ import type { PayloadLocation } from '../../payload/transports/transport.ts';
 import { ID } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { BackupFiles } from './node-files.ts';
-import { DoubtfulFiles, findParent, formatParentTags, isFullReadDue, type Parent } from './parent-snapshot.ts';
+import {
+  DoubtfulFiles,
+  findParent,
+  formatOrderTags,
+  formatParentTags,
+  isFullReadDue,
+  type Parent,
+} from './parent-snapshot.ts';
 import { toResticExcludes } from './restic-excludes.ts';
 import { describeFailure, ResticHelper, type ResticNode, type RunOptions } from './restic-helper.ts';
 import { type PlaceScan, scanPlace } from './scan-place.ts';
@@ -66,7 +73,9 @@ export async function openTreeCapture(
   if (excludeFlags === null) return { obstacle: 'restic reads a pattern of `backup.exclude` differently than tar' };
   const key = await RepositoryKey.open(repository.files);
   const repositoryId = await key.readId();
-  const parent = findParent(await key.listSnapshots(signal), options.place);
+  const snapshots = await key.listSnapshots(signal);
+  const parent = findParent(snapshots, options.place);
+  const tags = [...options.tags, ...formatOrderTags(snapshots, Date.now())];
   const files = await BackupFiles.open(repository.files, key, node.isThisHost);
   const helper = await ResticHelper.open(
     node,
@@ -75,7 +84,7 @@ export async function openTreeCapture(
   );
   if ('obstacle' in helper) return helper;
   place.share(helper);
-  return new ResticCapture({ ...options, ...place, excludeFlags, key, repositoryId, files, helper }, parent);
+  return new ResticCapture({ ...options, ...place, tags, excludeFlags, key, repositoryId, files, helper }, parent);
 }
 
 interface CaptureContext extends OpenCaptureOptions, CapturedPlace {

@@ -2,6 +2,7 @@
 // restic skips a file whose size, inode and timestamps equal the parent's, but a write through mmap need not change a
 // timestamp.
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
+import { placeAfter } from '../../../core/archive/order.ts';
 import { TREE_ROOT } from '../../../ports/trees.ts';
 import type { SnapshotFile } from '../repository-key.ts';
 import type { Period } from './scan-place.ts';
@@ -30,6 +31,16 @@ export const formatParentTags = ({ readAtMs, inUse }: Parent): readonly string[]
   ...(inUse ? [`in-use=${inUse.fromMs}-${inUse.toMs}`] : []),
 ];
 
+const getSnapshotOrderMs = ({ atMs, tags }: SnapshotFile): number =>
+  Number(tags.flatMap((tag) => /^order=(\d{1,15})$/.exec(tag)?.[1] ?? [])[0] ?? atMs);
+
+/** Returns the tag that puts a new snapshot after the `earlier` ones, if a wrong clock has given one a later date. */
+export function formatOrderTags(earlier: readonly SnapshotFile[], nowMs: number): readonly string[] {
+  const highestMs = earlier.reduce((highest, snapshot) => Math.max(highest, getSnapshotOrderMs(snapshot)), 0);
+  const { orderMs } = placeAfter(highestMs, nowMs);
+  return orderMs === undefined ? [] : [`order=${orderMs}`];
+}
+
 /**
  * Returns the newest snapshot of the same volume or folder, whose name is stored as the snapshot's host name. Any other
  * parent would make restic read everything.
@@ -37,7 +48,7 @@ export const formatParentTags = ({ readAtMs, inUse }: Parent): readonly string[]
 export function findParent(snapshots: readonly SnapshotFile[], place: string): Parent | null {
   const newest = snapshots
     .filter(({ hostname }) => hostname === place)
-    .sort((a, b) => a.atMs - b.atMs)
+    .sort((a, b) => getSnapshotOrderMs(a) - getSnapshotOrderMs(b))
     .at(-1);
   if (newest === undefined) return null;
   const findTag = (pattern: RegExp): readonly number[] =>

@@ -4,7 +4,7 @@ import { toSafeLine } from '../../../core/escape-text.ts';
 import { getStatusRef, STATUS_STALE_MS } from '../../../core/published/document.ts';
 import { describeFleetError } from '../../../core/spec/unknown-stack.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
-import { ArchiveCatalog } from '../../../operations/archive/catalog.ts';
+import { ArchiveCatalog, type ListedArchive } from '../../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import type { Forge } from '../../../ports/forge.ts';
@@ -13,6 +13,7 @@ import type { Call } from '../../call.ts';
 import { checkApps } from './app-check.ts';
 import { checkBackups } from './backup-check.ts';
 import { CheckFailure, type CheckResult, SETTINGS_CHECK, STATE_HELP, toFailedCheck } from './check-result.ts';
+import { checkArchiveDates } from './date-check.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
@@ -56,10 +57,15 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(ctx, tip));
   results.push(...checkHostAccess(ctx.deps));
   if (ctx.deps.statusWriter) results.push(await checkStatus(ctx.deps, ctx.deps.statusWriter, signal));
+  const listings: (readonly ListedArchive[])[] = [];
+  const listStore = async (replica: string | undefined): Promise<readonly ListedArchive[]> => {
+    const listed = await new ArchiveCatalog(ctx.deps, replica).list();
+    listings.push(listed);
+    return listed;
+  };
   for (const target of listStores(ctx))
-    await check(target.name, '', () =>
-      doctorChecks.store(target, () => new ArchiveCatalog(ctx.deps, target.replica).list()),
-    );
+    await check(target.name, '', () => doctorChecks.store(target, () => listStore(target.replica)));
+  results.push(...checkArchiveDates(listings.flat(), ctx.deps.clock.nowMs()));
   results.push(...(await checkReplicaRetention(ctx, results)));
   if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;

@@ -9,6 +9,7 @@ import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { matchStackAddress } from '../../../core/state/stack-address.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
+import { isInFuture } from '../../../core/status/stored-times.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type CommandContext, type Flag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -155,7 +156,10 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
 
 function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly string[] {
   const { readAtMs, verifiedAtMs, damagedAtMs, durationMs } = archive;
-  const formatSince = (atMs: number | null): string => (atMs === null ? 'never' : formatAge(nowMs - atMs));
+  const formatSince = (atMs: number | null): string => {
+    if (atMs === null) return 'never';
+    return isInFuture(atMs, nowMs) ? 'future' : formatAge(nowMs - atMs);
+  };
   return [
     archive.id.slice(0, 12),
     formatOwner(archive),
@@ -163,7 +167,7 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
     archive.kind === 'damaged' ? '-' : formatSince(archive.madeAtMs),
     archive.kind === 'archive' ? formatSize(archive.sizeBytes) : '-',
     durationMs === null ? '-' : formatElapsed(durationMs),
-    damagedAtMs === null ? formatSince(readAtMs) : `DAMAGED ${formatSince(damagedAtMs)} ago`,
+    damagedAtMs === null ? formatSince(readAtMs) : `DAMAGED ${formatAge(nowMs - damagedAtMs)} ago`,
     formatSince(verifiedAtMs),
   ];
 }

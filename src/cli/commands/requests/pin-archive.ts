@@ -16,6 +16,7 @@ import {
 import { checkStacks } from '../../../app/clone/known-stacks.ts';
 import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
+import { compareNewestFirst } from '../../../core/archive/order.ts';
 import { isArchiveIdPrefix } from '../../../core/archive/select-archive.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -81,7 +82,7 @@ async function pinWithInventory(
   if (given === 'latest' && isUngrouped && need.stacks.length > 1) {
     // The stacks need not form a group, so each gets the newest archive that holds it.
     const latest = need.stacks.map((name) => findLatestArchive(inventory, { ...need, stacks: [name] }));
-    const newestFirst = [...new Set(latest)].sort((first, second) => second.madeAtMs - first.madeAtMs);
+    const newestFirst = [...new Set(latest)].sort(compareNewestFirst);
     const [id, ...moreArchives] = newestFirst.map((archive) => archive.id);
     if (inventory?.isComplete === false) warnings.push(describeDoubt(inventory));
     return {

@@ -254,6 +254,7 @@ export const BackupSettings = Type.Object(
       Type.Object(
         {
           last: Type.Optional(Count),
+          hourly: Type.Optional(Count),
           daily: Type.Optional(Count),
           weekly: Type.Optional(Count),
           monthly: Type.Optional(Count),

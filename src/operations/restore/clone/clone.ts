@@ -3,6 +3,7 @@
 import { Fault } from '../../../core/fault.ts';
 import { readAppliedImages } from '../../../core/images/pins.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
+import { isInFuture } from '../../../core/status/stored-times.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
@@ -112,13 +113,18 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
 }
 
 /** Finds a backup taken since `sinceMs`, so that a resumed operation does not repeat it. */
-async function findBackupSince({ archives }: Dependencies, stack: string, sinceMs: number): Promise<string | null> {
+async function findBackupSince(
+  { archives, clock }: Dependencies,
+  stack: string,
+  sinceMs: number,
+): Promise<string | null> {
   for (const listed of (await archives?.store.list()) ?? [])
     if (
       listed.kind === 'archive' &&
       listed.stack === stack &&
       listed.purpose === 'backup' &&
-      listed.madeAtMs >= sinceMs
+      listed.madeAtMs >= sinceMs &&
+      !isInFuture(listed.madeAtMs, clock.nowMs())
     )
       return listed.id;
   return null;

@@ -1,6 +1,7 @@
 // Brings the data that the target of a failed move has written back to the source.
-import { chooseManifestVersion, encodeManifest } from '../../../core/archive/manifest.ts';
+import { chooseManifestVersion, dateManifest, encodeManifest } from '../../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
+import { takeNextOrder } from '../../../state/archive-order.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
@@ -60,12 +61,8 @@ async function composeReturnArchive(ctx: OperationContext, moved: string, rescue
   });
   if (payloads.every((payload, index) => payload === manifest.payloads[index])) return null;
   const version = Math.max(manifest.version, chooseManifestVersion(payloads, false));
-  const { bytes } = encodeManifest({
-    ...manifest,
-    version,
-    payloads,
-    purpose: 'safety',
-    madeAtMs: ctx.deps.clock.nowMs(),
-  });
+  const { bytes } = encodeManifest(
+    dateManifest({ ...manifest, version, payloads, purpose: 'safety' as const }, takeNextOrder(ctx.deps)),
+  );
   return archives.store.putManifest(bytes, archives.sign(bytes));
 }

@@ -4,6 +4,7 @@ import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../core/status/backoff.ts';
 import {
   describeSchedule,
+  findLastMs,
   isSameSchedule,
   judgeSchedule,
   type ScheduleStatus,
@@ -52,7 +53,7 @@ function judgeDrills(deps: Dependencies, name: string): ScheduleVerdict | null {
   // A scheduled drill that has failed stays due, so that it is retried.
   const usedAtMs = last?.outcome === 'failed' && stored.failures > 0 ? 0 : (last?.atMs ?? 0);
   return judgeSchedule(stored.schedule, clock.nowMs(), {
-    lastMs: Math.max(usedAtMs, stored.sinceMs, stored.skipsUntilMs ?? 0),
+    lastMs: findLastMs(stored.schedule, [usedAtMs, stored.sinceMs, stored.skipsUntilMs], clock.nowMs()),
     durationMs: last?.durationMs ?? 0,
     retryAtMs: stored.nextMs,
     triedAtMs: Math.max(last?.atMs ?? 0, stored.backedUpAtMs ?? lastBackup.atMs),

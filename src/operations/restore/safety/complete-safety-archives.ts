@@ -8,6 +8,7 @@ import { withoutRebuiltPaths } from '../../../core/databases/data-directory.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { chooseBootMode } from '../../../core/spec/restore-boot.ts';
+import { hasElapsed } from '../../../core/status/stored-times.ts';
 import type { BlobWriter as RepositoryWriter } from '../../../ports/blob-repository.ts';
 import { formatArchivePin } from '../../../state/codecs/archive-pin.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
@@ -53,7 +54,7 @@ export async function completeSafetyArchives(
   const listDue = () => listDueSafetyArchives(ctx.deps).filter(({ plan }) => isSelected(plan.target));
   for (const { id } of listDue()) {
     const record = listDue().find((due) => due.id === id);
-    if (record && !running.has(id) && (record.safetyFailedAtMs ?? -Infinity) + SAFETY_RETRY_MS <= clock.nowMs())
+    if (record && !running.has(id) && hasElapsed(record.safetyFailedAtMs ?? -Infinity, SAFETY_RETRY_MS, clock.nowMs()))
       running.set(
         id,
         attemptCompletion(ctx, record, signal, note).finally(() => running.delete(id)),
