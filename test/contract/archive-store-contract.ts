@@ -228,11 +228,11 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
   it('does not collect a blob that a running writer has stored or looked up', async () => {
     const { store, again } = await setUp();
     const { digest } = await store.putBlob(chunksOf('new'));
-    expect(await again().collect()).toEqual({ blobs: 0, sizeBytes: 0 });
+    expect(await again().collect()).toMatchObject({ blobs: 0, sizeBytes: 0 });
     const other = again();
     expect(await other.hasBlob(digest)).toBe(true);
     await store.release([digest]);
-    expect(await store.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
+    expect(await store.collect()).toMatchObject({ blobs: 0, sizeBytes: 0 });
     await other.release([digest]);
     expect(await store.collect()).toEqual({ blobs: 1, sizeBytes: 3 });
     expect(await store.hasBlob(digest)).toBe(false);
@@ -244,7 +244,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     const { digest } = await store.putBlob(chunksOf('shared'));
     await other.putBlob(chunksOf('shared'));
     await other.close();
-    expect(await again().collect()).toEqual({ blobs: 0, sizeBytes: 0 });
+    expect(await again().collect()).toMatchObject({ blobs: 0, sizeBytes: 0 });
     await store.close();
     expect(await again().collect()).toEqual({ blobs: 1, sizeBytes: 6 });
     expect(await store.putBlob(chunksOf('shared')), 'used again').toMatchObject({ digest });

@@ -61,6 +61,8 @@ export interface RemoteStoreOptions {
   readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
 }
 
+const LEFT_TO_WRITER: CollectedBlobs = { blobs: 0, sizeBytes: 0, deferred: 'a backup or copy is writing to the store' };
+
 export class RemoteStore implements ArchiveStore {
   readonly #objects: RemoteObjects;
   readonly #retry: RemoteRetryPolicy;
@@ -265,7 +267,7 @@ export class RemoteStore implements ArchiveStore {
   async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
     const pinned = new Set(pins);
     while (this.#collecting !== null) await this.#collecting;
-    if (this.#activeWrites > 0) return { blobs: 0, sizeBytes: 0 };
+    if (this.#activeWrites > 0) return LEFT_TO_WRITER;
     const { promise, resolve: done } = Promise.withResolvers<void>();
     this.#collecting = promise;
     try {
@@ -279,9 +281,10 @@ export class RemoteStore implements ArchiveStore {
   async #collect(pinned: ReadonlySet<string>): Promise<CollectedBlobs> {
     const total = { blobs: 0, sizeBytes: 0 };
     for (;;) {
-      const { blobs, sizeBytes, isDone } = await this.#collectRound(pinned);
+      const { blobs, sizeBytes, deferred, isDone } = await this.#collectRound(pinned);
       total.blobs += blobs;
       total.sizeBytes += sizeBytes;
+      if (deferred) return { ...total, deferred };
       if (isDone || blobs === 0) return total;
     }
   }
@@ -297,7 +300,7 @@ export class RemoteStore implements ArchiveStore {
       await forEachConcurrently(ids, CONCURRENCY, async (id) => {
         for (const blob of listManifestBlobs(await this.#readManifest(id, 'cached'))) needed.add(blob.digest);
       });
-      if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
+      if (otherWriters.length > 0) return { ...LEFT_TO_WRITER, isDone: true };
       let blobs = 0;
       let sizeBytes = 0;
       // A blob that an outdated listing lacks is removed by a later collection.

@@ -402,7 +402,7 @@ describe('the s3 store', () => {
 
     const { digest } = await store.putBlob(chunksOf('kept by a living writer'));
     const other = open();
-    expect(await other.collect()).toEqual({ blobs: 0, sizeBytes: 0 });
+    expect(await other.collect()).toEqual({ blobs: 0, sizeBytes: 0, deferred: expect.any(String) });
     // Simulate kill -9: the marker stays and is no longer renewed.
     for (const [key, object] of double.objects)
       if (key.includes('/notes/writers/')) double.objects.set(key, { ...object, atMs: Date.now() - 61 * 60_000 });
