@@ -5,6 +5,7 @@ import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { createRehearseAction } from '../operations/rehearse/gate.ts';
 import { acceptArchiveStore } from './backups/accept.ts';
+import { checkArchiveStores } from './backups/check.ts';
 import { listCoverage } from './backups/coverage.ts';
 import { backUpGroup, backUpStack } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
@@ -182,6 +183,7 @@ export class App {
       replicas: expose(ctx, listReplicas),
       replicate: exposeDetailed(ctx, thenPublish(replicateArchives)),
       fetch: expose(ctx, thenPublish(fetchArchive, { force: true })),
+      check: expose(ctx, thenPublish(checkArchiveStores)),
       accept: expose(ctx, thenPublish(acceptArchiveStore, { force: true })),
       export: expose(ctx, exportArchiveFile),
       import: expose(ctx, thenPublish(importArchiveFile, { force: true })),

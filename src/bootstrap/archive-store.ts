@@ -4,6 +4,8 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
+import { PLAIN_BLOBS, PLAIN_MANIFESTS } from '../adapters/archive/encryption/layout.ts';
+import type { StoreParts } from '../adapters/archive/health/store-parts.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-objects.ts';
@@ -27,6 +29,8 @@ export interface OpenStore {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
+  /** What a check of the store looks at. */
+  readonly parts: Omit<StoreParts, 'memory'>;
   createCopier(source: ExternalRepository): SnapshotCopier;
 }
 
@@ -85,13 +89,27 @@ export function openArchiveStore(
   const current: CopiedTars = openCopies(currentFiles);
   const nodes: StoreRepositories = openNodes(currentFiles, place.kind !== 'dir' && place.encrypt);
   const wrapped = wrap(bare);
-  const former = formerFiles.flatMap((openFiles) => [openCopies(openFiles), openNodes(openFiles, false)]);
-  const store = [current, nodes, ...former].reduce(withRepository, wrapped);
+  const formerCopies = formerFiles.map(openCopies);
+  const formerNodes = formerFiles.map((openFiles) => openNodes(openFiles, false));
+  const copies = [current, ...formerCopies].map(({ repository }) => repository);
+  const allNodes = [nodes, ...formerNodes];
+  const store = [current, nodes, ...formerCopies, ...formerNodes].reduce(withRepository, wrapped);
   return {
     ...rest,
     // `hasBlob` ignores restic snapshots. Archives can share a blob, but a snapshot belongs to one archive, so another
     // archive cannot rely on it.
     store: { ...store, repositories: nodes, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
+    parts: {
+      store: wrapped,
+      manifests: currentFiles(PLAIN_MANIFESTS),
+      blobs: currentFiles(PLAIN_BLOBS),
+      findRepositories: ({ node }) => (node === undefined ? copies : allNodes.map((each) => each.getRepository(node))),
+      isOutOfReach: () => false,
+      listUsedRepositories: async () => [
+        ...copies,
+        ...(await Promise.all(allNodes.map((each) => each.listUsed()))).flat(),
+      ],
+    },
     createCopier: (source) => async (blobs, options) => {
       await beforeAdding();
       // A payload that this store already has as a blob gets no restic snapshot. Reads prefer the blob, so that blob is

@@ -4,6 +4,8 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../adapters/archive/export-import.ts';
+import { openStoreHealth } from '../adapters/archive/health/store-health.ts';
+import { addExternalParts, type StoreParts } from '../adapters/archive/health/store-parts.ts';
 import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, type SigningKey, verifyManifestSignature } from '../adapters/archive/signing.ts';
 import { UploadLimit } from '../adapters/archive/upload-limit.ts';
@@ -18,6 +20,7 @@ import { run, spawnStream } from '../adapters/process/run.ts';
 import { ExternalRepository } from '../adapters/restic/external-repository.ts';
 import { openExternalRepositories } from '../adapters/restic/in-store/external-folder.ts';
 import { readRange } from '../adapters/restic/repository-files.ts';
+import { DEFAULT_STORE_CHECK } from '../core/archive/check-budget.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-config.ts';
 import { countBytes } from '../core/async/count-bytes.ts';
@@ -71,27 +74,35 @@ export function openArchiveBackend(
   const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
     (await (place.external ? external : repository)?.contains(place)) ?? false;
   const recipients = options.recipients ?? [];
-  const open = (given: StoreLocation | undefined, replica?: string, uploadBytesPerSecond?: number): OpenStore => {
+  const open = (
+    given: StoreLocation | undefined,
+    replica?: string,
+    uploadBytesPerSecond?: number,
+  ): OpenStore & { readonly parts: StoreParts } => {
     const at =
       given && given.kind !== 'dir' ? given : ({ kind: 'dir', directory: given?.directory ?? directory } as const);
     const location = at.kind === 'dir' ? at.directory : formatRemoteLocation(at);
-    return openArchiveStore(at, {
+    const memory = openStoreMemory(state, replica, location);
+    const opened = openArchiveStore(at, {
       ...tools,
       recipients,
       stateDir,
       uploadLimit: uploadBytesPerSecond === undefined ? undefined : new UploadLimit(uploadBytesPerSecond),
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
-      wrap: (store) => withMemory(store, openStoreMemory(state, replica, location), { location, replica }),
+      wrap: (store) => withMemory(store, memory, { location, replica }),
     });
+    return { ...opened, parts: { ...opened.parts, memory } };
   };
-  const { createCopier: _, ...main } = open(place);
-  const replicas = (options.replicas ?? []).map(({ name, place, keep, uploadBytesPerSecond }) => {
-    const { createCopier, ...replica } = open(place, name, uploadBytesPerSecond);
+  const { createCopier: _, parts: mainParts, ...main } = open(place);
+  const mainCheck = { ...DEFAULT_STORE_CHECK, ...options.check };
+  const replicas = (options.replicas ?? []).map(({ name, place, keep, check, uploadBytesPerSecond }) => {
+    const { createCopier, parts, ...replica } = open(place, name, uploadBytesPerSecond);
     return {
       name,
       ...(keep && { keep }),
       ...replica,
+      health: openStoreHealth(parts, { ...mainCheck, ...check }),
       ...(repository ? { copySnapshots: createCopier(repository) } : {}),
     };
   });
@@ -108,6 +119,7 @@ export function openArchiveBackend(
     ...main,
     store,
     own,
+    health: openStoreHealth(addExternalParts(mainParts, folder && external), mainCheck),
     isRemote: place !== undefined && place.kind !== 'dir',
     ...(place === undefined || place.kind === 'dir' ? { directory } : {}),
     replicas,

@@ -12,6 +12,7 @@ import type { Controller, SecretStore } from '../core/spec/kinds/controller.ts';
 import type { RehearsalLimits } from '../core/status/rehearsal.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
+import type { StoreCheckSettings } from '../ports/store-health.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 
 export interface SettingsFile {
@@ -122,7 +123,10 @@ export interface ArchiveOptions {
     readonly place: StoreLocation;
     readonly keep?: RetentionPolicy;
     readonly uploadBytesPerSecond?: number;
+    readonly check?: Partial<StoreCheckSettings>;
   }[];
+  /** How the stores are checked. A replica's own values go first. */
+  readonly check?: Partial<StoreCheckSettings>;
   readonly helperImage?: string;
   readonly hostRoots?: readonly string[];
   readonly recipients?: readonly string[];

@@ -3,6 +3,7 @@
 import type { Command } from './command.ts';
 import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
+import { checkStores } from './commands/backups/check.ts';
 import { coverage } from './commands/backups/coverage.ts';
 import { extractFiles, listFiles } from './commands/backups/files.ts';
 import { openBackup } from './commands/backups/open.ts';
@@ -121,6 +122,7 @@ export const COMMANDS: readonly Command[] = [
   backupsTransfer.importArchive,
   replicas.replicate,
   replicas.fetchArchive,
+  checkStores,
   acceptStore,
   recoveryKit,
   bootstrap,

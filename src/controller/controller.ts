@@ -39,6 +39,7 @@ import { cleanUpDrills } from './schedules/drills.ts';
 import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import { Replication } from './schedules/replication.ts';
 import { SelfBackupSchedule } from './schedules/self-backup.ts';
+import { StoreChecks } from './schedules/store-checks.ts';
 import { createFreeingWork } from './schedules/unfreed-space.ts';
 import type { ControllerScope } from './scope.ts';
 import { SinglePass } from './single-pass.ts';
@@ -170,7 +171,7 @@ export class Controller {
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
     const replication = new Replication({ deps, revision, emit: (...event) => emit(FLEET, ...event), log, signal });
-    this.#storeWork = [createFreeingWork(scope), replication];
+    this.#storeWork = [new StoreChecks(scope), createFreeingWork(scope), replication];
     this.#schedulers = new Map(
       this.#nodes.all.map((node) => [node.scope.node, new Scheduler(node, this.#nodes, refresh)]),
     );

@@ -4,6 +4,7 @@ import type { RetentionPolicy } from '../core/archive/retention.ts';
 import type { ArchiveStore } from './archive-store.ts';
 import type { ArchivedFiles } from './archived-files.ts';
 import type { BlobRepository, NodeRepositories, SnapshotCopier } from './blob-repository.ts';
+import type { StoreHealth } from './store-health.ts';
 
 /** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
 export interface StoreEncryption {
@@ -15,6 +16,8 @@ export interface StoreEncryption {
   }>;
   /** Gives the pending recipients access. Storing an archive does that too. */
   shareKeys(): Promise<void>;
+  /** Replaces the key files that are lost or damaged, and returns where that was needed. */
+  repairKeys(): Promise<readonly string[]>;
 }
 
 /** A secondary store that receives a copy of each archive. */
@@ -23,6 +26,8 @@ export interface Replica {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
+  /** Absent in a simulation. */
+  readonly health?: StoreHealth;
   /** How many archives of each stack it keeps. Without it, nothing prunes the replica by itself. */
   readonly keep?: RetentionPolicy;
   /** Copies restic snapshots to the replica. Absent without a restic repository. */
@@ -38,6 +43,8 @@ export interface ArchiveBackend {
   readonly isRemote?: boolean;
   /** Null if the main store is remote and not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
+  /** The health of the main store. Absent in a simulation. */
+  readonly health?: StoreHealth;
   /** The main store's local directory. Absent for a remote store. */
   readonly directory?: string;
   /** Data that is missing from the main store is read from these. */

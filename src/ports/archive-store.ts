@@ -150,6 +150,9 @@ export interface StoreMemory {
   addOrder(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[];
   /** Makes new archives follow the listed ones. */
   putOrder(listed: readonly ArchiveStoreEntry[]): void;
+  /** Lists the archives that this host has stored or checked there, and has not removed. */
+  listExpected(): ReadonlySet<string>;
+  markExpected(id: string, isExpected: boolean): void;
   isBlobDamaged(digest: string): boolean;
   markBlob(digest: string, isDamaged: boolean): void;
 }

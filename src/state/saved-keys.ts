@@ -19,6 +19,10 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack, ac
     // A session that was ended after the backup must not come back.
     controller.sessions,
     archive.drillClaims,
+    // An archive that was removed after the backup must not count as lost.
+    archive.expectedArchives,
+    archive.storeChecks,
+    archive.storeSamples,
     archive.unfreedSpace,
     stack.jobLogs,
     stack.jobWaiters,

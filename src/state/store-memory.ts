@@ -16,7 +16,7 @@ export function listKnownCopies(state: State, replica: string): readonly string[
 }
 
 export function openStoreMemory(state: State, replica: string | undefined, location: string): StoreMemory {
-  const { storeArchives, damagedBlobs } = state.archive;
+  const { storeArchives, damagedBlobs, expectedArchives } = state.archive;
   const id = toPrefix(replica) + location;
   /** Earlier versions kept no record of a store, but their other records name archives that it held. */
   const deriveArchives = (): readonly string[] => {
@@ -33,6 +33,12 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
     },
     addOrder: (listed) => addFormerOrder(state, listed),
     putOrder: (listed) => recordListedOrder(state, replica, listed),
+    listExpected: () => new Set([...expectedArchives.entries(`${id} `).keys()].map((key) => key.slice(id.length + 1))),
+    markExpected(archive, isExpected) {
+      const key = `${id} ${archive}`;
+      if (isExpected) expectedArchives.put(key, true);
+      else if (expectedArchives.get(key) !== null) expectedArchives.delete(key);
+    },
     isBlobDamaged,
     markBlob(digest, isDamaged) {
       if (isDamaged) damagedBlobs.put(`${id} ${digest}`, true);
@@ -42,8 +48,12 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
 }
 
 /** Makes whatever is now at the store's location count as the store. */
-export function forgetStore({ archive: { storeArchives } }: State, replica: string | undefined): void {
+export function forgetStore(
+  { archive: { storeArchives, expectedArchives } }: State,
+  replica: string | undefined,
+): void {
   const prefix = toPrefix(replica);
+  for (const id of expectedArchives.entries(prefix).keys()) expectedArchives.delete(id);
   // Leave an empty record, so that `deriveArchives` does not rebuild the store's list from the records of past backups.
   storeArchives.put(prefix, []);
   for (const id of storeArchives.entries(prefix).keys()) if (id !== prefix) storeArchives.delete(id);

@@ -119,6 +119,10 @@ const KEYS = {
     resticDamagedAtMs: 'restic-damaged/',
     storeArchives: 'store-held/',
     damagedBlobs: 'blob-damaged/',
+    expectedArchives: 'store-expected/',
+    storeChecks: 'store-check/',
+    storeSamples: 'store-sample/',
+    storeDamage: 'store-damage/',
   },
   request: {
     intents: 'request-intent/',

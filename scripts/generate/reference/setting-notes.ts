@@ -186,6 +186,8 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       replicas:
         'other stores that get a copy of each archive; each takes a `name` and the keys from `kind` to `hostKey`',
       recipients: 'age recipients that can decrypt the secrets in an archive',
+      'check.interval': 'how often each store is [checked for damage](archive-stores.md#damage); default: `24h`',
+      'check.budget': 'how much of each store a check reads, such as `20GiB`, or 0 for no sample; default: `1GiB`',
       'restic.passwordFile': "the repository's password",
     }),
     ...under('api', {

@@ -93,6 +93,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
   }
 
   function forget(id: string): void {
+    memory.markExpected(id, false);
     const remembered = memory.listArchives();
     if (remembered.includes(id)) memory.putArchives(remembered.filter((other) => other !== id));
   }
@@ -131,6 +132,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       await assertPresent();
       const id = await store.putManifest(bytes, signature);
       memory.putArchives([...new Set([id, ...memory.listArchives()])].slice(0, MAX_REMEMBERED));
+      memory.markExpected(id, true);
       return id;
     },
     manifest: (id, freshness) => store.manifest(id, freshness).catch(rethrow),

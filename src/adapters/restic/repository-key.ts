@@ -7,6 +7,7 @@ import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { asList, getAt, parseJsonMap, type UnknownMap } from '../../core/json.ts';
 import type { RepositoryFiles } from '../../ports/trees.ts';
+import { withCache } from './cached-files.ts';
 import { type CipherKey, decrypt, encrypt } from './cipher.ts';
 import { ID } from './repository-files.ts';
 
@@ -35,15 +36,18 @@ export interface SnapshotFile {
 const snapshotsById = new Map<string, SnapshotFile>();
 
 export class RepositoryKey {
+  /** The content of the key file that has opened the repository. */
+  readonly fileBytes: Uint8Array;
   readonly #files: RepositoryFiles;
   readonly #master: CipherKey;
 
   /** Throws ARCHIVE_DAMAGED if no key opens without a password. */
   static async open(files: RepositoryFiles): Promise<RepositoryKey> {
-    return new RepositoryKey(files, (await openKeyFile(files)).master);
+    return new RepositoryKey(files, await openKeyFile(files));
   }
 
-  private constructor(files: RepositoryFiles, master: CipherKey) {
+  private constructor(files: RepositoryFiles, { master, bytes }: Pick<KeyFile, 'master' | 'bytes'>) {
+    this.fileBytes = bytes;
     this.#files = files;
     this.#master = master;
   }
@@ -60,9 +64,9 @@ export class RepositoryKey {
   }
 
   /** Returns the content of one blob of a pack, or null if it is damaged. */
-  unsealBlob(bytes: Uint8Array, isCompressed: boolean): Buffer | null {
+  unsealBlob(bytes: Uint8Array, isCompressed: boolean, maxBytes = MAX_PLAIN_BYTES): Buffer | null {
     const plain = decrypt(this.#master, bytes);
-    return plain && isCompressed ? decompress(plain) : plain;
+    return plain && isCompressed ? decompress(plain, maxBytes) : plain;
   }
 
   /** Reads a config, snapshot or lock. Returns null if it does not exist, and throws ARCHIVE_DAMAGED. */
@@ -73,6 +77,13 @@ export class RepositoryKey {
     const value = isIntact ? parseJsonMap(this.unseal(bytes) ?? '') : null;
     if (value === null) throw this.#damagedFault(path);
     return value;
+  }
+
+  /** Returns the config as it is stored. Throws ARCHIVE_DAMAGED. */
+  async readConfig(): Promise<Uint8Array> {
+    const bytes = await this.#files.read('config', 0, MAX_SMALL_FILE_BYTES);
+    if (bytes === null || this.unseal(bytes) === null) throw this.#damagedFault('config');
+    return bytes;
   }
 
   async readId(): Promise<string> {
@@ -101,10 +112,12 @@ export class RepositoryKey {
   async listSnapshots(signal?: AbortSignal): Promise<readonly SnapshotFile[]> {
     if (snapshotsById.size > MAX_CACHED_SNAPSHOTS) snapshotsById.clear();
     const snapshots: SnapshotFile[] = [];
-    const ids = (await this.#files.list('snapshots/')).flatMap(({ name }) => (ID.test(name) ? name : []));
+    const files = withCache(this.#files);
+    const cached = new RepositoryKey(files, { master: this.#master, bytes: this.fileBytes });
+    const ids = (await files.list('snapshots/')).flatMap(({ name }) => (ID.test(name) ? name : []));
     await forEachConcurrently(ids, CONCURRENT_READS, async (id) => {
       signal?.throwIfAborted();
-      const snapshot = snapshotsById.get(id) ?? (await this.readSnapshot(id).catch(ignoreCodes('ARCHIVE_DAMAGED')));
+      const snapshot = snapshotsById.get(id) ?? (await cached.readSnapshot(id).catch(ignoreCodes('ARCHIVE_DAMAGED')));
       if (snapshot === null) return;
       snapshotsById.set(id, snapshot);
       snapshots.push(snapshot);
@@ -140,6 +153,7 @@ export async function createQuickKey(masterKey: Buffer, facts: UnknownMap = { kd
 
 interface KeyFile {
   readonly path: string;
+  readonly bytes: Uint8Array;
   readonly file: UnknownMap;
   /** The master key as JSON. */
   readonly plain: Buffer;
@@ -153,7 +167,7 @@ async function openKeyFile(files: RepositoryFiles): Promise<KeyFile> {
     const path = `keys/${name}`;
     const bytes = await files.read(path, 0, MAX_SMALL_FILE_BYTES);
     const file = bytes && sha256Hex(bytes) === name ? parseJsonMap(Buffer.from(bytes).toString()) : null;
-    if (file === null) continue;
+    if (bytes === null || file === null) continue;
     const costs = { N: Number(file['N']), r: Number(file['r']), p: Number(file['p']) };
     const userKey = await deriveKey(decode(file, 'salt'), costs).catch(() => null);
     const plain = userKey && decrypt(userKey, decode(file, 'data'));
@@ -161,7 +175,7 @@ async function openKeyFile(files: RepositoryFiles): Promise<KeyFile> {
     const keys = parseJsonMap(plain.toString());
     const master = { encrypt: decode(keys, 'encrypt'), k: decode(keys, 'mac', 'k'), r: decode(keys, 'mac', 'r') };
     if (master.encrypt.length === 32 && master.k.length === 16 && master.r.length === 16)
-      return { path, file, plain, master };
+      return { path, bytes, file, plain, master };
   }
   throw new Fault('ARCHIVE_DAMAGED', `the restic repository ${files.url} has no key that opens without a password`);
 }
@@ -175,9 +189,9 @@ const deriveKey = (salt: Buffer, costs: typeof QUICK_COSTS): Promise<CipherKey> 
     ),
   );
 
-function decompress(bytes: Buffer): Buffer | null {
+function decompress(bytes: Buffer, maxBytes = MAX_PLAIN_BYTES): Buffer | null {
   try {
-    return zstdDecompressSync(bytes, { maxOutputLength: MAX_PLAIN_BYTES });
+    return zstdDecompressSync(bytes, { maxOutputLength: maxBytes });
   } catch {
     return null;
   }

@@ -1,6 +1,7 @@
 // Checks the signatures and digests of archives.
 import { asFault, Fault } from '../../core/fault.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
+import { reviewAfterVerify } from '../../operations/archive/health/review-store.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { withTransferMeter } from '../../operations/transfer-meter.ts';
 import type { ArchiveIntegrity } from '../../ports/archive-store.ts';
@@ -14,6 +15,9 @@ export interface UnreadableArchive {
 }
 
 export type ArchiveVerification = ArchiveIntegrity | UnreadableArchive;
+
+/** A damaged manifest or signature causes one of these faults. */
+const MANIFEST_FAULTS: readonly Fault['code'][] = ['ARCHIVE_DAMAGED', 'ARCHIVE_UNTRUSTED'];
 
 export async function verifyArchives(
   ctx: OperationContext,
@@ -34,7 +38,14 @@ export async function verifyArchives(
     withTransferMeter(ctx.deps.clock, { note, onTransfer }, (report) =>
       catalog.verify(id, signal, isFull, report),
     ).catch((error: unknown) => toUnreadableArchive(error, id, signal));
-  for (const target of targets) onItem(typeof target === 'string' ? await verify(target) : target);
+  let hasFoundDamage = false;
+  for (const target of targets) {
+    const result = typeof target === 'string' ? await verify(target) : target;
+    if ('wrong' in result ? result.wrong.length > 0 : MANIFEST_FAULTS.includes(result.fault.code))
+      hasFoundDamage = true;
+    onItem(result);
+  }
+  if (hasFoundDamage) await reviewAfterVerify(ctx.deps, store, signal);
 }
 
 /** Rethrows the error after a cancellation, so that the remaining archives are skipped. */

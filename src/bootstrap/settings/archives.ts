@@ -1,13 +1,25 @@
 // Parses the archive settings of windlass.yaml.
 import { resolve } from 'node:path';
+import { parseBudget } from '../../core/archive/check-budget.ts';
 import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from '../../core/archive/store-config.ts';
 import { MIN_UPLOAD_RATE, parseUploadRate } from '../../core/archive/upload-rate.ts';
+import { parseDuration } from '../../core/spec/duration.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
+import type { StoreCheckSettings } from '../../ports/store-health.ts';
 import type { ArchiveOptions, DependencyOptions } from '../options.ts';
 
 export function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {
-  const { helperImage, hostRoots, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
+  const {
+    check,
+    helperImage,
+    hostRoots,
+    recipients,
+    restic,
+    replicas = [],
+    trustedKeys,
+    ...main
+  } = config?.archives ?? {};
   const place = parseStore(main, 'archives');
   const names = new Set<string>();
   for (const { name } of replicas) {
@@ -21,19 +33,35 @@ export function parseArchives(config: Controller | null): Pick<DependencyOptions
       ...(replicas.length === 0
         ? {}
         : {
-            replicas: replicas.map(({ name, keep, uploadLimit, ...store }) => ({
+            replicas: replicas.map(({ name, keep, check, uploadLimit, ...store }) => ({
               name,
               place: parseStore(store, `archives.replicas.${name}`),
               ...(keep && { keep }),
+              ...(check && { check: parseCheck(check, `archives.replicas.${name}`) }),
               ...(uploadLimit !== undefined && { uploadBytesPerSecond: parseUploadLimit(uploadLimit, name) }),
             })),
           }),
+      ...(check && { check: parseCheck(check, 'archives') }),
       ...(hostRoots ? { hostRoots: hostRoots.map((root) => resolve(root)) } : {}),
       ...(helperImage ? { helperImage } : {}),
       ...(recipients ? { recipients } : {}),
       ...(trustedKeys ? { trustedKeys } : {}),
     },
   };
+}
+
+function parseCheck(
+  { interval, budget }: NonNullable<NonNullable<Controller['archives']>['check']>,
+  store: string,
+): Partial<StoreCheckSettings> {
+  const settings: { intervalMs?: number; budgetBytes?: number } = {};
+  if (budget !== undefined) settings.budgetBytes = budget === 0 ? 0 : parseBudget(budget);
+  if (interval === undefined) return settings;
+  settings.intervalMs = parseDuration(interval) ?? 0;
+  if (settings.intervalMs >= 1000) return settings;
+  throw new UsageError(
+    `windlass.yaml: ${store}.check.interval must be at least 1s; to read no sample, set \`budget: 0\``,
+  );
 }
 
 function parseUploadLimit(text: string, replica: string): number {

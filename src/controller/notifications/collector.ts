@@ -24,6 +24,7 @@ import { observeProtection, observeReplicaLag } from './observe-protection.ts';
 import { RequestObserver } from './observe-requests.ts';
 import { observeRetention } from './observe-retention.ts';
 import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
+import { observeStoreHealth } from './observe-stores.ts';
 
 /** More than the event log holds, so that a round never sees a state whose events it has not read. */
 const MAX_EVENTS = 20_000;
@@ -129,6 +130,7 @@ export class Collector {
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
     const isSummary = this.#observePart('backups', findings, () => this.#observeBackups(observation)) ?? false;
     this.#observePart('retention', findings, () => observeRetention(observation));
+    this.#observePart('store checks', findings, () => observeStoreHealth(observation));
     this.#observePart('jobs', findings, () => observeJobs(observation));
     this.#observePart('replicas', findings, () => observeReplicas(observation));
     this.#observePart('stores', findings, () => observeSelfBackups(observation));

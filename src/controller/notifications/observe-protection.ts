@@ -4,7 +4,9 @@ import { clear, type Failing, type Finding, failing, listSubjects, toProblemKey 
 import { describeStack } from '../../core/notify/stack-findings.ts';
 import { plural } from '../../core/plural.ts';
 import { groupWarnings } from '../../core/status/group-warnings.ts';
+import { getStoreDamage } from '../../operations/archive/health/checked-stores.ts';
 import type { Protection, ProtectionWarning, WarningKind } from '../../operations/protection/protection.ts';
+import type { State } from '../../state/state.ts';
 import type { Observation } from './observation.ts';
 
 interface Alert {
@@ -84,7 +86,9 @@ export function observeProtection(
         // Until its backup settings are recorded, the stack may still turn out to have a schedule or to opt out.
         const delayMs = state.stack.backupNeeds.get(stack) ? alert.delayMs : SETTLE_MS;
         const finding = describeWarning(stack, warning, { ...alert, delayMs });
-        findings.set(key, finding);
+        // The alert about the store has named the damage once for all stacks.
+        const isSummarized = warning.kind === 'damaged' && isFoundByCheck(state, stack);
+        findings.set(key, { ...finding, isSummarized });
         summarized.push({ ...warning, stack, key, finding });
       } else if (!mayHide(protection, name)) findings.set(key, describeEnd(stack, protection, ended));
     }
@@ -107,6 +111,9 @@ export function observeProtection(
  */
 const mayHide = (protection: Protection | null, problem: string): boolean =>
   problem === 'archive' && (protection?.state === 'failing' || protection?.state === 'overdue');
+
+const isFoundByCheck = (state: State, stack: string): boolean =>
+  getStoreDamage(state, undefined).archives.includes(state.stack.lastBackups.get(stack)?.archive ?? '');
 
 const describeWarning = (stack: string, { message, help }: ProtectionWarning, { title, reason, delayMs }: Alert) =>
   failing(

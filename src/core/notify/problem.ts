@@ -74,6 +74,7 @@ export type ProblemKind =
   | 'replica'
   | 'replica-lag'
   | 'self-backup'
+  | 'store-check'
   | 'node'
   | 'disk'
   | 'retention'

@@ -52,6 +52,7 @@ export type EventReason =
   | 'Rehearsed'
   | 'ReplicaNotPruned'
   | 'Replicated'
+  | 'StoreDamaged'
   | 'ReplicationFailed'
   | 'Request'
   | 'Restored'

@@ -6,6 +6,7 @@ import type { FailingReplica } from '../../state/records/backup.ts';
 import type { State } from '../../state/state.ts';
 import { listKnownCopies } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { getStoreDamage, isReplicaLost } from './health/checked-stores.ts';
 import { listSkippedCopies } from './replica-retention.ts';
 import { findDamage } from './verification-records.ts';
 
@@ -29,13 +30,20 @@ export function listReplicaStatuses({
     name: replica.name,
     lastMs: state.archive.replicatedAtMs.get(replica.name),
     failing: state.archive.replicaFailures.get(replica.name),
-    has: new Set(listKnownCopies(state, replica.name)),
+    has: new Set(isReplicaLost(state, replica.name) ? [] : listKnownCopies(state, replica.name)),
     skipped: listSkippedCopies(state, replica),
   }));
 }
 
 export const isReplicaBehind = (state: State, status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
-  listed.some((entry) => !status.has.has(entry.id) && shouldReplicate(state, entry, status.skipped));
+  listed.some(
+    (entry) =>
+      !status.has.has(entry.id) && shouldReplicate(state, entry, status.skipped) && canBeCopied(state, entry.id),
+  );
+
+/** False if an inspection of the main store has shown that the archive lacks data. */
+export const canBeCopied = (state: State, id: string): boolean =>
+  findDamage(state, id) === null || !getStoreDamage(state, undefined).archives.includes(id);
 
 /** Returns true if the replica has an archive that is damaged in the main store. */
 export const canRepairMainStore = (

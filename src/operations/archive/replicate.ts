@@ -10,9 +10,10 @@ import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { type ArchiveCopyResult, type CopyOptions, copyArchive, copyArchives } from './copy-archive.ts';
+import { repairNewDamage } from './health/check-stores.ts';
 import { confirmRepair, isDamage, PER_ARCHIVE_ERRORS, repairMainStore } from './repair-archives.ts';
 import { updateSkippedCopies } from './replica-retention.ts';
-import { isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
+import { canBeCopied, isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
 import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
 
 /** No archive of a batch is off-site before the snapshots of all are, so a batch stays small. */
@@ -116,6 +117,8 @@ export async function replicate(
       failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
       continue;
     }
+    // The check of the main store has reported that this archive lacks data, so copying it could only fail.
+    if (options.ids === undefined && !replicaIds.has(id) && !canBeCopied(state, id)) continue;
     const batch = batches.get(id);
     if (batch)
       await transfer(false, (copy) => copyArchives(batch.stack, batch.ids, copy, onCopied)).catch(ignoreArchiveError);
@@ -135,8 +138,8 @@ export async function replicate(
         failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
         continue;
       }
-    if (isCopyDamaged(id)) clearDamage(state, id, replica.name);
-    recordCopy(id);
+    if (repair && isCopyDamaged(id)) clearDamage(state, id, replica.name);
+    if (!isCopyDamaged(id)) recordCopy(id);
   }
   // Listing the replica reads the new manifests into the cache, so that the next backup does not pay for this backlog.
   if (copied.length > 1) await replica.store.list();
@@ -180,7 +183,10 @@ export async function replicateAndRecord(
   let done: ReplicationResult | null = null;
   let fault: Fault | null = null;
   try {
+    await repairNewDamage(deps, replica.name, options);
     done = await replicate(deps, replica, options);
+    // Each copy compares the replica's index with its packs, and older archives may need what that has found lost.
+    await repairNewDamage(deps, replica.name, options);
     const [first] = done.failures;
     if (first !== undefined)
       fault = new Fault('ARCHIVE_FAILED', `archive ${first.id.slice(0, 12)} could not be copied: ${first.message}`);

@@ -16,7 +16,7 @@ export function clearDamage({ archive }: State, id: string, replica?: string): v
   else archive.copyDamagedAtMs.delete(toCopyId(replica, id));
 }
 
-function markDamaged(state: State, id: string, atMs: number, replica: string | undefined): void {
+export function markDamaged(state: State, id: string, atMs: number, replica: string | undefined): void {
   if (replica === undefined) {
     state.archive.damagedAtMs.put(id, atMs);
     clearVerification(state, id);
@@ -65,7 +65,7 @@ export async function markAffectedArchives(
   for (const entry of entries) {
     if (digests.has(entry.id)) affected.push(entry.id);
     if (entry.kind !== 'archive') continue;
-    const stored = await store.manifest(entry.id).catch((error: unknown) => {
+    const stored = await store.manifest(entry.id, 'cached').catch((error: unknown) => {
       // The archive was removed in the meantime, or the store will list it as damaged anyway.
       if (error instanceof Fault && (error.code === 'ARCHIVE_MISSING' || error.code === 'ARCHIVE_DAMAGED')) return null;
       throw error;

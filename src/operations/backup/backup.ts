@@ -13,6 +13,7 @@ import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
 import { freeSpace } from '../archive/free-space.ts';
+import { reviewAfterBackup } from '../archive/health/review-store.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
@@ -58,7 +59,7 @@ export const createBackupAction =
  */
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
-  return withBackupTurn(ctx, stack, options, (applied, turn, run) =>
+  const result = await withBackupTurn(ctx, stack, options, (applied, turn, run) =>
     runBackup(ctx, applied, { ...options, signal: turn.signal }, turn, run).catch(async (error: unknown) => {
       if (options.isNested || !turn.isInTheWay) throw error;
       const fault = asFault(explainAbort(turn.signal, error), 'ARCHIVE_FAILED');
@@ -72,6 +73,9 @@ export async function backup(parent: OperationContext, stack: string, options: B
       await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
     throw error;
   });
+  // A deploy or a restore does not wait for the review, which the controller then makes.
+  if (!options.isNested) await reviewAfterBackup(ctx.deps, stack, options.signal);
+  return result;
 }
 
 const runsHooks = ({ obstacle }: BackupSubject, { isNested }: BackupOptions): boolean =>

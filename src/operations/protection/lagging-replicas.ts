@@ -4,6 +4,7 @@ import { hasElapsed, isInFuture } from '../../core/status/stored-times.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { LastBackup } from '../../state/records/backup.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
+import { isReplicaLost } from '../archive/health/checked-stores.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** How long a running controller may take to copy an archive. */
@@ -20,6 +21,7 @@ export function listLaggingReplicas(
     const id = toCopyId(replica, last.archive);
     const damagedAtMs = state.archive.copyDamagedAtMs.get(id);
     if (damagedAtMs !== null) return { replica, sinceMs: damagedAtMs };
+    if (isReplicaLost(state, replica)) return { replica, sinceMs: last.atMs };
     if (state.archive.replicaCopies.get(id) !== null) return [];
     const sinceMs = findFirstUncopiedMs(deps, stack, replica) ?? last.atMs;
     const isCopying = state.controller.heartbeat.get() !== null && state.archive.replicaFailures.get(replica) === null;

@@ -10,6 +10,7 @@ import type {
 } from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
 import type { ActiveProof } from '../records/dump-proof.ts';
+import type { StoreCheck, StoreDamage, StoreSample } from '../records/store-check.ts';
 import type { SyntheticCommit } from '../records/synthetic-commit.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
@@ -33,8 +34,14 @@ export function defineArchiveScope(store: StateStore) {
     resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),
     /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */
     storeArchives: new Repository<readonly string[]>(store, 'store-held/'),
-    /** The blobs that were found damaged. The ID is `STORE LOCATION DIGEST`. */
+    /** The blobs and manifests that were found damaged. The ID is `STORE LOCATION DIGEST`. */
     damagedBlobs: new Repository<true>(store, 'blob-damaged/'),
+    /** The archives that a store must have, because this host has not removed them. The ID is `STORE LOCATION ARCHIVE`. */
+    expectedArchives: new Repository<true>(store, 'store-expected/'),
+    /** The ID of these three is `main` or `replica:NAME`. */
+    storeChecks: new Repository<StoreCheck>(store, 'store-check/'),
+    storeSamples: new Repository<StoreSample>(store, 'store-sample/'),
+    storeDamage: new Repository<StoreDamage>(store, 'store-damage/'),
 
     /** The highest order of any archive, by where it was seen. See archive-order.ts. */
     highestOrderMs: new Repository<number>(store, 'archive-order/'),

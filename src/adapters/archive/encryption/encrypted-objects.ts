@@ -175,6 +175,10 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     if ((await this.#keyring.listPendingRecipients()).length > 0) await this.#keyring.prepareWrite();
   }
 
+  repairKeys(): Promise<readonly string[]> {
+    return this.#keyring.repair();
+  }
+
   // --- internals
 
   /** Returns null if the object cannot exist in encrypted form. */

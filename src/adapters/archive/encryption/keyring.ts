@@ -48,6 +48,8 @@ export class Keyring {
   readonly #options: KeyringOptions;
   /** The decrypted key files by object key. A key file never changes. */
   readonly #opened = new Map<string, OpenedKeyFile>();
+  /** The same key files as they are stored. */
+  readonly #stored = new Map<string, Uint8Array>();
   #cached: StoreKeys | null = null;
   #preparing: Promise<WriteKeys> | null = null;
 
@@ -95,6 +97,30 @@ export class Keyring {
     );
   }
 
+  /**
+   * Reads the key files again, and makes sure that the store has two intact copies of this controller's. Returns the URL
+   * of their folder if one was lost or damaged.
+   */
+  async repair(): Promise<readonly string[]> {
+    const listed = new Set((await this.#listKeyFiles()).map(({ key }) => key));
+    // A single key file may have been removed on purpose, and so may a whole store.
+    const hasLostAll = listed.size === 0 && (await this.#objects.list(ENCRYPTED_MANIFESTS)).length > 0;
+    if (!hasLostAll) for (const key of this.#stored.keys()) if (!listed.has(key)) this.#stored.delete(key);
+    let isRepaired = false;
+    for (const [key, bytes] of this.#stored) {
+      const found = await this.#objects.read(key, MAX_KEY_FILE_BYTES).catch(ignoreCodes('ARCHIVE_DAMAGED'));
+      if (found !== null && Buffer.compare(found, bytes) === 0) continue;
+      await this.#objects.write(key, bytes);
+      isRepaired = true;
+    }
+    const keys = await this.refresh();
+    if (keys?.isComplete && findUsableFiles(keys.files, await this.#listRecipients()).length === 1) {
+      await this.prepareWrite();
+      isRepaired = true;
+    }
+    return isRepaired ? [`${this.#objects.url.replace(/\/$/, '')}/${KEY_FOLDER}`] : [];
+  }
+
   createIncompleteFault(): Fault {
     return this.#createFault(
       `part of the store is not encrypted to the age key in ${this.#options.identity.source}; add its recipient to archives.recipients of every controller that writes to the store`,
@@ -104,7 +130,7 @@ export class Keyring {
   async #prepareWrite(): Promise<WriteKeys> {
     const keys = await this.requireAll();
     const controllerKey = await this.#options.identity.readOrCreate();
-    const recipients = [...new Set([await deriveAgeRecipient(controllerKey), ...this.#options.recipients])].sort();
+    const recipients = await this.#listRecipients();
     const usable = findUsableFiles(keys?.files ?? [], recipients);
     const currentKey = usable[0]?.currentKey ?? (await this.#generateKey());
     const file: KeyFile = {
@@ -119,6 +145,11 @@ export class Keyring {
     if (copies.length < KEY_FILE_COPIES)
       await this.#publish(file, controllerKey, KEY_FILE_COPIES - copies.length, keys === null);
     return { nameKey: Buffer.from(file.nameKey, 'hex'), recipient: await deriveAgeRecipient(currentKey) };
+  }
+
+  async #listRecipients(): Promise<readonly string[]> {
+    const own = await deriveAgeRecipient(await this.#options.identity.readOrCreate());
+    return [...new Set([own, ...this.#options.recipients])].sort();
   }
 
   async #publish(file: KeyFile, controllerKey: string, count: number, isNewStore: boolean): Promise<void> {
@@ -195,6 +226,7 @@ export class Keyring {
     if (file === null) return null;
     for (const storeKey of listStoreKeys(file)) this.#options.redactor.add(storeKey);
     this.#opened.set(key, file);
+    this.#stored.set(key, bytes);
     return file;
   }
 

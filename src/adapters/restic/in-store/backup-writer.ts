@@ -56,7 +56,7 @@ export async function openBackupWriter(
         repository: { files: repository.options.files },
         tags,
         origin: describe(node),
-        noteDamage: () => repository.records.put('flag', 'damaged'),
+        noteDamage: () => repository.health.suspect(),
       };
     },
     async close() {

@@ -33,7 +33,9 @@ export class CopiedTars implements SnapshotReader {
   }
 
   async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {
-    return (await this.repository.find(location, signal)) !== null;
+    if ((await this.repository.find(location, signal)) === null) return false;
+    await this.repository.assertWhole(location, signal);
+    return true;
   }
 
   async *read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -88,10 +90,10 @@ export class CopiedTars implements SnapshotReader {
     for (const { snapshot } of locations) await this.repository.records.put('unneeded', snapshot);
   }
 
-  async collect(listReferenced: PruneInput['listReferenced']): Promise<number> {
+  async collect(listReferenced: PruneInput['listReferenced'], onDeferred?: PruneInput['onDeferred']): Promise<number> {
     const { records } = this.repository;
     await records.adopt(records.directory);
-    return await pruneRepository(this.repository, { listReferenced, freeBytes: this.#freeBytes });
+    return await pruneRepository(this.repository, { listReferenced, freeBytes: this.#freeBytes, onDeferred });
   }
 
   /** A snapshot counts as stored only if the repository lists it afterwards. */
@@ -124,7 +126,7 @@ export class CopiedTars implements SnapshotReader {
   async #dropDamaged(damaged: readonly SnapshotBlob[], signal: AbortSignal): Promise<void> {
     const { repository } = this;
     if (damaged.length === 0 || (await this.isAbsent())) return;
-    await repository.records.put('flag', 'damaged');
+    await repository.health.suspect();
     await repository.useAlone(REPAIR_LOCK_TIMEOUT_MS, signal, async (session) => {
       await repository.mend(session);
       // The damaged snapshots are forgotten, because restic skips a snapshot that it has copied before.

@@ -5,17 +5,16 @@ import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { CopiedSnapshots, OnBytes, SnapshotSource } from '../../../ports/blob-repository.ts';
 import type { StoredTree } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
-import { REPAIR_LOCK_TIMEOUT_MS } from '../repository-driver.ts';
+import { refillSnapshot } from '../health/refill-snapshot.ts';
 import { formatStackTag } from '../snapshot-tags.ts';
 import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
 import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
-import { readWholeSnapshot } from './verify-snapshot.ts';
 
 export interface CopyInput {
   readonly source: SnapshotSource;
   readonly stack: string;
-  /** Whether to read the copied snapshots back, and replace those that are damaged. */
+  /** Whether to read the copied snapshots back, and refill those that are damaged. */
   readonly repair: boolean;
   readonly signal: AbortSignal;
   readonly onBytes?: OnBytes | undefined;
@@ -53,7 +52,14 @@ export async function copyPayloads(
           if (isRepaired)
             throw new Fault('ARCHIVE_DAMAGED', `${repository.options.files.url} is still damaged after its repair`);
           locks.pop()?.release();
-          await dropDamagedCopies(repository, damaged, input);
+          if (copied === null) await repository.health.suspect();
+          for (const payload of damaged)
+            sizeBytes += await refillSnapshot(
+              repository,
+              payload.restic,
+              trees[ofNode.indexOf(payload)]!,
+              input.signal,
+            );
         }
       });
   } catch (error) {
@@ -103,27 +109,4 @@ async function copyTrees(
   if (lacking)
     throw new Fault('ARCHIVE_DAMAGED', `restic did not copy the snapshot of ${lacking.kind} ${lacking.name}`);
   return sizeBytes;
-}
-
-async function dropDamagedCopies(
-  repository: NodeRepository,
-  damaged: readonly NodePayload[],
-  { source, signal }: CopyInput,
-): Promise<void> {
-  // The source is verified before a damaged copy is dropped, because part of that copy may still be readable.
-  for (const payload of damaged)
-    await source.withTree(payload, signal, ({ files, snapshot }) =>
-      readWholeSnapshot({ ...repository.options, files }, snapshot, signal),
-    );
-  await repository.records.put('flag', 'damaged');
-  const isDone = await repository.useAlone(REPAIR_LOCK_TIMEOUT_MS, signal, async (session) => {
-    await repository.mend(session);
-    // The damaged snapshots are forgotten, because restic skips a snapshot that it has copied before.
-    const ids = (await repository.listSnapshots(signal))
-      .filter((copy) => damaged.some(({ restic }) => isSnapshotAt(copy, restic)))
-      .map(({ id }) => id);
-    await repository.forget(session, ids);
-  });
-  if (!isDone)
-    throw new Fault('LOCK_HELD', `cannot repair ${repository.options.files.url} while a backup or a restore uses it`);
 }

@@ -1,5 +1,7 @@
-// Adds the packs of an interrupted backup or copy to the index, so that the next attempt need not send their data again.
+// Adds packs to the index that it does not list: those of a lost index file, and those of an interrupted backup or copy,
+// whose next attempt then need not send their data again.
 import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { withCache } from '../cached-files.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
@@ -45,9 +47,10 @@ async function listUnindexedPacks(
   signal: AbortSignal,
 ): ReturnType<RepositoryFiles['list']> {
   const packs = new Map((await files.list('data/')).flatMap((pack) => (ID.test(pack.name) ? [[pack.name, pack]] : [])));
-  for (const { name } of await files.list('index/')) {
+  const cached = withCache(files);
+  for (const { name } of await cached.list('index/')) {
     signal.throwIfAborted();
-    const bytes = ID.test(name) ? await files.read(toFilePath('index/', name), 0, MAX_FILE_BYTES) : undefined;
+    const bytes = ID.test(name) ? await cached.read(toFilePath('index/', name), 0, MAX_FILE_BYTES) : undefined;
     const index = bytes && key.unseal(bytes);
     // An index that cannot be read may list any of the packs.
     if (index === null) return [];

@@ -5,6 +5,8 @@ import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
+import { withCache } from '../cached-files.ts';
+import { type Examination, RepositoryHealth } from '../health/repository-health.ts';
 import { repairRepository } from '../repair-repository.ts';
 import { RepositoryDriver } from '../repository-driver.ts';
 import { ID, TEMP_FOLDER } from '../repository-files.ts';
@@ -16,6 +18,8 @@ import { removeDeadLocks } from './dead-locks.ts';
 import { indexLeftoverPacks } from './index-packs.ts';
 
 const PROBE = `${TEMP_FOLDER}probe`;
+/** How long a repair waits for the repository's other users. */
+const REPAIR_WAIT_MS = 15_000;
 
 /**
  * Whether the snapshot is the one at `location`, or a copy of it. restic gives a copy a new ID, and keeps the first in
@@ -36,6 +40,7 @@ export interface NodeOptions extends SessionOptions {
 export class NodeRepository extends RepositoryDriver<StoreSession> {
   /** The session options for restic commands that run under the lock from `share`. */
   readonly options: SessionOptions;
+  readonly health: RepositoryHealth;
   readonly #files: RepositoryFiles;
   readonly #createOther: NodeOptions['create'];
   readonly #isExternal: boolean;
@@ -46,6 +51,7 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     this.#createOther = create;
     this.#files = options.files;
     this.options = { ...options, files: this.#recordLocks('shared-lock') };
+    this.health = new RepositoryHealth(options, this.records, !isExternal);
   }
 
   async exists(): Promise<boolean> {
@@ -54,11 +60,11 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
 
   /** Returns the ID of the snapshot or of its copy, or null. */
   async find(location: ResticLocation, signal?: AbortSignal): Promise<string | null> {
-    if (!(await this.exists())) return null;
-    const key = await RepositoryKey.open(this.#files);
+    const key = await this.health.openKey();
+    if (key === null) return null;
     const own = await key.readSnapshot(location.snapshot).catch(async (error: unknown) => {
       ignoreCodes('ARCHIVE_DAMAGED')(error);
-      await this.records.put('flag', 'damaged');
+      await this.health.checkFile(`snapshots/${location.snapshot}`);
       return null;
     });
     if (own?.tree === location.tree) return own.id;
@@ -74,12 +80,12 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
    * damage has left.
    */
   async shareForWriting(signal: AbortSignal, model?: RepositoryFiles): Promise<HeldLock> {
-    if (!(await this.exists())) await this.#create(model, signal);
-    else if ((await this.#listUnindexedRuns()).length > 0 || (await this.records.read('flag', 'damaged')))
-      // Another controller may be writing, or the credentials may not delete. The repair is then tried next time.
-      await this.useAlone(0, signal, (session) => this.mend(session)).catch(
-        ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'),
-      );
+    const key = await this.health.openKey();
+    if (key === null) await this.#create(model, signal);
+    // Another controller may be writing, or the credentials may not delete. The repair is then tried next time, and
+    // `assertWhole` refuses a snapshot that needs the lost data.
+    else
+      await this.#tend(key, withCache(this.#files), signal).catch(ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'));
     const lock = await this.share(signal);
     try {
       await this.#removeOwnLocks('exclusive-lock');
@@ -104,17 +110,64 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     await StoreSession.use({ ...this.options, files }, signal, work);
   }
 
+  /** Makes the repairs that a writer would, for a check of the store. */
+  async tend(signal: AbortSignal): Promise<void> {
+    const key = await this.health.openKey();
+    if (key === null) return;
+    await removeDeadLocks(this.options.files, this.records, 'exclusive');
+    await this.#tend(key, this.#files, signal);
+  }
+
   /**
-   * Adds the packs of interrupted runs to the index and takes damaged packs out of it, because restic reuses exactly
-   * the data that its index lists. `session` must come from `useAlone`.
+   * Adds the packs that exist to the index and takes lost and damaged ones out of it, because restic reuses exactly the
+   * data that its index lists. `session` must come from `useAlone`.
    */
   async mend(session: StoreSession): Promise<void> {
+    const { health, options, records } = this;
+    const { signal } = session;
+    const key = await RepositoryKey.open(this.#files);
     const runs = await this.#listUnindexedRuns();
-    if (runs.length > 0) await indexLeftoverPacks(this.options, session.signal);
-    if ((await this.records.read('flag', 'damaged')) && (await this.#mayRepair(session.signal)))
-      await repairRepository(session, await this.records.preparePath('damaged-packs'));
-    await this.records.delete('flag', 'damaged');
-    for (const run of runs) await this.records.put('indexed', run);
+    const work = await this.#chooseRepair(await health.examine(key, signal), signal);
+    if (work !== null) {
+      if (work.length > 0) await repairRepository(session, options, work, await records.preparePath('damaged-packs'));
+      else await indexLeftoverPacks(options, signal);
+      await health.markStray((await health.examine(key, signal)).unindexedPacks);
+    }
+    for (const run of runs) await records.put('indexed', run);
+  }
+
+  /** Throws ARCHIVE_DAMAGED if the snapshot needs data that is known to be lost. The caller holds the shared lock. */
+  async assertWhole({ tree }: ResticLocation, signal = new AbortController().signal): Promise<void> {
+    const [damaged] = (await this.health.readRecord()).damaged;
+    if (damaged === undefined) return;
+    if ((await this.health.selectBroken(await RepositoryKey.open(this.#files), [tree], signal)).size === 0) return;
+    const cure = this.#isExternal
+      ? 'run `restic check --read-data` there, and make the repairs that it names'
+      : 'run `windlass backups check` with credentials that may delete, while no backup is running';
+    const message = `the snapshot needs data that ${this.url} has lost, such as ${damaged}`;
+    throw new Fault('ARCHIVE_DAMAGED', message, { data: { cure } });
+  }
+
+  async #tend(key: RepositoryKey, files: RepositoryFiles, signal: AbortSignal): Promise<void> {
+    await this.health.storeSpares(key);
+    const lock = await this.share(signal);
+    const found = await this.health.examine(key, signal, files).finally(() => lock.release());
+    const work = await this.#chooseRepair(found, signal);
+    if (work === null) return;
+    // Unindexed packs are not worth a wait, because they usually belong to a backup that is running.
+    const waitMs = work.length > 0 ? REPAIR_WAIT_MS : 0;
+    if (!(await this.useAlone(waitMs, signal, (session) => this.mend(session))) && work.length > 0)
+      throw new Fault('REPOSITORY_LOCKED', `cannot repair ${this.url} while a backup or a restore uses it`);
+  }
+
+  /** Returns the paths of the files to take out, which are none if packs only need indexing, or null to do nothing. */
+  async #chooseRepair(
+    { damaged, unindexedPacks }: Examination,
+    signal: AbortSignal,
+  ): Promise<readonly string[] | null> {
+    if (damaged.length + unindexedPacks.length === 0) return null;
+    if (await this.#mayRepair(signal)) return damaged;
+    return (await this.#listUnindexedRuns()).length > 0 ? [] : null;
   }
 
   /**
@@ -142,6 +195,7 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     await this.withCreatorLock(signal, async () => {
       if (!(await this.exists())) await (this.#createOther?.(signal) ?? createRepository(this.options, model, signal));
     });
+    await this.health.storeSpares(await RepositoryKey.open(this.#files));
   }
 
   /**

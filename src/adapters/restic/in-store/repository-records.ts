@@ -13,7 +13,7 @@ import { nullIfMissing } from '../../files/errno.ts';
  * - `shared-lock` and `exclusive-lock`: a lock file that this controller has written to the repository.
  * - `released-lock`: a shared lock that is no longer held, but which the store's credentials may not delete.
  * - `seen-lock`: a lock of another process, with the time when this controller first saw it.
- * - `flag`: `damaged` until the next repair, `unpruned` until the next prune, and `sample` with the part to verify next.
+ * - `flag`: `damaged` until the cause is found, `unpruned` until the next prune, and `sample` with the part to verify next.
  */
 type RecordKind =
   | 'running'

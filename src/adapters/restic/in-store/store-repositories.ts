@@ -23,6 +23,7 @@ import type {
 import type { RepositoryFiles, StoredTree } from '../../../ports/trees.ts';
 import { nullIfMissing } from '../../files/errno.ts';
 import { pruneRepository } from '../prune/prune-repository.ts';
+import { renewReserveIfLow } from '../prune/reserve.ts';
 import { readSnapshot } from '../read-snapshot.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { openBackupWriter } from './backup-writer.ts';
@@ -56,7 +57,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     this.#options = options;
   }
 
-  readonly #getRepository = (node: string): NodeRepository => {
+  readonly getRepository = (node: string): NodeRepository => {
     const { openFiles, directory, programs, cacheDirectory, external } = this.#options;
     return new NodeRepository({
       programs,
@@ -68,6 +69,11 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     });
   };
 
+  /** Lists the repositories of which this host has records. */
+  async listUsed(): Promise<readonly NodeRepository[]> {
+    return ((await readdir(this.#options.directory).catch(nullIfMissing)) ?? []).map(this.getRepository);
+  }
+
   mayHold({ node, external }: ResticLocation): boolean {
     return node !== undefined && (external === true || !this.#options.external);
   }
@@ -77,13 +83,13 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   async open(stack: string, signal: AbortSignal): Promise<BlobWriter> {
     const { beforeAdding, external } = this.#options;
     await beforeAdding(signal);
-    return await openBackupWriter(this.#getRepository, { stack, isExternal: external !== undefined }, signal);
+    return await openBackupWriter(this.getRepository, { stack, isExternal: external !== undefined }, signal);
   }
 
   async copyFrom(...[payloads, options]: Parameters<NodeRepositories['copyFrom']>): Promise<CopiedSnapshots> {
     await this.#options.beforeAdding(options.signal);
     const verify = (payload: NodePayload) => this.verify(payload, 'full', options.signal);
-    return await copyPayloads(this.#getRepository, payloads, { ...options, verify });
+    return await copyPayloads(this.getRepository, payloads, { ...options, verify });
   }
 
   async markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void> {
@@ -101,25 +107,29 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
         await records.put('finished', run, ofNode.map(({ snapshot }) => snapshot).join('\n'));
         await records.delete('running', run);
       }
+      if (runs.length > 0) await renewReserveIfLow(this.#options.openFiles(node), this.#options.freeBytes);
     }
   }
 
   async markUnreferenced(locations: readonly ResticLocation[]): Promise<void> {
     const { external, openFiles } = this.#options;
     if (external?.passwordFile === null) return;
-    for (const { node, snapshot } of locations)
+    for (const [node, ofNode] of Map.groupBy(locations, (location) => location.node))
       if (node !== undefined && (external || (await openFiles(node).getSize('config')) !== null))
-        await this.#openRecords(node).put('unneeded', snapshot);
+        for (const { snapshot } of ofNode) await this.#openRecords(node).put('unneeded', snapshot);
   }
 
-  async collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number> {
+  async collect(
+    listReferenced: () => Promise<ReadonlySet<string>>,
+    onDeferred?: (reason: string) => void,
+  ): Promise<number> {
     const { directory, freeBytes } = this.#options;
     let count = 0;
     const errors: unknown[] = [];
     // A damaged repository must not keep the others from being pruned.
     for (const node of (await readdir(directory).catch(nullIfMissing)) ?? [])
       try {
-        count += await pruneRepository(this.#getRepository(node), { listReferenced, freeBytes });
+        count += await pruneRepository(this.getRepository(node), { listReferenced, freeBytes, onDeferred });
       } catch (error) {
         errors.push(error);
       }
@@ -129,14 +139,17 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
 
   // --- reading
 
+  /** A store asks this before it accepts a manifest, so it throws ARCHIVE_DAMAGED if the snapshot lacks data. */
   async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {
-    return (await this.locate(location, signal)) !== null;
+    if (location.node === undefined || (await this.locate(location, signal)) === null) return false;
+    await this.getRepository(location.node).assertWhole(location, signal);
+    return true;
   }
 
   async locate(location: ResticLocation, signal?: AbortSignal): Promise<SnapshotAddress | null> {
     const { node } = location;
     if (node === undefined || !this.mayHold(location)) return null;
-    const snapshot = await this.#getRepository(node).find(location, signal);
+    const snapshot = await this.getRepository(node).find(location, signal);
     const { formatAddress, external } = this.#options;
     const passwordFile = external?.passwordFile;
     return snapshot === null
@@ -192,7 +205,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     try {
       return await work(repository, snapshot, node);
     } catch (error) {
-      throw await noteDamage(repository, error);
+      throw await noteDamage(repository, location, error);
     } finally {
       release();
     }
@@ -209,7 +222,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
       session = await StoreSession.open(repository.options, signal);
       yield* read(session, snapshot);
     } catch (error) {
-      throw await noteDamage(repository, session ? session.explain(error) : error);
+      throw await noteDamage(repository, location, session ? session.explain(error) : error);
     } finally {
       session?.close();
       release();
@@ -224,7 +237,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     const node = location?.node;
     if (location === undefined || node === undefined)
       throw new Fault('ARCHIVE_MISSING', 'the payload is in no restic repository of the archive store');
-    const repository = this.#getRepository(node);
+    const repository = this.getRepository(node);
     const lock = await repository.share(signal);
     try {
       const snapshot = await repository.find(location, signal);
@@ -243,7 +256,11 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
  * Flags the repository if the error is ARCHIVE_DAMAGED, so that the next backup repairs it first. Otherwise restic
  * would reuse the damaged data, since its index still lists it.
  */
-async function noteDamage({ records }: NodeRepository, error: unknown): Promise<unknown> {
-  if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') await records.put('flag', 'damaged').catch(() => {});
+async function noteDamage(
+  { health }: NodeRepository,
+  location: ResticLocation | undefined,
+  error: unknown,
+): Promise<unknown> {
+  if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') await health.suspect(location?.tree).catch(() => {});
   return error;
 }

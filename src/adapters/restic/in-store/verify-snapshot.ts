@@ -35,13 +35,13 @@ interface VerifyOptions {
 export async function verifySnapshot(
   repository: NodeRepository,
   snapshot: string,
-  { blob, entries }: PayloadRecord,
+  { blob, entries, restic }: PayloadRecord,
   { depth, signal, onBytes }: VerifyOptions,
 ): Promise<SnapshotCheck> {
   const { records, options } = repository;
   const isLarge = blob.sizeBytes > SMALL_BYTES || entries.count > SMALL_ENTRIES;
   // While the repository is known to be damaged, a sample proves nothing.
-  if (isLarge && !(await records.read('flag', 'damaged'))) {
+  if (isLarge && !(await repository.health.isDamaged())) {
     // Opening a session checks the restic program, so that a restore waits for a missing one instead of failing.
     if (depth === 'quick')
       return await StoreSession.use(options, signal, async () => ({ sizeBytes: 0, isSample: true }));
@@ -60,7 +60,7 @@ export async function verifySnapshot(
       }
       // `restic check` has failed, but the damage may be in another snapshot. The full read below tells whether this
       // snapshot is affected.
-      await records.put('flag', 'damaged');
+      await repository.health.suspect(restic?.tree);
     }
   }
   await readWholeSnapshot(options, snapshot, signal, (doneBytes) => onBytes?.(doneBytes, blob.sizeBytes));

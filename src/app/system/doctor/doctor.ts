@@ -22,6 +22,7 @@ import { checkRecovery } from './recovery-check.ts';
 import { checkReplicaRetention } from './replica-check.ts';
 import { checkResticOnNodes, checkResticProgram } from './restic-check.ts';
 import { checkSettings } from './settings-check.ts';
+import { checkStoreHealth } from './store-health-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
@@ -66,6 +67,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   for (const target of listStores(ctx))
     await check(target.name, '', () => doctorChecks.store(target, () => listStore(target.replica)));
   results.push(...checkArchiveDates(listings.flat(), ctx.deps.clock.nowMs()));
+  results.push(...checkStoreHealth(ctx.deps));
   results.push(...(await checkReplicaRetention(ctx, results)));
   if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;

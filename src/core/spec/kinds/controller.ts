@@ -1,6 +1,7 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 
 import { type Static, Type } from 'typebox';
+import { BUDGET_PATTERN } from '../../archive/check-budget.ts';
 import { UPLOAD_RATE_PATTERN } from '../../archive/upload-rate.ts';
 import { FORGE_KINDS } from '../../forge/address.ts';
 import { Duration, documentHeader, mapOf, Name, oneOf, scheduleOf, strict, Timeout, Url, Window } from './common.ts';
@@ -318,6 +319,18 @@ const storeFields = {
   ),
 };
 
+const StoreCheck = Type.Object(
+  {
+    interval: Type.Optional(Duration),
+    budget: Type.Optional(
+      Type.Union([Type.Literal(0), Type.String({ pattern: BUDGET_PATTERN })], {
+        description: 'a size such as "500MiB" or "20GiB", or 0',
+      }),
+    ),
+  },
+  { ...strict, description: 'how often a store is checked for damage, and how much of it each check reads' },
+);
+
 const Replica = Type.Object(
   {
     name: Name,
@@ -329,6 +342,7 @@ const Replica = Type.Object(
         description: 'how many archives of each stack the replica keeps; without it, the replica keeps all',
       }),
     ),
+    check: Type.Optional(StoreCheck),
     uploadLimit: Type.Optional(
       Type.String({ pattern: UPLOAD_RATE_PATTERN, description: 'a rate such as "500KiB/s", "2MiB/s" or "20Mbit/s"' }),
     ),
@@ -353,6 +367,7 @@ const Archives = Type.Object(
         description: "the age keys, besides the controller's, that decrypt archived secrets and encrypted stores",
       }),
     ),
+    check: Type.Optional(StoreCheck),
     restic: Type.Optional(Restic),
     hostRoots: Type.Optional(
       Type.Array(HostPath, {

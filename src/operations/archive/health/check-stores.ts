@@ -1,0 +1,122 @@
+// Checks archive stores: reads a sample of each, marks the archives that need lost data, and repairs them.
+import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
+import type { StackEvent } from '../../../core/status/event.ts';
+import { hasElapsed } from '../../../core/status/stored-times.ts';
+import type { StoreInspection } from '../../../ports/store-health.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { type CheckedStore, hasUntreatedDamage, listCheckedStores, toStoreId } from './checked-stores.ts';
+import { repairStore } from './repair-store.ts';
+import { announceDamage, noteDamage, reviewStore } from './review-store.ts';
+
+/** A check that has failed is repeated after this time, without a new sample. */
+const RETRY_MS = 3600_000;
+/** A check is due a little early, or a timer that runs at the same interval would miss every other one. */
+const DUE_SHARE = 0.98;
+
+export interface CheckOptions {
+  readonly signal: AbortSignal;
+  /** When a store's sample is read. */
+  readonly sample: 'always' | 'if-due' | 'never';
+  readonly onDamage: (event: StackEvent) => void;
+}
+
+/** Contacts no store. */
+export async function isCheckDue(deps: Dependencies, checked: CheckedStore): Promise<boolean> {
+  const { state, clock } = deps;
+  const last = state.archive.storeChecks.get(toStoreId(checked.replica));
+  if (last?.failure)
+    return hasElapsed(last.endedAtMs, Math.min(RETRY_MS, checked.health.settings.intervalMs), clock.nowMs());
+  const isInterrupted = (state.archive.storeSamples.get(toStoreId(checked.replica))?.check ?? 0) > (last?.count ?? 0);
+  return isInterrupted || isSampleDue(deps, checked) || (await hasUntreatedDamage(state, checked));
+}
+
+function isSampleDue({ state, clock }: Dependencies, { replica, health }: CheckedStore): boolean {
+  const sample = state.archive.storeSamples.get(toStoreId(replica));
+  return sample === null || hasElapsed(sample.atMs, health.settings.intervalMs * DUE_SHARE, clock.nowMs());
+}
+
+/** Records the outcome for each store, and throws only when it is cancelled. */
+export async function checkStores(
+  deps: Dependencies,
+  stores: readonly CheckedStore[],
+  { signal, sample, onDamage }: CheckOptions,
+): Promise<void> {
+  const startedAtMs = deps.clock.nowMs();
+  const faults = new Map<CheckedStore, Fault>();
+  /** A step that fails does not stop the next, because a store that cannot be repaired must still be judged. */
+  const runStep = async (checked: CheckedStore, step: () => Promise<unknown>): Promise<void> => {
+    if (faults.get(checked)?.code === 'ARCHIVE_UNREACHABLE') return;
+    try {
+      await step();
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!faults.has(checked)) faults.set(checked, asFault(error, 'ARCHIVE_FAILED'));
+    }
+  };
+  // All stores are judged before the first repair, so that each repair knows which copies are intact.
+  const inspections = new Map<CheckedStore, StoreInspection>();
+  for (const checked of stores) {
+    await runStep(checked, () => repairKeys(deps, checked));
+    if (sample === 'always' || (sample === 'if-due' && isSampleDue(deps, checked)))
+      await runStep(checked, () => readSample(deps, checked, signal));
+    await runStep(checked, () => checked.health.mend(signal));
+    await runStep(checked, async () => inspections.set(checked, await reviewStore(deps, checked, signal)));
+  }
+  for (const checked of stores) {
+    const inspection = inspections.get(checked);
+    // The fault of a repair may be that of the other store, so its code must not be recorded as this store's.
+    const repair = (found: StoreInspection): Promise<void> =>
+      repairStore(deps, checked, found, signal).catch((cause: unknown) => {
+        throw new Fault('ARCHIVE_FAILED', `a repair failed: ${getErrorMessage(cause)}`, { cause });
+      });
+    if (inspection) await runStep(checked, () => repair(inspection));
+    const event = announceDamage(deps, checked.replica);
+    if (event) onDamage(event);
+    recordCheck(deps, checked, startedAtMs, faults.get(checked));
+  }
+}
+
+/** Repairs what a backup, copy or verification has found in the main store or the replica. Without that, it is free. */
+export async function repairNewDamage(
+  deps: Dependencies,
+  replica: string,
+  { signal, note }: { readonly signal: AbortSignal; readonly note?: ((message: string) => void) | undefined },
+): Promise<void> {
+  const stores: CheckedStore[] = [];
+  for (const checked of listCheckedStores(deps))
+    if ((checked.replica ?? replica) === replica && (await hasUntreatedDamage(deps.state, checked)))
+      stores.push(checked);
+  await checkStores(deps, stores, {
+    signal,
+    sample: 'never',
+    onDamage: ({ message }) => note?.(`warning: ${message}`),
+  });
+}
+
+async function repairKeys({ state }: Dependencies, { replica, encryption }: CheckedStore): Promise<void> {
+  if (encryption) noteDamage(state, replica, { files: await encryption.repairKeys(), archives: [] });
+}
+
+async function readSample(
+  { state, clock }: Dependencies,
+  { replica, health }: CheckedStore,
+  signal: AbortSignal,
+): Promise<void> {
+  const { storeSamples } = state.archive;
+  const [id, atMs] = [toStoreId(replica), clock.nowMs()];
+  const { fault, ...sample } = await health.readSample(storeSamples.get(id)?.position ?? null, signal);
+  storeSamples.put(id, { atMs, ...sample, check: (state.archive.storeChecks.get(id)?.count ?? 0) + 1 });
+  if (fault) throw fault;
+}
+
+function recordCheck(deps: Dependencies, { replica }: CheckedStore, startedAtMs: number, fault?: Fault): void {
+  const { storeChecks } = deps.state.archive;
+  const last = storeChecks.get(toStoreId(replica));
+  const sinceMs = Math.min(startedAtMs, last?.failure?.sinceMs ?? startedAtMs);
+  storeChecks.put(toStoreId(replica), {
+    count: (last?.count ?? 0) + 1,
+    startedAtMs,
+    endedAtMs: deps.clock.nowMs(),
+    failure: fault ? { code: fault.code, message: deps.redact(fault.message), sinceMs } : null,
+  });
+}

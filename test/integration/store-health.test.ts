@@ -1,0 +1,172 @@
+// Loses and damages each kind of file in a folder store and in its encrypted replica, and lets the check repair it.
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { checkArchiveStores } from '../../src/app/backups/check.ts';
+import { openArchiveBackend } from '../../src/bootstrap/archives.ts';
+import { parseStoreLocation, type StoreLocation } from '../../src/core/archive/store-config.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
+import { reviewAfterBackup } from '../../src/operations/archive/health/review-store.ts';
+import { replicateAndRecord } from '../../src/operations/archive/replicate.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
+import type { ArchiveStore } from '../../src/ports/archive-store.ts';
+import { generateAgeKey } from '../adapters/archive/encryption/encryption-fixture.ts';
+import { PASSWORD, SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
+import { backUpFolder, flipByte, listFiles, signal, type TreeArchive } from '../adapters/restic/store-fixture.ts';
+import { SimEnvironment } from '../sim/sim-environment.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
+
+const TIMEOUT = { timeout: 180_000 };
+const PHOTO = randomBytes(300_000);
+const STORES = ['main', 'offsite'] as const;
+type StoreName = (typeof STORES)[number];
+
+let sim: SimEnvironment;
+let sftp: SftpDouble;
+let deps: Dependencies;
+let seenEvents = 0;
+/** The first archive lacks the photo, which all later ones share. */
+const archives: TreeArchive[] = [];
+
+const locate = (store: StoreName, path: string): string =>
+  store === 'main' ? join(sim.dir, 'main', path) : sftp.pathOf(join('archives/age-v1', path));
+const listStored = (store: StoreName, folder: string): string[] => listFiles(locate(store, folder));
+const REPOSITORY = 'restic-nodes/local';
+const FILES: Record<string, (store: StoreName) => string | undefined> = {
+  'data pack': (store) => listStored(store, `${REPOSITORY}/data`)[0],
+  'tree pack': (store) => listStored(store, `${REPOSITORY}/data`)[1],
+  index: (store) => listStored(store, `${REPOSITORY}/index`)[0],
+  snapshot: (store) => listStored(store, `${REPOSITORY}/snapshots`)[0],
+  key: (store) => listStored(store, `${REPOSITORY}/keys`)[0],
+  config: (store) => listStored(store, REPOSITORY).find((path) => /\/config(\.age)?$/.test(path)),
+  manifest: (store) => listStored(store, 'manifests').find((path) => path.includes('.json')),
+  signature: (store) => listStored(store, 'manifests').find((path) => path.includes('.sig')),
+  blob: (store) => listStored(store, 'blobs')[0],
+};
+const HARMS: Record<string, (path: string) => void> = {
+  lost: (path) => fs.rmSync(path),
+  cut(path) {
+    fs.chmodSync(path, 0o600);
+    fs.truncateSync(path, fs.statSync(path).size >> 1);
+  },
+  flipped: (path) => flipByte(path),
+};
+
+beforeAll(async () => {
+  sim = new SimEnvironment();
+  sftp = await SftpDouble.start();
+  const { identity } = await generateAgeKey();
+  const url = `sftp://${USER}@127.0.0.1:${sftp.port}/archives`;
+  const config = { kind: 'sftp', url, password: PASSWORD, hostKey: sftp.fingerprint, encrypt: true } as const;
+  const options = {
+    place: { kind: 'dir', directory: locate('main', '') } as const,
+    replicas: [{ name: 'offsite', place: parseStoreLocation(config, 'replica') as StoreLocation }],
+  };
+  const tools = {
+    secret: async (value: string) => value,
+    env: {},
+    identity: { source: 'age.key', readConfigured: async () => identity, readOrCreate: async () => identity },
+    redactor: { add() {} },
+  };
+  deps = { ...sim.deps, archives: openArchiveBackend(sim.deps.settings.stateDir, options, tools, sim.deps.state) };
+  fs.mkdirSync(join(sim.dir, 'data'));
+  await backUp('notes', 'monday');
+  await backUp('photo', PHOTO);
+  await backUp('notes', 'tuesday');
+  await replicate();
+}, TIMEOUT.timeout);
+
+afterAll(async () => {
+  await deps.archives!.store.close();
+  await sftp.stop();
+  sim.dispose();
+});
+
+async function backUp(name: string, content: string | Buffer): Promise<void> {
+  const { store, sign } = deps.archives!;
+  fs.writeFileSync(join(sim.dir, 'data', name), content);
+  const signing: ArchiveStore = { ...store, putManifest: (bytes) => store.putManifest(bytes, sign(bytes)) };
+  archives.push(await backUpFolder(signing, sim.dir));
+  await reviewAfterBackup(deps, 'sso', signal);
+}
+
+async function replicate(): Promise<void> {
+  expect((await replicateAndRecord(deps, deps.archives!.replicas![0]!, { signal })).fault).toBeNull();
+}
+
+const check = () => checkArchiveStores({ deps } as never, { showsLast: false }, { signal, note() {} } as never);
+
+/** Returns the levels of the events about damage since the last call. */
+function takeAlerts(): string[] {
+  const events = deps.store.events({ afterSeq: seenEvents, limit: 100 });
+  seenEvents = events.at(-1)?.seq ?? seenEvents;
+  return events.filter(({ reason }) => reason === 'StoreDamaged').map(({ level }) => level);
+}
+
+async function expectWhole(store: StoreName): Promise<void> {
+  const marks = archives.map(() => ({ damagedAtMs: null, replicas: ['offsite'] }));
+  expect(await new ArchiveCatalog(deps).list()).toMatchObject(marks);
+  const catalog = new ArchiveCatalog(deps, store === 'main' ? undefined : store);
+  for (const { id } of archives) {
+    await catalog.show(id);
+    const opened = store === 'main' ? deps.archives!.own! : catalog.storeToRead;
+    expect((await opened.verify(id, signal, 'full')).wrong).toEqual([]);
+  }
+  const args = ['-r', locate('main', REPOSITORY), '--insecure-no-password', '--no-cache', '--no-lock'];
+  if (store === 'main') execFileSync('restic', [...args, 'check', '--read-data'], { stdio: 'pipe' });
+}
+
+it('finds nothing in intact stores, and gives an older repository its spare key and config', TIMEOUT, async () => {
+  fs.rmSync(locate('main', `${REPOSITORY}/spare`), { recursive: true });
+  for (const result of await check())
+    expect(result).toMatchObject({ damaged: [], failure: null, readBytes: result.storedBytes });
+  expect(takeAlerts()).toEqual([]);
+  expect(listStored('main', `${REPOSITORY}/spare`)).toHaveLength(2);
+});
+
+const CASES = Object.keys(FILES).flatMap((file, turn) => {
+  const cases = Object.keys(HARMS).flatMap((harm) => STORES.map((store) => ({ file, harm, store })));
+  return IS_FULL_SWEEP ? cases : cases[(turn * 5 + 2) % cases.length]!;
+});
+
+it.each(CASES)('repairs a $harm $file in the store $store', TIMEOUT, async ({ file, harm, store }) => {
+  HARMS[harm]!(FILES[file]!(store)!);
+  for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
+  await replicate();
+  await expectWhole(store);
+  // These two losses look like the work of a prune on another host.
+  const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
+  expect(takeAlerts()).toEqual(isSilent ? [] : ['warning']);
+});
+
+it.each(Object.keys(HARMS))('replaces a %s key file of the encrypted store', TIMEOUT, async (harm) => {
+  const [path = ''] = listStored('offsite', 'keys');
+  const intact = fs.readFileSync(path);
+  HARMS[harm]!(path);
+  await check();
+  expect(listStored('offsite', 'keys')).toHaveLength(2);
+  if (harm !== 'lost') expect(fs.readFileSync(path)).toEqual(intact);
+  expect(takeAlerts()).toEqual(['warning']);
+});
+
+it('marks exactly the archives that need lost data, and repairs them from the live files', TIMEOUT, async () => {
+  for (const store of STORES) fs.rmSync(FILES['data pack']!(store)!);
+  const withPhoto = [archives[2]!.id, archives[1]!.id];
+  expect(await check()).toMatchObject([{ damaged: withPhoto }, { damaged: expect.arrayContaining(withPhoto) }]);
+  expect((await new ArchiveCatalog(deps).list())[0]!.replicas).toEqual([]);
+  await check();
+  expect(takeAlerts()).toEqual(['error', 'error']);
+  await backUp('notes', 'wednesday');
+  await replicate();
+  for (const store of STORES) await expectWhole(store);
+});
+
+it('refuses a backup that needs a damaged pack which it could not replace', TIMEOUT, async () => {
+  const { store, sign, health } = deps.archives!;
+  flipByte(FILES['data pack']!('main')!);
+  await health!.readSample(null, signal);
+  const { bytes } = await store.manifest(archives[1]!.id);
+  await expect(store.putManifest(bytes, sign(bytes))).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+});
