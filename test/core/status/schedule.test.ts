@@ -11,7 +11,7 @@ describe('a schedule', () => {
     ['stays due after missed runs', '01T03:00', '09T12:00', true],
     ['is not due again after a run', '02T03:00:01', '02T23:59', false],
     ['is not due right after a manual run', '02T02:59:59', '02T02:59:59', false],
-    ['is not due immediately after the clock was set back', '28T00:00', '02T03:00', false],
+    ['is due at once if the last run is dated weeks ahead', '28T00:00', '02T03:00', true],
   ])('%s', (_, last, now, expected) => {
     expect(isDue('0 3 * * *', inJune(last), inJune(now))).toBe(expected);
   });
