@@ -111,6 +111,8 @@ async function expectWhole(store: StoreName): Promise<void> {
   const catalog = new ArchiveCatalog(deps, store === 'main' ? undefined : store);
   for (const { id } of archives) {
     await catalog.show(id);
+    // Reading the newest archive of the main store is enough, because restic checks its whole repository below.
+    if (store === 'main' && id !== archives.at(-1)!.id) continue;
     const opened = store === 'main' ? deps.archives!.own! : catalog.storeToRead;
     expect((await opened.verify(id, signal, 'full')).wrong).toEqual([]);
   }

@@ -202,6 +202,34 @@ describe('damage', () => {
     expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }]);
   });
 
+  it('is not what a check finds on a disk that is not mounted, whose archives are not off-site', async () => {
+    await backUp();
+    await replicateDue();
+    await unmount('offsite');
+    const [main, offsite] = await readJson('backups', 'check');
+    expect(main).toMatchObject({ damaged: [], failure: null });
+    expect(offsite).toMatchObject({ damaged: [], failure: { code: 'ARCHIVE_STORE_GONE' } });
+    expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null, replicas: [] }]);
+    expect(await findCheck('store check')).toMatchObject({ warning: true });
+  });
+
+  it('is not an archive that was removed', async () => {
+    const [first, second] = [await backUp(), await backUp()];
+    await replicateDue();
+    await run('backups', 'remove', first, '--yes');
+    expect((await run('backups', 'check')).code).toBe(0);
+    expect(await readJson('backups', 'list')).toMatchObject([{ id: second }]);
+  });
+
+  it('in a tar is found by the check, and repaired by the next backup', async () => {
+    const id = await backUp();
+    await damage('main', id);
+    expect((await run('backups', 'check')).code).toBe(1);
+    expect((await readJson('backups', 'check', '--last'))[0]).toMatchObject({ count: 1, damaged: [id] });
+    await backUp();
+    expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }, { damagedAtMs: null }]);
+  });
+
   it('in restic makes the next backups read their snapshots back, until one is intact', async () => {
     let isDamaged = true;
     const read = vi.fn(async function* () {

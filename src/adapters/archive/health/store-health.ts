@@ -15,8 +15,10 @@ export function openStoreHealth(parts: StoreParts, settings: StoreCheckSettings)
   return {
     settings,
     hasNewDamage: async () => (await listUnreported(parts)).length > 0,
-    readSample: async (from, signal) =>
-      await readRollingSample(await listSampledFiles(parts, signal), settings.budgetBytes, from, signal),
+    async readSample(from, signal) {
+      const files = settings.budgetBytes === 0 ? [] : await listSampledFiles(parts, signal);
+      return await readRollingSample(files, settings.budgetBytes, from, signal);
+    },
     async mend(signal) {
       const errors: unknown[] = [];
       // One repository that cannot be repaired must not hold up the others.

@@ -1,6 +1,7 @@
 // Tells which of the snapshots that a store's archives name can be restored from one restic repository.
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { ignoreCodes } from '../../../core/fault.ts';
+import { withCache } from '../cached-files.ts';
 import type { NodeRepository } from '../in-store/node-repository.ts';
 
 /** Returns whether each snapshot is whole, by its ID in the manifest. It leaves out those that the repository lacks. */
@@ -18,7 +19,8 @@ export async function judgeSnapshots(
   }
   const lock = await repository.share(signal);
   try {
-    const { damaged } = await health.examine(key, signal);
+    // A check has just listed the packs afresh, which takes hundreds of requests over SFTP.
+    const { damaged } = await health.examine(key, signal, withCache(repository.options.files));
     const trees = new Map<string, string>();
     for (const { id, original, tree } of await repository.listSnapshots(signal))
       if (!damaged.includes(`snapshots/${id}`)) trees.set(id, tree).set(original, tree);

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { withCache } from '../cached-files.ts';
 import type { RepositoryRecords } from '../in-store/repository-records.ts';
 import { openFolderFiles, toFilePath } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
@@ -109,7 +110,8 @@ export class RepositoryHealth {
   async listFiles(): Promise<ReadonlyMap<string, number>> {
     const sizes = new Map<string, number>();
     for (const folder of ['snapshots/', 'index/', 'data/'])
-      for (const [id, sizeBytes] of await listSizes(this.#files, folder)) sizes.set(toFilePath(folder, id), sizeBytes);
+      for (const [id, sizeBytes] of await listSizes(withCache(this.#files), folder))
+        sizes.set(toFilePath(folder, id), sizeBytes);
     return sizes;
   }
 

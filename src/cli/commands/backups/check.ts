@@ -30,7 +30,7 @@ export const checkStores: Command = {
     const rows = results.map((result) => [
       nameStore(result),
       result.endedAtMs === null ? 'never' : `${formatAge(app.system.nowMs() - result.endedAtMs)} ago`,
-      `${formatSize(result.readBytes)} of ${formatSize(result.storedBytes)}`,
+      result.storedBytes === 0 ? '-' : `${formatSize(result.readBytes)} of ${formatSize(result.storedBytes)}`,
       formatOutcome(result),
     ]);
     if (json) io.json(results);

@@ -51,7 +51,7 @@ export async function hasUntreatedDamage(state: State, { replica, health }: Chec
 /** Whether the replica answers, but has lost all its archives or the keys to them. That is more than an outage. */
 export function isReplicaLost({ archive }: State, replica: string): boolean {
   const check = archive.storeChecks.get(toStoreId(replica));
-  const isCheckNewer = check !== null && check.endedAtMs > (archive.replicatedAtMs.get(replica) ?? 0);
+  const isCheckNewer = check !== null && check.endedAtMs >= (archive.replicatedAtMs.get(replica) ?? 0);
   const failures = [archive.replicaFailures.get(replica), isCheckNewer ? check.failure : null];
   return failures.some((failure) => failure?.code === 'ARCHIVE_STORE_GONE' || failure?.code === 'ARCHIVE_KEY_WRONG');
 }

@@ -2,7 +2,6 @@
 import { Fault } from '../../../core/fault.ts';
 import type { ArchiveDamage, StoreInspection } from '../../../ports/store-health.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { requireArchiveTools } from '../read-archive.ts';
 import { fetchFromReplica, PER_ARCHIVE_ERRORS } from '../repair-archives.ts';
 import { findDamage } from '../verification-records.ts';
 import { type CheckedStore, getStoreDamage, listCheckedStores } from './checked-stores.ts';
@@ -69,7 +68,7 @@ async function repairFrom(
   };
   const repair = async (damage: ArchiveDamage): Promise<void> => {
     const manifest = await source.store.manifest(damage.id);
-    requireArchiveTools(deps).archives.check(manifest.bytes, manifest.signature);
+    deps.archives!.check(manifest.bytes, manifest.signature);
     await target.health.repair(damage, manifest, source.store, signal);
   };
   let inspection = found;
