@@ -277,6 +277,8 @@ export class Controller {
     const signal = this.#stop.signal;
     const pullRequests = await this.#createPullRequestReporter();
     this.#pullRequests = pullRequests;
+    const fleetWork = [scheduleClockChecks(this.#scope), ...this.#storeWork];
+    if (deps.installation) fleetWork.push(this.#selfBackup);
     this.#loops.push(
       ...(pullRequests && pollMs === null ? [poll(clock, PULL_REQUEST_POLL_MS, signal, () => pullRequests.run())] : []),
       ...(pullRequests ? [poll(clock, OUTCOME_CHECK_MS, signal, () => pullRequests.runIfOutcomeChanged())] : []),
@@ -289,9 +291,7 @@ export class Controller {
         (trigger) => this.#refresh(trigger),
         () => void pullRequests?.run(),
       ),
-      ...(archives
-        ? [new DueLoop(this.#scope).watch([scheduleClockChecks(this.#scope), ...this.#storeWork, this.#selfBackup])]
-        : []),
+      ...(archives ? [new DueLoop(this.#scope).watch(fleetWork)] : []),
       ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),
     );

@@ -22,7 +22,7 @@ export interface DueRun {
   readonly lane: string;
   /** Set if the run needs this live stack, whose reconcile then goes first. */
   readonly stack?: string;
-  /** Asked again each second. A run that may not start holds up no other. */
+  /** Asked again whenever the loop lists any work. A run that may not start holds up no other. */
   mayStart(): boolean;
   /** The run may have waited since it was listed, so it must check that it is still due. */
   run(): Promise<void>;
@@ -32,8 +32,6 @@ export interface DueRun {
   skip?(): void;
 }
 
-/** How often the loop tries to start runs. It is short, so that a job starts at its scheduled minute. */
-const TICK_MS = 1_000;
 /** How long a run is paused after an error, if it has no `fail` that stores a backoff. */
 const PAUSE_MS = 30_000;
 /**
@@ -58,9 +56,10 @@ export class DueLoop {
   /** Earlier kinds of work go first. Resolves after the shutdown, once all runs have ended. */
   async watch(kinds: readonly DueWork[], onTick = (): void => {}): Promise<void> {
     const { deps, reporter, stop } = this.#scope;
+    const tickMs = Math.min(...kinds.map(({ listMs }) => listMs));
     while (!stop.aborted)
       try {
-        await deps.clock.sleep(TICK_MS, stop, true);
+        await deps.clock.sleep(tickMs, stop, true);
         onTick();
         const nowMs = deps.clock.nowMs();
         for (const work of kinds) {

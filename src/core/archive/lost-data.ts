@@ -23,19 +23,19 @@ export const hasData = ({ kind, entries, rebuilt }: PayloadRecord): boolean =>
  */
 export function findLastBeforeLoss(backups: readonly BackupContents[]): ReadonlyMap<string, string> {
   const newestFirst = backups.toSorted(compareNewestFirst);
-  const reasons = new Map<string, string>();
+  const reasons: [string, string][] = [];
   const later: BackupContents[] = [];
   const restoredLater = new Set<string | undefined>();
   for (const backup of newestFirst) {
     const next = later.at(-1);
     if (next && backup.payloads.some(hasData)) {
       const loss = findShrinkage(backup, next, later) ?? findReplacement(backup, next, restoredLater);
-      if (loss !== null) reasons.set(backup.id, loss);
+      if (loss !== null) reasons.push([backup.id, loss]);
     }
     later.push(backup);
     restoredLater.add(backup.restoredFrom);
   }
-  return reasons;
+  return new Map(reasons.reverse());
 }
 
 /**
