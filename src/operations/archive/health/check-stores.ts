@@ -1,4 +1,7 @@
 // Checks archive stores: reads a sample of each, marks the archives that need lost data, and repairs them.
+
+import { Semaphore } from '../../../core/async/concurrency.ts';
+import { raceAbort } from '../../../core/async/race.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { StackEvent } from '../../../core/status/event.ts';
 import { hasElapsed } from '../../../core/status/stored-times.ts';
@@ -12,6 +15,9 @@ import { announceDamage, noteDamage, reviewStore } from './review-store.ts';
 const RETRY_MS = 3600_000;
 /** A check is due a little early, or a timer that runs at the same interval would miss every other one. */
 const DUE_SHARE = 0.98;
+
+/** Checks take turns, or one could announce damage as lasting while another is repairing it. */
+const turns = new WeakMap<Dependencies['state'], Semaphore>();
 
 export interface CheckOptions {
   readonly signal: AbortSignal;
@@ -39,12 +45,28 @@ function isSampleDue({ state, clock }: Dependencies, { replica, health }: Checke
 export async function checkStores(
   deps: Dependencies,
   stores: readonly CheckedStore[],
+  options: CheckOptions,
+): Promise<void> {
+  if (stores.length === 0) return;
+  const turn = turns.get(deps.state) ?? new Semaphore(1);
+  turns.set(deps.state, turn);
+  // A store that hangs must not keep the controller from stopping.
+  await raceAbort(
+    turn.run(() => runCheck(deps, stores, options)),
+    options.signal,
+  );
+}
+
+async function runCheck(
+  deps: Dependencies,
+  stores: readonly CheckedStore[],
   { signal, sample, onDamage }: CheckOptions,
 ): Promise<void> {
   const startedAtMs = deps.clock.nowMs();
   const faults = new Map<CheckedStore, Fault>();
   /** A step that fails does not stop the next, because a store that cannot be repaired must still be judged. */
   const runStep = async (checked: CheckedStore, step: () => Promise<unknown>): Promise<void> => {
+    signal.throwIfAborted();
     if (faults.get(checked)?.code === 'ARCHIVE_UNREACHABLE') return;
     try {
       await step();
