@@ -6,7 +6,6 @@ import { MIN_UPLOAD_RATE, parseUploadRate } from '../../core/archive/upload-rate
 import { parseDuration } from '../../core/spec/duration.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
-import type { StoreCheckSettings } from '../../ports/store-health.ts';
 import type { ArchiveOptions, DependencyOptions } from '../options.ts';
 
 export function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {
@@ -53,7 +52,7 @@ export function parseArchives(config: Controller | null): Pick<DependencyOptions
 function parseCheck(
   { interval, budget }: NonNullable<NonNullable<Controller['archives']>['check']>,
   store: string,
-): Partial<StoreCheckSettings> {
+): NonNullable<ArchiveOptions['check']> {
   const settings: { intervalMs?: number; budgetBytes?: number } = {};
   if (budget !== undefined) settings.budgetBytes = budget === 0 ? 0 : parseBudget(budget);
   if (interval === undefined) return settings;
