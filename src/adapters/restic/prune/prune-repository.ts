@@ -64,7 +64,7 @@ async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Prom
   const ids = obsolete.map(({ id }) => id);
   const isShared = snapshots.some(({ tags }) => !tags.includes(OWN_TAG));
   const target = openPruneTarget(repository, input.freeBytes, isShared);
-  if (ids.length > 0) await target.run((session) => repository.forget(session, ids));
+  if (ids.length > 0) await target.forget(ids);
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);

@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { ignoreFault } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { withCache } from '../cached-files.ts';
 
 const FOLDER = 'reserve/';
 /** With less free space than this, a store counts as nearly full. */
@@ -34,7 +35,10 @@ export async function renewReserveIfLow(files: RepositoryFiles, measure: () => P
 
 async function resizeReserve(files: RepositoryFiles, freeBytes: number): Promise<void> {
   const pieces = await files.list(FOLDER);
-  const [packBytes, indexBytes] = [sumSizes(await files.list('data/')), sumSizes(await files.list('index/'))];
+  const [packBytes, indexBytes] = [
+    sumSizes(await withCache(files).list('data/')),
+    sumSizes(await files.list('index/')),
+  ];
   const wantedBytes = Math.min(packBytes * MAX_SHARE, MAX_PACK_BYTES + indexBytes);
   let lackingBytes = wantedBytes - sumSizes(pieces);
   let spareBytes = freeBytes;

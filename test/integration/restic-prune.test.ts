@@ -1,0 +1,154 @@
+// Tests with the real restic that a prune frees its space despite a full disk, damage and what a crash has left.
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
+import { withRepository } from '../../src/adapters/archive/with-repository.ts';
+import { run, spawnStream } from '../../src/adapters/process/run.ts';
+import { StoreRepositories } from '../../src/adapters/restic/in-store/store-repositories.ts';
+import { openFolderFiles } from '../../src/adapters/restic/repository-files.ts';
+import { RepositoryKey } from '../../src/adapters/restic/repository-key.ts';
+import { sha256Hex } from '../../src/core/archive/canonical-json.ts';
+import { Fault } from '../../src/core/fault.ts';
+import {
+  backUpFolder,
+  flipByte,
+  listFiles,
+  measureFolder,
+  readArchivedFile,
+} from '../adapters/restic/store-fixture.ts';
+
+const MIB = 1024 * 1024;
+
+/** The repository has a quota. Like a bucket, a store that is not measurable does not tell how much of it is left. */
+function setUp({ isMeasurable = false } = {}) {
+  const dir = mkdtempSync(join(tmpdir(), 'wlt-prune-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const repository = join(dir, 'store/restic-nodes/local/');
+  for (const folder of [repository, join(dir, 'data')]) mkdirSync(folder, { recursive: true });
+  let quotaBytes = 500 * MIB;
+  const measureFree = (): number => quotaBytes - measureFolder(repository);
+  const files = openFolderFiles(repository);
+  // Changes take turns, so that the folder can be measured.
+  let last: Promise<unknown> = Promise.resolve();
+  const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
+    const result = last.then(work, work);
+    last = result;
+    return result;
+  };
+  const repositories = new StoreRepositories({
+    programs: { run, spawnStream },
+    cacheDirectory: null,
+    openFiles: () => ({
+      ...files,
+      remove: (path) => inTurn(() => files.remove(path)),
+      write: (path, bytes) =>
+        inTurn(async () => {
+          if (bytes.length > measureFree()) throw new Fault('ARCHIVE_NO_SPACE', 'the quota is used up');
+          await files.write(path, bytes);
+        }),
+    }),
+    formatAddress: () => null,
+    directory: join(dir, 'records'),
+    beforeAdding: async () => {},
+    freeBytes: () => inTurn(async () => (isMeasurable ? measureFree() : null)),
+  });
+  const holdsElsewhere = repositories.contains.bind(repositories);
+  const bare = new DirStore({ directory: join(dir, 'store'), holdsElsewhere });
+  const store = { ...withRepository(bare, repositories), repositories };
+  onTestFinished(() => store.close());
+  return {
+    dir,
+    store,
+    files,
+    repository,
+    setFree(bytes: number): void {
+      quotaBytes = measureFolder(repository) + bytes;
+    },
+    /** Gives the named files new content of these sizes, and backs up all files. */
+    backUp(sizes: Readonly<Record<string, number>>) {
+      for (const [name, size] of Object.entries(sizes)) writeFileSync(join(dir, 'data', name), randomBytes(size));
+      return backUpFolder(store, dir);
+    },
+    /** Throws unless plain restic finds the repository intact. */
+    check: () =>
+      execFileSync('restic', ['-r', repository, '--insecure-no-password', '--no-cache', 'check', '--read-data']),
+  };
+}
+
+it('rewrites a pack on a full disk, in the space of the reserve', async () => {
+  const { store, repository, backUp, setFree, check } = setUp({ isMeasurable: true });
+  const old = await backUp({ kept: 100_000, changing: 2 * MIB });
+  await backUp({ changing: 2 * MIB });
+  setFree(0);
+  await store.remove(old.id);
+  expect((await store.collect()).deferred).toBeUndefined();
+  expect(measureFolder(repository)).toBeLessThan(2.5 * MIB);
+  expect(measureFolder(join(repository, 'reserve'))).toBeGreaterThan(100_000);
+  check();
+});
+
+it('deletes whole packs from a store that is over its quota, and reports what it cannot rewrite', async () => {
+  const { store, repository, backUp, setFree, check } = setUp();
+  const expired = [await backUp({ kept: 2 * MIB, changing: MIB }), await backUp({ changing: MIB })];
+  await backUp({ changing: 10 });
+  setFree(-100_000);
+  for (const { id } of expired) await store.remove(id);
+  expect((await store.collect()).deferred).toBeDefined();
+  expect(measureFolder(repository)).toBeLessThan(3.1 * MIB);
+  check();
+  setFree(10 * MIB);
+  expect((await store.collect()).deferred).toBeUndefined();
+  expect(measureFolder(repository)).toBeLessThan(2.1 * MIB);
+});
+
+it('prunes beside an archive that has lost a pack, and keeps the rest of that archive', async () => {
+  const { store, repository, backUp, check } = setUp();
+  const first = await backUp({ surviving: 100_000, changing: MIB });
+  const damaged = await backUp({ changing: 2 * MIB });
+  const second = await backUp({ surviving: 10, changing: MIB });
+  await backUp({ changing: 10 });
+  rmSync(listFiles(repository)[0]!);
+  for (const { id } of [first, second]) {
+    await store.remove(id);
+    await store.collect();
+  }
+  expect(measureFolder(repository)).toBeLessThan(130_000);
+  expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(2);
+  expect(await readArchivedFile(store, damaged, 'surviving')).toHaveLength(100_000);
+  await store.remove(damaged.id);
+  await store.collect();
+  check();
+});
+
+it.each(['snapshots', 'index', 'data'])('prunes after a wrong byte in the folder %s', async (folder) => {
+  const { store, repository, backUp } = setUp();
+  const old = await backUp({ kept: 2 * MIB, changing: MIB });
+  const [path = ''] = listFiles(join(repository, folder));
+  const newest = await backUp({ changing: 10 });
+  await store.collect();
+  flipByte(path);
+  await store.remove(old.id);
+  await store.collect();
+  expect(measureFolder(repository)).toBeLessThan(2.1 * MIB);
+  expect(await readArchivedFile(store, newest, 'changing')).toHaveLength(10);
+});
+
+it('prunes despite empty records and dead locks, but not while a lock may be alive', async () => {
+  const { dir, store, files, repository, backUp } = setUp();
+  const old = await backUp({ changing: MIB });
+  await backUp({ changing: 10 });
+  for (const kind of ['running', 'finished'])
+    writeFileSync(join(dir, 'records/local', `${kind}.${'a'.repeat(32)}`), '');
+  await files.write(`locks/${'b'.repeat(64)}`, randomBytes(100));
+  const lock = (await RepositoryKey.open(files)).seal({ time: '2200-01-01T00:00:00Z', hostname: 'elsewhere', pid: 1 });
+  await files.write(`locks/${sha256Hex(lock)}`, lock);
+  await store.remove(old.id);
+  await expect(store.collect()).rejects.toMatchObject({ code: 'REPOSITORY_LOCKED' });
+  const later = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 31 * 60_000);
+  await store.collect().finally(() => later.mockRestore());
+  expect(measureFolder(repository)).toBeLessThan(MIB / 10);
+});
