@@ -110,6 +110,7 @@ const KEYS = {
     replicaFailures: 'replica-failing/',
     replicaSkips: 'replica-skips/',
     replicaPrunes: 'replica-pruned/',
+    unfreedSpace: 'space-unfreed/',
     replicaRetention: 'replica-retention/',
     retention: 'retention/',
     highestOrderMs: 'archive-order/',

@@ -59,12 +59,14 @@ export function listUnfreedWarnings({ state, clock, archives }: Dependencies): r
   return [undefined, ...(archives?.replicas ?? []).map(({ name }) => name)].flatMap((replica) => {
     const unfreed = state.archive.unfreedSpace.list(toId(replica)).find(isOld);
     if (!unfreed) return [];
-    const [store, flag] = replica ? [`replica ${replica}`, ` --store ${replica}`] : ['the archive store', ''];
+    const [store, flags] = replica
+      ? [`replica ${replica}`, `--store ${replica} --yes`]
+      : ['the archive store', '--yes'];
     return {
       store,
       sinceMs: unfreed.sinceMs,
       message: `retention has not freed its space in ${store}: ${unfreed.reason}`,
-      help: `fix the cause, then run \`windlass backups prune${flag} --yes\``,
+      help: `fix the cause, then run \`windlass backups prune ${flags}\``,
     };
   });
 }
