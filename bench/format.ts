@@ -4,14 +4,16 @@ import type { TransferRow } from './restic-replica.ts';
 import type { Row } from './rig.ts';
 import type { LossRow } from './rollout.ts';
 import type { SoakRow } from './soak.ts';
+import type { TrafficRow } from './traffic/traffic.ts';
 
-export type AnyRow = Row | SoakRow | MemoryRow | LossRow | TransferRow;
+export type AnyRow = Row | SoakRow | MemoryRow | LossRow | TransferRow | TrafficRow;
 
 const formatBudget = (value: number, budget: number | null, unit: string): string =>
   budget === null ? '' : `budget ${budget} ${unit}: ${value <= budget ? 'met' : 'MISSED'}`;
 
 function listResults(row: AnyRow): readonly string[] {
   if ('sample' in row) return Object.entries(row.sample).map(([name, value]) => `${name} ${value}`);
+  if ('unit' in row) return [`${row.value} ${row.unit}`, formatBudget(row.value, row.budget, row.unit)];
   if ('lost' in row) return [`lost ${row.lost.join(' ')} of ${row.requests}`];
   if ('oursBytes' in row)
     return [

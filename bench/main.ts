@@ -28,6 +28,7 @@ import { benchScale } from './scale.ts';
 import { benchSoak } from './soak.ts';
 import { benchSwarm } from './swarm.ts';
 import { benchTrackedFiles } from './tracked-files.ts';
+import { benchTraffic } from './traffic/traffic.ts';
 import { benchVersion } from './version.ts';
 
 const { values } = parseArgs({
@@ -67,6 +68,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   flood: () => benchFlood(),
   backup: () => benchBackup(),
   'restic-replica': () => benchResticReplica(),
+  traffic: () => benchTraffic(),
   library: () => benchLibrary(),
   'library-ssh': () => benchLibraryOverSsh(),
   'small-files': () => benchSmallFiles(),
@@ -82,6 +84,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
 const SET_UP: Record<string, readonly [string, ...string[]]> = {
   dashboard: [process.execPath, 'scripts/setup/test-tools.ts', '--browser'],
   'restic-replica': ['scripts/restic'],
+  traffic: ['scripts/restic'],
   library: ['scripts/restic'],
   'library-ssh': ['scripts/restic'],
   'small-files': ['scripts/restic'],
