@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { Replication } from '../../src/controller/schedules/replication.ts';
 import { SelfBackupSchedule } from '../../src/controller/schedules/self-backup.ts';
 import type { ControllerScope } from '../../src/controller/scope.ts';
-import { FleetReader } from '../../src/operations/source/fleet-reader.ts';
+import { StatusPublisher } from '../../src/controller/status-publisher.ts';
+import { OperationContext } from '../../src/operations/context.ts';
 import { measureFolder } from '../restic-replica.ts';
 import { measureMs } from '../rig.ts';
 import { addArchives, backUpNewData, repeatSnapshot } from './add-archives.ts';
@@ -20,7 +21,7 @@ export interface TrafficRow {
   readonly note: string;
 }
 
-const [FOLDERS, FILES_PER_FOLDER, FILE_BYTES] = [100, 100, 1_000];
+const [FOLDERS, FILES_PER_FOLDER, FILE_BYTES] = [100, 100, 200];
 const IDLE_STEP_MS = 10_000;
 
 export async function benchTraffic(): Promise<readonly TrafficRow[]> {
@@ -112,13 +113,23 @@ async function countIdleDay(host: Installation): Promise<number> {
     const { signal } = new AbortController();
     const problems: string[] = [];
     const log = (entry: unknown): void => void problems.push(JSON.stringify(entry));
-    const scope = { deps, stop: signal, abort: signal, reporter: { log, logEvent: log } } as unknown as ControllerScope;
-    const revision = { snapshot: await new FleetReader(real).read(await real.source.fetch()) };
+    const ctx = new OperationContext(deps);
+    const scope = {
+      ctx,
+      deps,
+      stop: signal,
+      abort: signal,
+      reporter: { log, logEvent: log },
+    } as unknown as ControllerScope;
+    const revision = { snapshot: await ctx.reader.read(await real.source.fetch()) };
     const kinds = [new Replication({ deps, emit: log, log, signal, revision }), new SelfBackupSchedule(scope, null)];
+    const publisher = new StatusPublisher(scope);
     const idle = async (durationMs: number): Promise<void> => {
-      for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += IDLE_STEP_MS)
+      for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += IDLE_STEP_MS) {
+        if (nowMs % 300_000 < IDLE_STEP_MS) await publisher.runDue();
         for (const work of kinds)
           if (nowMs % work.listMs < IDLE_STEP_MS) for (const due of await work.listDue()) await due.run();
+      }
     };
     await idle(600_000);
     const { requests } = await host.count(() => idle(86_400_000));

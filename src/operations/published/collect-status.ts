@@ -1,10 +1,13 @@
 // Collects the content of the status document from the controller's state, without fetching.
+
 import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive, StatusContent, StatusIdentity } from '../../core/published/document.ts';
 import { redactJson } from '../../core/redact-json.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
+import { hasElapsed } from '../../core/status/stored-times.ts';
 import { listSharedPlaces } from '../../core/storage/shared-places.ts';
+import { sha256 } from '../../engine/digest.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
 import { listReplicaStatuses } from '../archive/replica-status.ts';
@@ -44,7 +47,7 @@ export async function collectStatus(
   const deployed = deps.store.allApplied().filter((applied) => !isTemporaryStack(deps.state, applied));
   const declared = fleet ? [...fleet.stacks.keys(), ...fleet.broken.keys()] : [];
   const stacks = [...new Set([...declared, ...deployed.map(({ stack }) => stack)])].sort();
-  const archives = await attempt('the archives', () => listArchives(deps));
+  const archives = await attempt('the archives', () => listArchivesIfChanged(deps));
   const { requests, omitted } = await listRequests(ctx, { commit, archives, attempt, signal });
   const receipts = (deps.trust?.ledger?.receipts() ?? []).toSorted((a, b) => b.claimedAtMs - a.claimedAtMs);
   const sharedData = listSharedPlaces(listFleetMounts(deps));
@@ -87,6 +90,32 @@ function listReplicaOnly(deps: Dependencies, archives: readonly PublishedArchive
   }
   for (const { id } of archives ?? []) ids.delete(id);
   return ids.size > MAX_REPLICA_ONLY ? null : [...ids].sort();
+}
+
+/** How long the listing of a remote main store is reused while the state records no change of its archives. */
+const LISTING_VALID_MS = 3 * 3600_000;
+const lastListings = new WeakMap<
+  Dependencies,
+  { readonly mark: string; readonly atMs: number; readonly archives: readonly PublishedArchive[] }
+>();
+
+/** The document is renewed far more often than archives change, and a provider may charge for each listing. */
+async function listArchivesIfChanged(deps: Dependencies): Promise<readonly PublishedArchive[]> {
+  if (!deps.archives?.isRemote) return await listArchives(deps);
+  const { storeArchives, backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs, replicaCopies } = deps.state.archive;
+  const sources = [storeArchives, backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs, replicaCopies];
+  const mark = sha256(
+    JSON.stringify([
+      sources.map((records) => [...records.entries()]),
+      listReplicaStatuses(deps).map(({ has }) => has.size),
+    ]),
+  );
+  const atMs = deps.clock.nowMs();
+  const last = lastListings.get(deps);
+  if (last?.mark === mark && !hasElapsed(last.atMs, LISTING_VALID_MS, atMs)) return last.archives;
+  const archives = await listArchives(deps);
+  lastListings.set(deps, { mark, atMs, archives });
+  return archives;
 }
 
 async function listArchives(deps: Dependencies): Promise<readonly PublishedArchive[]> {
