@@ -116,7 +116,7 @@ kind: Controller
 state: ${join(this.#disk, 'state')}
 sources: [{ url: "${origin}", status: {} }]
 reconcile: { settle: 100ms }
-archives: ${JSON.stringify(stores)}
+archives: ${JSON.stringify({ ...stores, check: { budget: 0 } })}
 ${anchor.out}
 `,
     );

@@ -4,6 +4,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Replication } from '../../src/controller/schedules/replication.ts';
 import { SelfBackupSchedule } from '../../src/controller/schedules/self-backup.ts';
+import { StoreChecks } from '../../src/controller/schedules/store-checks.ts';
+import { createFreeingWork } from '../../src/controller/schedules/unfreed-space.ts';
 import type { ControllerScope } from '../../src/controller/scope.ts';
 import { StatusPublisher } from '../../src/controller/status-publisher.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -122,7 +124,12 @@ async function countIdleDay(host: Installation): Promise<number> {
       reporter: { log, logEvent: log },
     } as unknown as ControllerScope;
     const revision = { snapshot: await ctx.reader.read(await real.source.fetch()) };
-    const kinds = [new Replication({ deps, emit: log, log, signal, revision }), new SelfBackupSchedule(scope, null)];
+    const kinds = [
+      new StoreChecks(scope),
+      createFreeingWork(scope),
+      new Replication({ deps, emit: log, log, signal, revision }),
+      new SelfBackupSchedule(scope, null),
+    ];
     const publisher = new StatusPublisher(scope);
     const idle = async (durationMs: number): Promise<void> => {
       for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += IDLE_STEP_MS) {
