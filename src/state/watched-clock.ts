@@ -31,7 +31,8 @@ export function readOtherTimes(deps: ClockReader): readonly number[] {
   if (last === null) return [];
   const seen = observeClock(last, deps.clock.nowMs(), deps.settings.owner);
   try {
-    storeClock(deps, last, seen);
+    // A running controller leaves this to its next `recordClock`, whose caller also logs the jump.
+    if (last.watcher !== deps.settings.owner) storeClock(deps, last, seen);
   } catch {
     // A full disk must not stop the retention that would free it. The next reading finds the same jump.
   }
