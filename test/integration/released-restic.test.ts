@@ -13,7 +13,7 @@ function remove(installation: Installation, paths: readonly string[]): void {
 
 /** A cache could hide that a repository is unreadable. Not every release has left both folders. */
 function removeCaches(installation: Installation): void {
-  for (const path of ['state/restic-cache', 'state/restic-copies'])
+  for (const path of ['state/restic-cache', 'state/store-cache', 'state/restic-copies'])
     rmSync(installation.pathOf(path), { recursive: true, force: true });
 }
 

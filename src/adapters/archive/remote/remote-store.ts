@@ -11,7 +11,7 @@ import {
 } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
-import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import type {
   ArchiveIntegrity,
   ArchiveStore,
@@ -111,7 +111,12 @@ export class RemoteStore implements ArchiveStore {
             data: { expected: expected.digest, found: digest },
           });
         throwIfCancelled(signal);
-        await upload.commit(blobKey(digest));
+        await upload.commit(blobKey(digest)).catch(async (error: unknown) => {
+          ignoreCodes('ARCHIVE_DENIED')(error);
+          // A locked bucket refuses to overwrite a blob, which does no harm if that blob is intact.
+          if (!(await this.#hasIntactBlob({ digest, sizeBytes }, signal).catch(ignoreFault))) throw error;
+          await upload.discard().catch(() => {});
+        });
         this.#retainedBlobs.add(digest);
         return { digest, sizeBytes };
       } catch (error) {
@@ -381,6 +386,12 @@ export class RemoteStore implements ArchiveStore {
 
   async #hasIntactManifest(id: string): Promise<boolean> {
     return (await this.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'))) !== null;
+  }
+
+  async #hasIntactBlob({ digest, sizeBytes }: BlobRef, signal: AbortSignal | undefined): Promise<boolean> {
+    if ((await this.#objects.getSize(blobKey(digest))) !== sizeBytes) return false;
+    for await (const _ of this.readBlob(digest, signal));
+    return true;
   }
 
   async #writeSignature(id: string, signature: Buffer): Promise<void> {

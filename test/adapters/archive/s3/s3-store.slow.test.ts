@@ -56,7 +56,7 @@ describe('the s3 store', () => {
       partBytes: 64 * KIB,
       copyPartBytes: 100 * KIB,
       idleMs: options.idleMs ?? deadlineMs,
-      ...(options.slowUplink ? {} : { slowestBytesPerMs: 1_000 }),
+      slowestBytesPerMs: options.slowUplink ? 128 : 1_000,
       ...(options.maxKeys === undefined ? {} : { maxKeys: options.maxKeys }),
     });
     return fixture.keep(new RemoteStore({ objects, retry: policy }));
