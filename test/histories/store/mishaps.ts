@@ -12,6 +12,7 @@ export interface Mishap {
 }
 
 const TREE_PACK_BYTES = 50_000;
+const MAX_NIGHTS_TO_KILL = 20;
 
 const FILE_KINDS = {
   'data pack': (path, size) => /\/local\/data\//.test(path) && size > TREE_PACK_BYTES,
@@ -81,12 +82,17 @@ const killController = (store: StoreName, change: 'appears' | 'disappears'): Mis
   async play(world, choices) {
     const part = choices.pick(['data', 'index', 'snapshots']);
     const folder = join(world.disks[store].store, store === 'main' ? '' : 'age-v1', 'restic-nodes/local', part);
-    const before = new Set(listFiles(folder));
-    const wasKilled = await world.runController(() => {
-      const now = new Set(listFiles(folder));
-      return change === 'appears' ? !now.isSubsetOf(before) : !before.isSubsetOf(now);
-    });
-    return `${wasKilled ? 'killed when a' : 'not killed, because no'} file ${change} in ${part}/ of ${store}`;
+    // A young store has nothing to prune, so the kill may have to wait for a later night.
+    for (let night = 0; night < MAX_NIGHTS_TO_KILL; night++) {
+      const before = new Set(listFiles(folder));
+      const wasKilled = await world.runController(() => {
+        const now = new Set(listFiles(folder));
+        return change === 'appears' ? !now.isSubsetOf(before) : !before.isSubsetOf(now);
+      });
+      if (wasKilled) return `killed when a file ${change} in ${part}/ of ${store}`;
+      world.passTime(choices);
+    }
+    throw new Error(`for ${MAX_NIGHTS_TO_KILL} nights, no file ${change} in ${part}/ of ${store}`);
   },
 });
 
