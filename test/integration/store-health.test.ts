@@ -128,21 +128,6 @@ it('finds nothing in intact stores, and gives an older repository its spare key 
   expect(listStored('main', `${REPOSITORY}/spare`)).toHaveLength(2);
 });
 
-const CASES = Object.keys(FILES).flatMap((file, turn) => {
-  const cases = Object.keys(HARMS).flatMap((harm) => STORES.map((store) => ({ file, harm, store })));
-  return IS_FULL_SWEEP ? cases : cases[(turn * 5 + 2) % cases.length]!;
-});
-
-it.each(CASES)('repairs a $harm $file in the store $store', TIMEOUT, async ({ file, harm, store }) => {
-  HARMS[harm]!(FILES[file]!(store)!);
-  for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
-  await replicate();
-  await expectWhole(store);
-  // These two losses look like the work of a prune on another host.
-  const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
-  expect(takeAlerts()).toEqual(isSilent ? [] : ['warning']);
-});
-
 it.each(Object.keys(HARMS))('replaces a %s key file of the encrypted store', TIMEOUT, async (harm) => {
   const [path = ''] = listStored('offsite', 'keys');
   const intact = fs.readFileSync(path);
@@ -171,4 +156,22 @@ it('refuses a backup that needs a damaged pack which it could not replace', TIME
   await health!.readSample(null, signal);
   const { bytes } = await store.manifest(archives[1]!.id);
   await expect(store.putManifest(bytes, sign(bytes))).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+  await replicate();
+  expect(takeAlerts()).toEqual(['warning']);
+});
+
+const MISHAPS = Object.keys(HARMS).flatMap((harm) => STORES.map((store) => ({ harm, store })));
+/** Each round harms every kind of file once, and all rounds together make every combination. */
+const CASES = (IS_FULL_SWEEP ? [2, 3, 5, 1, 0, 4] : [2]).flatMap((round) =>
+  Object.keys(FILES).map((file, turn) => ({ file, ...MISHAPS[(turn * 5 + round) % MISHAPS.length]! })),
+);
+
+it.each(CASES)('repairs a $harm $file in the store $store', TIMEOUT, async ({ file, harm, store }) => {
+  HARMS[harm]!(FILES[file]!(store)!);
+  for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
+  await replicate();
+  await expectWhole(store);
+  // These two losses look like the work of a prune on another host.
+  const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
+  expect(takeAlerts()).toEqual(isSilent ? [] : ['warning']);
 });
