@@ -5,6 +5,7 @@ import type {
   ArchiveIntegrity,
   ArchiveStore,
   ArchiveStoreEntry,
+  OnBlobBytes,
   RemovalObserver,
   StoreMemory,
 } from '../../ports/archive-store.ts';
@@ -84,8 +85,17 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     memory.markBlob(digest, false);
   }
 
-  async function verify(...query: Parameters<ArchiveStore['verify']>): Promise<ArchiveIntegrity> {
-    const integrity = await store.verify(...query).catch(rethrow);
+  async function verify(
+    ...[id, signal, depth, onBytes]: Parameters<ArchiveStore['verify']>
+  ): Promise<ArchiveIntegrity> {
+    const read = new Set<string>();
+    const onRead: OnBlobBytes = (digest, ...bytes) => {
+      read.add(digest);
+      onBytes?.(digest, ...bytes);
+    };
+    const integrity = await store.verify(id, signal, depth, onRead).catch(rethrow);
+    for (const { digest } of integrity.wrong) read.delete(digest);
+    for (const digest of read) memory.markBlob(digest, false);
     if (integrity.wrong.length > 0) await assertPresent();
     for (const { kind, what, digest } of integrity.wrong)
       if (kind === 'blob' && what === 'damaged') memory.markBlob(digest, true);

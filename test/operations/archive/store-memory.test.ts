@@ -1,6 +1,7 @@
 // Tests what the controller remembers of its stores: that they held archives, and what is damaged in them.
 import {
   chmodSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -228,6 +229,17 @@ describe('damage', () => {
     expect((await readJson('backups', 'check', '--last'))[0]).toMatchObject({ count: 1, damaged: [id] });
     await backUp();
     expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }, { damagedAtMs: null }]);
+  });
+
+  it('is forgotten once a blob that was put back by hand has been verified', async () => {
+    const id = await backUp();
+    cpSync(pathOf('main/blobs'), pathOf('saved'), { recursive: true });
+    await damage('main', id);
+    await run('backups', 'verify', id);
+    rmSync(pathOf('main/blobs'), { recursive: true });
+    renameSync(pathOf('saved'), pathOf('main/blobs'));
+    await run('backups', 'verify', id);
+    expect((await sim.deps.archives!.health!.inspect(signal)).damaged).toEqual([]);
   });
 
   it('in restic makes the next backups read their snapshots back, until one is intact', async () => {
