@@ -4,15 +4,19 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
+import { PLAIN_BLOBS, PLAIN_MANIFESTS } from '../adapters/archive/encryption/layout.ts';
+import type { StoreParts } from '../adapters/archive/health/store-parts.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-objects.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
+import type { ExternalRepository } from '../adapters/restic/external-repository.ts';
+import { CopiedTars } from '../adapters/restic/in-store/copied-tars.ts';
 import { StoreRepositories } from '../adapters/restic/in-store/store-repositories.ts';
-import type { ResticRepository } from '../adapters/restic/repository.ts';
 import { type OpenRepositoryFiles, openFolderFiles } from '../adapters/restic/repository-files.ts';
-import { StoreRepository } from '../adapters/restic/store-repository.ts';
+import { renewStateReserve } from '../adapters/sqlite/state-reserve.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
 import type { StoreEncryption } from '../ports/archive-backend.ts';
@@ -25,7 +29,9 @@ export interface OpenStore {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
-  createCopier(source: ResticRepository): SnapshotCopier;
+  /** What a check of the store looks at. */
+  readonly parts: Omit<StoreParts, 'memory'>;
+  createCopier(source: ExternalRepository): SnapshotCopier;
 }
 
 export interface StoreOptions extends RemoteStoreDependencies {
@@ -42,7 +48,9 @@ export function openArchiveStore(
     (await (location.node === undefined ? current : nodes).contains(location)) ||
     ((await tools.holdsElsewhere?.(location)) ?? false);
   const beforeAdding = async (): Promise<void> => {
-    if (place.kind === 'dir') await assertDurable(place.directory, stateDir);
+    if (place.kind !== 'dir') return;
+    await assertDurable(place.directory, stateDir);
+    await renewStateReserve(stateDir);
   };
   const {
     store: bare,
@@ -58,14 +66,15 @@ export function openArchiveStore(
         }),
         repositories: [(folder: string) => openFolderFiles(join(place.directory, folder), tools.uploadLimit)] as const,
       }
-    : openRemoteStore(place, { ...tools, holdsElsewhere });
+    : openRemoteStore(place, { ...tools, holdsElsewhere, cache: openStoreCache(stateDir) });
   const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache') };
-  const openCopies = (openFiles: OpenRepositoryFiles): StoreRepository => {
+  const openCopies = (openFiles: OpenRepositoryFiles): CopiedTars => {
     const files = openFiles(RESTIC_FOLDER);
-    return new StoreRepository({
+    return new CopiedTars({
       ...sessions,
       files,
       directory: locateResticRecords(stateDir, 'restic-copies', files.url),
+      freeBytes: () => bare.freeBytes(),
     });
   };
   const openNodes = (openFiles: OpenRepositoryFiles, isEncrypted: boolean): StoreRepositories =>
@@ -77,16 +86,30 @@ export function openArchiveStore(
       beforeAdding,
       freeBytes: () => bare.freeBytes(),
     });
-  const current: StoreRepository = openCopies(currentFiles);
+  const current: CopiedTars = openCopies(currentFiles);
   const nodes: StoreRepositories = openNodes(currentFiles, place.kind !== 'dir' && place.encrypt);
   const wrapped = wrap(bare);
-  const former = formerFiles.flatMap((openFiles) => [openCopies(openFiles), openNodes(openFiles, false)]);
-  const store = [current, nodes, ...former].reduce(withRepository, wrapped);
+  const formerCopies = formerFiles.map(openCopies);
+  const formerNodes = formerFiles.map((openFiles) => openNodes(openFiles, false));
+  const copies = [current, ...formerCopies].map(({ repository }) => repository);
+  const allNodes = [nodes, ...formerNodes];
+  const store = [current, nodes, ...formerCopies, ...formerNodes].reduce(withRepository, wrapped);
   return {
     ...rest,
     // `hasBlob` ignores restic snapshots. Archives can share a blob, but a snapshot belongs to one archive, so another
     // archive cannot rely on it.
     store: { ...store, repositories: nodes, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
+    parts: {
+      store: wrapped,
+      manifests: currentFiles(PLAIN_MANIFESTS),
+      blobs: currentFiles(PLAIN_BLOBS),
+      findRepositories: ({ node }) => (node === undefined ? copies : allNodes.map((each) => each.getRepository(node))),
+      isOutOfReach: () => false,
+      listUsedRepositories: async () => [
+        ...copies,
+        ...(await Promise.all(allNodes.map((each) => each.listUsed()))).flat(),
+      ],
+    },
     createCopier: (source) => async (blobs, options) => {
       await beforeAdding();
       // A payload that this store already has as a blob gets no restic snapshot. Reads prefer the blob, so that blob is
@@ -103,9 +126,15 @@ export const locateResticRecords = (stateDir: string, kind: 'restic-copies' | 'r
   join(stateDir, kind, createHash('sha256').update(url).digest('hex').slice(0, 16));
 
 function formatResticAddress(place: StorePlace, folder: string): string {
-  if (place.kind === 'dir') return join(place.directory, folder);
-  // After the host, a second slash starts an absolute path.
-  if (place.kind === 'sftp') return `sftp://${place.username}@${place.host}:${place.port}/${join(place.path, folder)}`;
-  const endpoint = place.endpoint?.replace(/\/+$/, '') ?? `s3.${place.region}.amazonaws.com`;
-  return `s3:${endpoint}/${join(place.bucket, place.prefix, folder)}`;
+  switch (place.kind) {
+    case 'dir':
+      return join(place.directory, folder);
+    case 'sftp':
+      // After the host, a second slash starts an absolute path.
+      return `sftp://${place.username}@${place.host}:${place.port}/${join(place.path, folder)}`;
+    case 's3': {
+      const endpoint = place.endpoint?.replace(/\/+$/, '') ?? `s3.${place.region}.amazonaws.com`;
+      return `s3:${endpoint}/${join(place.bucket, place.prefix, folder)}`;
+    }
+  }
 }

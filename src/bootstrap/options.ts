@@ -2,7 +2,7 @@
 
 import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
 import type { SubmoduleAccess } from '../adapters/git/submodules/origins.ts';
-import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
+import type { ExternalRepositoryOptions } from '../adapters/restic/external-repository.ts';
 import type { RetentionPolicy } from '../core/archive/retention.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
@@ -12,6 +12,7 @@ import type { Controller, SecretStore } from '../core/spec/kinds/controller.ts';
 import type { RehearsalLimits } from '../core/status/rehearsal.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
+import type { StoreCheckSettings } from '../ports/store-health.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 
 export interface SettingsFile {
@@ -122,14 +123,17 @@ export interface ArchiveOptions {
     readonly place: StoreLocation;
     readonly keep?: RetentionPolicy;
     readonly uploadBytesPerSecond?: number;
+    readonly check?: Partial<StoreCheckSettings>;
   }[];
+  /** How the stores are checked. A replica's own values go first. */
+  readonly check?: Partial<StoreCheckSettings>;
   readonly helperImage?: string;
   readonly hostRoots?: readonly string[];
   readonly recipients?: readonly string[];
   /** The base64 public keys of other controllers whose archives are trusted. */
   readonly trustedKeys?: readonly string[];
   /** Default: restic uses the repositories inside the main store. */
-  readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'> & {
+  readonly restic?: Pick<ExternalRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'> & {
     /** If set, this repository gets no new backups, which go to the main store instead. */
     readonly isRetired?: boolean;
   };

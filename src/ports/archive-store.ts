@@ -1,7 +1,9 @@
 // A write-once store of blobs by digest and manifests by ID. It lists only complete archives.
 import type { RestoreCaveat } from '../core/archive/caveats.ts';
 import type { BlobRef } from '../core/archive/manifest.ts';
+import type { Fault } from '../core/fault.ts';
 import type { NodeRepositories, TreeReader, VerificationDepth } from './blob-repository.ts';
+import type { Freshness } from './file-cache.ts';
 
 export interface StoredManifest {
   readonly id: string;
@@ -19,6 +21,8 @@ export type ArchiveStoreEntry =
       readonly group: string | null;
       readonly purpose: 'backup' | 'safety';
       readonly madeAtMs: number;
+      /** Takes the place of `madeAtMs` in the order of archives. Set only after a wrong clock. */
+      readonly orderMs?: number;
       /**
        * The size of the archive's distinct blobs. Archives share blobs, so their sizes add up to more than the disk
        * usage.
@@ -35,12 +39,16 @@ export type ArchiveStoreEntry =
       readonly id: string;
       readonly group: string;
       readonly madeAtMs: number;
+      /** Takes the place of `madeAtMs` in the order of archives. Set only after a wrong clock. */
+      readonly orderMs?: number;
       readonly members: readonly { readonly stack: string; readonly archive: string }[];
     }
   /** The archive exists, but its manifest is unreadable. It must never be treated as deleted. */
   | { readonly kind: 'damaged'; readonly id: string; readonly code: string; readonly why: string };
 
 export interface CollectedBlobs {
+  /** Why some space is left for a later call. Absent if none is. */
+  readonly deferred?: string;
   readonly blobs: number;
   readonly sizeBytes: number;
 }
@@ -58,6 +66,15 @@ export interface ArchiveIntegrity {
     readonly kind: 'blob' | 'manifest';
     readonly what: 'missing' | 'damaged';
   }[];
+}
+
+/** Follows the removal of several archives, which may end with an error after some of them are gone. */
+export interface RemovalObserver {
+  /** Asked just before an archive is removed. With false, the archive stays. */
+  mayRemove(id: string): boolean;
+  onRemoved(id: string, existed: boolean): void;
+  /** Receives ARCHIVE_IN_USE for a member of a group, which stays. */
+  onRefused(id: string, fault: Fault): void;
 }
 
 /** Receives how much of one blob or snapshot has been read. The total is null if it is unknown. */
@@ -93,8 +110,11 @@ export interface ArchiveStore {
    * ARCHIVE_TOO_NEW or ARCHIVE_NO_SPACE.
    */
   putManifest(bytes: Uint8Array, signature: string): Promise<string>;
-  /** Throws ARCHIVE_MISSING, or ARCHIVE_DAMAGED if the content does not match the ID. */
-  manifest(id: string): Promise<StoredManifest>;
+  /**
+   * Throws ARCHIVE_MISSING, or ARCHIVE_DAMAGED if the content does not match the ID. Pass `cached` when going through
+   * the result of `list`, or a remote store is asked twice for each archive.
+   */
+  manifest(id: string, freshness?: Freshness): Promise<StoredManifest>;
   /** Lists the archives and groups, newest first. */
   list(): Promise<readonly ArchiveStoreEntry[]>;
   /**
@@ -102,6 +122,8 @@ export interface ArchiveStore {
    * a group.
    */
   remove(id: string): Promise<boolean>;
+  /** Works like `remove`, but locks and lists the store once for all of the archives. */
+  removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void>;
   /**
    * Removes the leftovers of crashed writers, and the blobs that no manifest, active writer or digest in `pins`
    * references.
@@ -124,6 +146,13 @@ export interface StoreMemory {
   /** Lists some archives that the store held when it was last seen, newest first. Empty for a new store. */
   listArchives(): readonly string[];
   putArchives(ids: readonly string[]): void;
+  /** Adds `orderMs` to the archives whose order only the state knows. */
+  addOrder(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[];
+  /** Makes new archives follow the listed ones. */
+  putOrder(listed: readonly ArchiveStoreEntry[]): void;
+  /** Lists the archives that this host has stored or checked there, and has not removed. */
+  listExpected(): ReadonlySet<string>;
+  markExpected(id: string, isExpected: boolean): void;
   isBlobDamaged(digest: string): boolean;
   markBlob(digest: string, isDamaged: boolean): void;
 }

@@ -19,6 +19,11 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack, ac
     // A session that was ended after the backup must not come back.
     controller.sessions,
     archive.drillClaims,
+    // An archive that was removed after the backup must not count as lost.
+    archive.expectedArchives,
+    archive.storeChecks,
+    archive.storeSamples,
+    archive.unfreedSpace,
     stack.jobLogs,
     stack.jobWaiters,
     ...Object.values(activity),
@@ -39,6 +44,10 @@ export const listUnmarkedKeys = (state: State): readonly string[] => [
     state.stack.comparedCommits,
     state.stack.imageChecks,
     state.stack.jobs,
+    state.controller.watchedClock,
+    state.archive.highestOrderMs,
+    state.archive.formerOrderMs,
+    state.archive.replicatedAtMs,
     state.archive.replicaFailures,
     state.archive.replicaPrunes,
   ]),

@@ -1,13 +1,13 @@
 // Tests that archives with payloads in restic are listed, read, verified, exported and collected like any others.
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
-import { ResticRepository } from '../../src/adapters/restic/repository.ts';
+import { ExternalRepository } from '../../src/adapters/restic/external-repository.ts';
 import { encodeManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -26,8 +26,8 @@ afterEach(async () => {
   world.dispose();
 });
 
-function openRepository(): ResticRepository {
-  return new ResticRepository({
+function openRepository(): ExternalRepository {
+  return new ExternalRepository({
     programs: { run, spawnStream },
     redactor: { add() {} },
     repository: world.repository,
@@ -37,7 +37,7 @@ function openRepository(): ResticRepository {
   });
 }
 
-function open(repository: ResticRepository | null, directory = join(world.dir, 'archives')): ArchiveStore {
+function open(repository: ExternalRepository | null, directory = join(world.dir, 'archives')): ArchiveStore {
   const holdsElsewhere = async (place: NonNullable<PayloadRecord['restic']>) =>
     (await repository?.contains(place)) ?? false;
   const store = withRepository(new DirStore({ directory, holdsElsewhere }), repository);
@@ -48,7 +48,7 @@ function open(repository: ResticRepository | null, directory = join(world.dir, '
 const snapshots = (): number => (JSON.parse(world.restic('snapshots', '--json')) as unknown[]).length;
 
 /** Stores an archive with its volume in the repository and its small files in the store. */
-async function putArchive(store: ArchiveStore, repository: ResticRepository, tar: Uint8Array, madeAtMs = 1) {
+async function putArchive(store: ArchiveStore, repository: ExternalRepository, tar: Uint8Array, madeAtMs = 1) {
   for (const text of SAMPLE_TEXTS) if (text !== VOLUME_TEXT) await store.putBlob(chunksOf(text));
   const writer = await repository.open(signal);
   const put = await writer.put(chunksOf(tar), { stack: 'sso', signal });
@@ -169,6 +169,20 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
     await store.collect();
     expect(snapshots()).toBe(1);
     expect(await store.verify(kept.id)).toMatchObject({ wrong: [] });
+  });
+
+  it('finishes the removals and interrupted backups that earlier releases have recorded', async () => {
+    const { store } = setUp();
+    const run = 'a'.repeat(32);
+    const backUp = (tags: string): string =>
+      JSON.parse(world.restic('backup', '--json', '--quiet', '--tag', tags, world.passwordFile)).snapshot_id;
+    const [removed, foreign] = [backUp('windlass'), backUp('by-hand')];
+    backUp(`windlass,run=${run}`);
+    const records = join(world.dir, 'archives/restic');
+    mkdirSync(records, { recursive: true });
+    for (const name of [`unneeded-${removed}`, `begun-${run}`]) writeFileSync(join(records, name), '');
+    await store.collect();
+    expect(readdirSync(join(world.repository, 'snapshots'))).toEqual([foreign]);
   });
 
   it('keeps its data when its manifest is unreadable or missing', async () => {

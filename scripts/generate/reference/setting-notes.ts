@@ -57,8 +57,8 @@ const BACKUP: Notes = {
   'drill.schedule': 'when to run a restore drill',
   'keep.last': 'the number of most recent archives to keep',
   ...each(
-    ['keep.daily', 'keep.weekly', 'keep.monthly'],
-    'the number of days, weeks or months for which one archive each is kept',
+    ['keep.hourly', 'keep.daily', 'keep.weekly', 'keep.monthly'],
+    'the number of hours, days, weeks or months for which one archive each is kept',
   ),
 };
 
@@ -186,6 +186,8 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       replicas:
         'other stores that get a copy of each archive; each takes a `name` and the keys from `kind` to `hostKey`',
       recipients: 'age recipients that can decrypt the secrets in an archive',
+      'check.interval': 'how often each store is [checked for damage](archive-stores.md#damage); default: `24h`',
+      'check.budget': 'how much of each store a check reads, such as `20GiB`, or 0 for no sample; default: `1GiB`',
       'restic.passwordFile': "the repository's password",
     }),
     ...under('api', {

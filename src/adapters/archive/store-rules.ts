@@ -10,6 +10,7 @@ import {
   type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
+import { compareNewestFirst, markOrder, type Ordered } from '../../core/archive/order.ts';
 import { markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
@@ -19,6 +20,7 @@ import type {
   ArchiveStore,
   ArchiveStoreEntry,
   OnBlobBytes,
+  RemovalObserver,
   StoredManifest,
 } from '../../ports/archive-store.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
@@ -76,7 +78,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
   const { id } = parsed;
   if (parsed.kind === 'group') {
     const { group, madeAtMs, members } = parsed.manifest;
-    return { kind: 'group', id, group, madeAtMs, members };
+    return { kind: 'group', id, group, madeAtMs, ...markOrder(parsed.manifest), members };
   }
   const { stack, group, purpose, madeAtMs } = parsed.manifest;
   const blobs = listManifestBlobs(parsed);
@@ -88,6 +90,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
     group,
     purpose,
     madeAtMs,
+    ...markOrder(parsed.manifest),
     sizeBytes,
     blobs: blobs.length,
     ...markPartial(parsed.manifest),
@@ -97,17 +100,57 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
 
 /** Damaged archives have no timestamp and sort last. */
 export function sortArchivesNewestFirst(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[] {
-  const getTimestamp = (archive: ArchiveStoreEntry): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
-  return [...listed].sort((a, b) => getTimestamp(b) - getTimestamp(a) || (a.id < b.id ? -1 : 1));
+  const toOrdered = (archive: ArchiveStoreEntry): Ordered => (archive.kind === 'damaged' ? { madeAtMs: 0 } : archive);
+  return [...listed].sort((a, b) => compareNewestFirst(toOrdered(a), toOrdered(b)) || (a.id < b.id ? -1 : 1));
 }
 
-/** Throws ARCHIVE_IN_USE if the archive is a member of a group archive. */
-export function assertNotGroupMember(id: string, listed: readonly ArchiveStoreEntry[]): void {
-  for (const other of listed)
-    if (other.kind === 'group' && other.members.some((member) => member.archive === id))
-      throw new Fault('ARCHIVE_IN_USE', `cannot remove archive ${id}: it is a member of group archive ${other.id}`, {
-        data: { archive: id, group: other.id },
-      });
+/** Reports the members of group archives as refused, and returns the other IDs. */
+export function refuseGroupMembers(
+  ids: readonly string[],
+  listed: readonly ArchiveStoreEntry[],
+  observer: RemovalObserver,
+): readonly string[] {
+  const groups = new Map<string, string>();
+  for (const entry of listed)
+    if (entry.kind === 'group') for (const { archive } of entry.members) groups.set(archive, entry.id);
+  for (const id of ids) {
+    const group = groups.get(id);
+    if (group === undefined) continue;
+    const message = `cannot remove archive ${id}: it is a member of group archive ${group}`;
+    observer.onRefused(id, new Fault('ARCHIVE_IN_USE', message, { data: { archive: id, group } }));
+  }
+  return ids.filter((id) => !groups.has(id));
+}
+
+/** Implements `ArchiveStore.remove` as a batch of one. */
+export async function removeOne(store: Pick<ArchiveStore, 'removeMany'>, id: string): Promise<boolean> {
+  let hasExisted = false;
+  await store.removeMany([id], {
+    mayRemove: () => true,
+    onRemoved(_, existed) {
+      hasExisted = existed;
+    },
+    onRefused(_, fault) {
+      throw fault;
+    },
+  });
+  return hasExisted;
+}
+
+export const describeRemoval = (ids: readonly string[]): string =>
+  ids.length === 1 ? `cannot remove archive ${ids[0]}` : `cannot remove ${ids.length} archives`;
+
+/** Reports the missing archives at the start of `ids`, so that a store that has none of them is not even locked. */
+export async function skipMissingArchives(
+  ids: readonly string[],
+  exists: (id: string) => Promise<boolean>,
+  observer: RemovalObserver,
+): Promise<readonly string[]> {
+  for (const [index, id] of ids.entries()) {
+    if (await exists(id)) return ids.slice(index);
+    observer.onRemoved(id, false);
+  }
+  return [];
 }
 
 /** Checks that every blob and member that a manifest references exists. Throws ARCHIVE_MISSING or ARCHIVE_INVALID. */

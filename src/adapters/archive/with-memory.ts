@@ -1,7 +1,15 @@
 // Wraps one archive store with what the controller remembers of it: that it held archives, and which of its blobs are
 // damaged. Nothing in a store could tell that it is gone, because an unmounted disk looks like a store that is new.
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoreMemory } from '../../ports/archive-store.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  OnBlobBytes,
+  RemovalObserver,
+  StoreMemory,
+} from '../../ports/archive-store.ts';
+import { removeOne, sortArchivesNewestFirst } from './store-rules.ts';
 
 /**
  * How many of the store's archive IDs are remembered. Finding one of them proves that this is the same store. The
@@ -29,7 +37,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
 
   async function list(): Promise<readonly ArchiveStoreEntry[]> {
     const before = memory.listArchives();
-    const listed = await store.list();
+    const listed = sortArchivesNewestFirst(memory.addOrder(await store.list()));
     // Another process may have added and removed archives during the listing.
     const after = memory.listArchives();
     const isKnown = ({ id }: ArchiveStoreEntry): boolean => before.includes(id) || after.includes(id);
@@ -37,12 +45,13 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       checkedAtMs = Number.NEGATIVE_INFINITY;
       throw createGoneFault(identity, listed.length);
     }
-    if (listed.length > 0 && before.join() === after.join())
-      try {
+    try {
+      memory.putOrder(listed);
+      if (listed.length > 0 && before.join() === after.join())
         memory.putArchives(listed.slice(0, MAX_REMEMBERED).map(({ id }) => id));
-      } catch {
-        // A full state disk must not hide the archives. The earlier record still identifies the store.
-      }
+    } catch {
+      // A full state disk must not hide the archives. The earlier record still identifies the store.
+    }
     return listed;
   }
 
@@ -76,12 +85,46 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     memory.markBlob(digest, false);
   }
 
-  async function verify(...query: Parameters<ArchiveStore['verify']>): Promise<ArchiveIntegrity> {
-    const integrity = await store.verify(...query).catch(rethrow);
+  async function verify(
+    ...[id, signal, depth, onBytes]: Parameters<ArchiveStore['verify']>
+  ): Promise<ArchiveIntegrity> {
+    const read = new Set<string>();
+    const onRead: OnBlobBytes = (digest, ...bytes) => {
+      read.add(digest);
+      onBytes?.(digest, ...bytes);
+    };
+    const integrity = await store.verify(id, signal, depth, onRead).catch(rethrow);
+    for (const { digest } of integrity.wrong) read.delete(digest);
+    for (const digest of read) memory.markBlob(digest, false);
     if (integrity.wrong.length > 0) await assertPresent();
     for (const { kind, what, digest } of integrity.wrong)
       if (kind === 'blob' && what === 'damaged') memory.markBlob(digest, true);
     return integrity;
+  }
+
+  function forget(id: string): void {
+    memory.markExpected(id, false);
+    const remembered = memory.listArchives();
+    if (remembered.includes(id)) memory.putArchives(remembered.filter((other) => other !== id));
+  }
+
+  async function removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
+    await assertPresent();
+    await store.removeMany(ids, {
+      ...observer,
+      mayRemove(id) {
+        if (!observer.mayRemove(id)) return false;
+        // The archive is forgotten before it is removed, so that a store whose last archive was removed is never taken
+        // for gone, even after a crash.
+        forget(id);
+        return true;
+      },
+      onRemoved(id, existed) {
+        // A concurrent listing may have remembered the archive again during the removal.
+        forget(id);
+        observer.onRemoved(id, existed);
+      },
+    });
   }
 
   return {
@@ -99,21 +142,13 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       await assertPresent();
       const id = await store.putManifest(bytes, signature);
       memory.putArchives([...new Set([id, ...memory.listArchives()])].slice(0, MAX_REMEMBERED));
+      memory.markExpected(id, true);
       return id;
     },
-    manifest: (id) => store.manifest(id).catch(rethrow),
+    manifest: (id, freshness) => store.manifest(id, freshness).catch(rethrow),
     list,
-    async remove(id) {
-      await assertPresent();
-      // The archive is forgotten before it is removed, so that a store whose last archive was removed is never taken
-      // for gone, even after a crash.
-      const forget = () => memory.putArchives(memory.listArchives().filter((other) => other !== id));
-      forget();
-      const existed = await store.remove(id);
-      // A concurrent listing may have remembered the archive again during the removal.
-      forget();
-      return existed;
-    },
+    remove: (id) => removeOne({ removeMany }, id),
+    removeMany,
     async collect(pins) {
       await assertPresent();
       return await store.collect(pins);

@@ -3,11 +3,11 @@
 import { readManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
-import { Fault, ignoreCodes } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import type { ArchiveIntegrity, ArchiveStore, CollectedBlobs } from '../../ports/archive-store.ts';
 import type { OnBytes, SnapshotCheck, SnapshotReader, VerificationDepth } from '../../ports/blob-repository.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
-import { listArchivePayloads } from './store-rules.ts';
+import { listArchivePayloads, removeOne } from './store-rules.ts';
 
 const CONCURRENCY = 8;
 
@@ -24,7 +24,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(isOwn) : [];
   const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
     listResticPayloads(parsed).flatMap(({ restic }) => restic ?? []);
-  const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
+  const loadManifest = async (id: string) => readManifest((await store.manifest(id, 'cached')).bytes);
 
   /**
    * Caches the restic payloads of the archives that were last listed, by archive ID. A manifest never changes, and
@@ -35,7 +35,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
   /** Maps digests to restic snapshots across all archives, newest first. */
   async function indexRepositoryBlobs(): Promise<ReadonlyMap<string, RepositoryBlob>> {
     const index = new Map<string, RepositoryBlob>();
-    if ((await repository?.exists?.()) === false) return index;
+    if (await repository?.isAbsent?.()) return index;
     const ids = (await store.list()).flatMap(({ kind, id }) => (kind === 'archive' ? [id] : []));
     const payloads = new Map<string, readonly PayloadRecord[]>();
     await forEachConcurrently(ids, CONCURRENCY, async (id) => {
@@ -149,6 +149,49 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     return { ...verification, sizeBytes, ...(sampled && { sampled }), wrong: problems };
   };
 
+  const removeMany: ArchiveStore['removeMany'] = async (ids, observer) => {
+    // The snapshots are marked as unreferenced before the manifests that list them are removed. If an archive stays
+    // after all, its manifest still protects them. The snapshots of a damaged manifest stay, which only wastes space.
+    const places: ResticLocation[] = [];
+    await forEachConcurrently(repository === null ? [] : ids, CONCURRENCY, async (id) => {
+      places.push(...listSnapshots(await loadManifest(id).catch(ignoreUnreadable)));
+    });
+    await repository?.markUnreferenced(places);
+    await store.removeMany(ids, observer);
+    // A prune in between has dropped the marks, because the manifests still named those snapshots.
+    await repository?.markUnreferenced(places);
+  };
+
+  async function listReferenced(): Promise<ReadonlySet<string>> {
+    const snapshots = new Set<string>();
+    for (const listed of await store.list()) {
+      if (listed.kind === 'damaged')
+        throw new Fault(
+          'ARCHIVE_DAMAGED',
+          `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
+          { data: { archive: listed.id } },
+        );
+      const parsed = await loadManifest(listed.id);
+      // All snapshots count, because the folder of `archives.restic` holds those of two layouts.
+      if (parsed.kind === 'archive')
+        for (const { restic } of parsed.manifest.payloads) if (restic) snapshots.add(restic.snapshot);
+    }
+    return snapshots;
+  }
+
+  async function collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
+    let collected = await store.collect(pins).catch(async (error: unknown) => {
+      // One repository that is full, locked or damaged must not keep the store's others from being pruned.
+      ignoreCodes('ARCHIVE_NO_SPACE', 'ARCHIVE_DAMAGED', 'REPOSITORY_LOCKED')(error);
+      await repository?.collect(listReferenced).catch(ignoreFault);
+      throw error;
+    });
+    await repository?.collect(listReferenced, (deferred) => {
+      collected = { ...collected, deferred };
+    });
+    return collected;
+  }
+
   return {
     putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
     hasBlob,
@@ -162,32 +205,11 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
       if (parsed.kind === 'archive') await repository?.markReferenced(listSnapshots(parsed), parsed.manifest.stack);
       return id;
     },
-    manifest: (id) => store.manifest(id),
+    manifest: (id, freshness) => store.manifest(id, freshness),
     list: () => store.list(),
-    async remove(id) {
-      // The archive's snapshots are marked as unreferenced before the manifest that lists them is removed. The
-      // snapshots of a damaged manifest stay in the repository, which only wastes space.
-      const places = repository === null ? [] : listSnapshots(await loadManifest(id).catch(ignoreUnreadable));
-      await repository?.markUnreferenced(places);
-      return await store.remove(id);
-    },
-    async collect(pins = []) {
-      const collected = await store.collect(pins);
-      await repository?.collect(async () => {
-        const snapshots = new Set<string>();
-        for (const listed of await store.list()) {
-          if (listed.kind === 'damaged')
-            throw new Fault(
-              'ARCHIVE_DAMAGED',
-              `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
-              { data: { archive: listed.id } },
-            );
-          for (const { snapshot } of listSnapshots(await loadManifest(listed.id))) snapshots.add(snapshot);
-        }
-        return snapshots;
-      });
-      return collected;
-    },
+    remove: (id) => removeOne({ removeMany }, id),
+    removeMany,
+    collect,
     verify,
     freeBytes: () => store.freeBytes(),
     close: () => store.close(),

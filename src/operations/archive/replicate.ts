@@ -1,69 +1,23 @@
-// Copies missing archives to a replica, fetches them back, repairs each store from the other, and tracks each
-// replica's status. It never deletes archives.
+// Copies missing and damaged archives to a replica, and records the result. It never deletes archives.
 
-import { readManifest } from '../../core/archive/manifest.ts';
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
-import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
-import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
-import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
-import { listSkippedCopies, updateSkippedCopies } from './replica-retention.ts';
+import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import { type ArchiveCopyResult, type CopyOptions, copyArchive, copyArchives } from './copy-archive.ts';
+import { repairNewDamage } from './health/check-stores.ts';
+import { confirmRepair, isDamage, PER_ARCHIVE_ERRORS, repairMainStore } from './repair-archives.ts';
+import { updateSkippedCopies } from './replica-retention.ts';
+import { canBeCopied, isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
 import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
 
-export interface ReplicaStatus {
-  readonly name: string;
-  /** When replication last succeeded, or null if it never has. */
-  readonly lastMs: number | null;
-  readonly failing: FailingReplica | null;
-  /** The IDs of the archives that the replica is known to have. */
-  readonly has: ReadonlySet<string>;
-  /** The IDs of the archives that the replica does not get, because it would not keep them. */
-  readonly skipped: ReadonlySet<string>;
-}
-
-/** Reads only the stored state and contacts no replica. */
-export function listReplicaStatuses({
-  archives,
-  state,
-}: Pick<Dependencies, 'archives' | 'state'>): readonly ReplicaStatus[] {
-  return (archives?.replicas ?? []).map((replica) => ({
-    name: replica.name,
-    lastMs: state.archive.replicatedAtMs.get(replica.name),
-    failing: state.archive.replicaFailures.get(replica.name),
-    has: new Set(listKnownCopies(state, replica.name)),
-    skipped: listSkippedCopies(state, replica),
-  }));
-}
-
-export const isReplicaBehind = (state: State, status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
-  listed.some((entry) => !status.has.has(entry.id) && shouldReplicate(state, entry, status.skipped));
-
-/** Returns true if the replica has an archive that is damaged in the main store. */
-export const canRepairMainStore = (
-  state: State,
-  status: ReplicaStatus,
-  listed: readonly ArchiveStoreEntry[],
-): boolean => listed.some((entry) => status.has.has(entry.id) && isDamagedInMainStore(state, entry));
-
-const isDamagedInMainStore = (state: State, entry: ArchiveStoreEntry): boolean =>
-  entry.kind === 'damaged' ? entry.code === 'ARCHIVE_DAMAGED' : findDamage(state, entry.id) !== null;
-
-/**
- * Whether replicas should get this archive. Safety archives and the `skipped` backups, which the replica would not
- * keep, are left out unless a stack was restored from one, which makes it the last state of that stack.
- */
-const shouldReplicate = (state: State, entry: ArchiveStoreEntry, skipped: ReadonlySet<string>): boolean =>
-  entry.kind === 'archive'
-    ? (entry.purpose === 'backup' && !skipped.has(entry.id)) ||
-      parseArchivePin(state.archive.pins.get(entry.id) ?? '')?.kind === 'restored'
-    : entry.kind === 'group';
+/** No archive of a batch is off-site before the snapshots of all are, so a batch stays small. */
+const BATCH_SIZE = 25;
 
 export interface ReplicationResult extends ArchiveCopyResult {
   readonly replica: string;
@@ -80,16 +34,6 @@ export interface ReplicateOptions extends TransferListeners {
    */
   readonly ids?: readonly string[];
 }
-
-/** These errors affect a single archive, so the run continues with the next one. */
-const PER_ARCHIVE_ERRORS: ReadonlySet<string> = new Set([
-  'ARCHIVE_MISSING',
-  'ARCHIVE_DAMAGED',
-  'ARCHIVE_INVALID',
-  'ARCHIVE_HOSTILE',
-  'ARCHIVE_TOO_NEW',
-  'ARCHIVE_UNTRUSTED',
-]);
 
 /** Copies the missing archives, newest first. Progress is stored after each one, so it survives a later error. */
 export async function replicate(
@@ -135,6 +79,36 @@ export async function replicate(
       if (fault) failures.push({ id: entry.id, code: fault.code, message: deps.redact(fault.message) });
       else note(`${replica.name}: archive ${entry.id.slice(0, 12)}: repaired in the main store`);
     }
+  const transfer = <T>(repair: boolean, work: (copy: CopyOptions) => Promise<T>): Promise<T> =>
+    withTransferMeter(clock, options, (report) =>
+      work({
+        from,
+        to: replica.store,
+        copySnapshots,
+        check,
+        sleep,
+        signal,
+        repair,
+        report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
+      }),
+    );
+  const recordCopy = (id: string): void => {
+    const copyId = toCopyId(replica.name, id);
+    if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
+  };
+  const onCopied = (id: string, result: ArchiveCopyResult): void => {
+    replicaIds.add(id);
+    recordCopy(id);
+    sum.blobs += result.blobs;
+    sum.sizeBytes += result.sizeBytes;
+    sum.manifests += result.manifests;
+    if (result.manifests + result.blobs > 0) copied.push(id);
+    note(`${replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
+  };
+  const backlog = new Set(
+    wanted.filter((id) => !replicaIds.has(id) && !isCopyDamaged(id) && findDamage(state, id) === null),
+  );
+  const batches = planBatches(options.ids ? [] : listed.filter(({ id }) => backlog.has(id)));
   for (const id of wanted) {
     signal.throwIfAborted();
     if (failures.some((failure) => failure.id === id)) continue;
@@ -143,22 +117,17 @@ export async function replicate(
       failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
       continue;
     }
+    // The check of the main store has reported that this archive lacks data, so copying it could only fail.
+    if (options.ids === undefined && !replicaIds.has(id) && !canBeCopied(state, id)) continue;
+    const batch = batches.get(id);
+    if (batch)
+      await transfer(false, (copy) => copyArchives(batch.stack, batch.ids, copy, onCopied)).catch(ignoreArchiveError);
     const repair = options.ids !== undefined || isCopyDamaged(id);
     if (!replicaIds.has(id) || repair)
       try {
-        const copy = { from, to: replica.store, copySnapshots, check, sleep, signal, repair };
-        const result = await withTransferMeter(clock, options, (report) =>
-          copyArchive(id, {
-            ...copy,
-            report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
-          }),
-        );
+        const result = await transfer(repair, (copy) => copyArchive(id, copy));
         if (isCopyDamaged(id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
-        sum.blobs += result.blobs;
-        sum.sizeBytes += result.sizeBytes;
-        sum.manifests += result.manifests;
-        if (result.manifests + result.blobs > 0) copied.push(id);
-        note(`${replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
+        onCopied(id, result);
       } catch (error) {
         const fault = asFault(error, 'ARCHIVE_FAILED');
         if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
@@ -169,41 +138,35 @@ export async function replicate(
         failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
         continue;
       }
-    if (isCopyDamaged(id)) clearDamage(state, id, replica.name);
-    const copyId = toCopyId(replica.name, id);
-    if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
+    if (repair && isCopyDamaged(id)) clearDamage(state, id, replica.name);
+    if (!isCopyDamaged(id)) recordCopy(id);
   }
+  // Listing the replica reads the new manifests into the cache, so that the next backup does not pay for this backlog.
+  if (copied.length > 1) await replica.store.list();
   return { replica: replica.name, ...sum, archives: copied, failures };
 }
 
-const isDamage = ({ code }: Fault): boolean => code === 'ARCHIVE_DAMAGED' || code === 'ARCHIVE_MISSING';
-
-async function confirmRepair(
-  deps: Dependencies,
-  { name, store }: Replica,
-  id: string,
-  signal: AbortSignal,
-): Promise<void> {
-  if ((await verifyAndRecord(deps, store, id, signal, name)).wrong.length > 0)
-    throw new Fault('ARCHIVE_DAMAGED', 'its copy is still damaged after it was written again');
+interface Batch {
+  readonly stack: string;
+  readonly ids: readonly string[];
 }
 
-/** Returns the reason why the replica's copy is of no use, or null once the archive is repaired. */
-async function repairMainStore(
-  deps: Dependencies,
-  replica: Replica,
-  id: string,
-  signal: AbortSignal,
-): Promise<Fault | null> {
-  try {
-    await fetchFromReplica(deps, replica, id, signal);
-    return null;
-  } catch (error) {
-    const fault = asFault(error, 'ARCHIVE_FAILED');
-    if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
-    if (isDamage(fault)) await verifyAndRecord(deps, replica.store, id, signal, replica.name).catch(ignoreFault);
-    return fault;
-  }
+/** Returns each batch under the ID of its first archive. A stack's newest archive is in none, so that it waits for none. */
+function planBatches(backlog: readonly ArchiveStoreEntry[]): ReadonlyMap<string, Batch> {
+  const batches = new Map<string, Batch>();
+  const archives = backlog.filter((entry) => entry.kind === 'archive');
+  for (const [stack, entries] of Map.groupBy(archives, (entry) => entry.stack))
+    for (let start = 1; start < entries.length - 1; start += BATCH_SIZE) {
+      const ids = entries.slice(start, start + BATCH_SIZE).map(({ id }) => id);
+      batches.set(ids[0]!, { stack, ids });
+    }
+  return batches;
+}
+
+/** The rest of a failed batch is copied one by one, which shows the archive that is at fault. */
+function ignoreArchiveError(error: unknown): void {
+  const fault = asFault(error, 'ARCHIVE_FAILED');
+  if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
 }
 
 const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>
@@ -220,7 +183,10 @@ export async function replicateAndRecord(
   let done: ReplicationResult | null = null;
   let fault: Fault | null = null;
   try {
+    await repairNewDamage(deps, replica.name, options);
     done = await replicate(deps, replica, options);
+    // Each copy compares the replica's index with its packs, and older archives may need what that has found lost.
+    await repairNewDamage(deps, replica.name, options);
     const [first] = done.failures;
     if (first !== undefined)
       fault = new Fault('ARCHIVE_FAILED', `archive ${first.id.slice(0, 12)} could not be copied: ${first.message}`);
@@ -243,36 +209,6 @@ export async function replicateAndRecord(
   };
   state.archive.replicaFailures.put(replica.name, failing);
   return { done, fault, shouldReport: previous?.code !== fault.code };
-}
-
-/**
- * Copies an archive from a replica to the primary store and repairs damaged blobs. `extraKeys` are trusted for this
- * call only. Throws ARCHIVE_UNTRUSTED or a store's Fault.
- */
-export async function fetchFromReplica(
-  deps: Dependencies,
-  replica: Replica,
-  id: string,
-  signal: AbortSignal,
-  extraKeys: readonly string[] = [],
-  report?: ReportBytes,
-): Promise<ArchiveCopyResult> {
-  const { archives, clock } = deps;
-  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
-  const to = archives.own ?? archives.store;
-  const copied = await copyArchive(id, {
-    from: replica.store,
-    to,
-    check: (bytes, signature) => archives.check(bytes, signature, extraKeys),
-    sleep: (ms, sleepSignal) => clock.sleep(ms, sleepSignal),
-    signal,
-    repair: true,
-    report,
-  });
-  const parsed = readManifest((await to.manifest(id)).bytes);
-  const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
-  for (const archiveId of [id, ...members]) deps.state.archive.damagedAtMs.delete(archiveId);
-  return copied;
 }
 
 /** Throws USAGE, listing the configured replicas, if the name is unknown. */

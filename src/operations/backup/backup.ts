@@ -8,9 +8,12 @@ import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
+import { isMainOrderKnown, recordFormerOrder, takeNextOrder } from '../../state/archive-order.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
+import { freeSpace } from '../archive/free-space.ts';
+import { reviewAfterBackup } from '../archive/health/review-store.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
@@ -25,6 +28,7 @@ import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { BackupOptions } from './backup-options.ts';
 import { type BackupTurn, withBackupTurn } from './backup-turn.ts';
+import { retryWithRoom } from './make-room.ts';
 import { type BackupSubject, loadBackupSubject } from './recorded-subject.ts';
 import { openResticWriter } from './restic-writer.ts';
 import { StoreWaits } from './store-waits.ts';
@@ -55,7 +59,7 @@ export const createBackupAction =
  */
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
-  return withBackupTurn(ctx, stack, options, (applied, turn, run) =>
+  const result = await withBackupTurn(ctx, stack, options, (applied, turn, run) =>
     runBackup(ctx, applied, { ...options, signal: turn.signal }, turn, run).catch(async (error: unknown) => {
       if (options.isNested || !turn.isInTheWay) throw error;
       const fault = asFault(explainAbort(turn.signal, error), 'ARCHIVE_FAILED');
@@ -66,9 +70,12 @@ export async function backup(parent: OperationContext, stack: string, options: B
     const { archives } = ctx.deps;
     // restic keeps what a failed backup has uploaded, which would leave the disk full for the stacks too.
     if (archives && error instanceof Fault && error.code === 'ARCHIVE_NO_SPACE')
-      await raceAbort(getMainStore(archives).collect(), options.signal).catch(() => {});
+      await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
     throw error;
   });
+  // A deploy or a restore does not wait for the review, which the controller then makes.
+  if (!options.isNested) await reviewAfterBackup(ctx.deps, stack, options.signal);
+  return result;
 }
 
 const runsHooks = ({ obstacle }: BackupSubject, { isNested }: BackupOptions): boolean =>
@@ -100,14 +107,17 @@ async function runBackup(
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
   const waits = new StoreWaits(clock, signal);
   await waits.waitFor(probeMainStore(ctx.deps));
-  if (!options.isNested) await waits.waitFor(probeRepository(ctx, subject.stack, signal));
+  recordFormerOrder(ctx.deps);
+  // A listing records the order of the store's archives, which the new one must follow.
+  if (ctx.deps.archives && !isMainOrderKnown(state)) await waits.waitFor(getMainStore(ctx.deps.archives).list());
+  if (!options.isNested)
+    await retryWithRoom(ctx, stack, options, () => waits.waitFor(probeRepository(ctx, subject.stack, signal)));
   const restartFaults: Fault[] = [];
   const work = async (isCold = options.move !== undefined): Promise<BackupResult> => {
-    const written = await writeArchive(
-      ctx,
-      { subject, isCold, options, turn },
-      (fault) => void restartFaults.push(fault),
-    );
+    const written = await retryWithRoom(ctx, stack, options, async (isRepeat) => {
+      if (isRepeat) await turn.resumeRead();
+      return writeArchive(ctx, { subject, isCold, options, turn }, (fault) => void restartFaults.push(fault));
+    });
     if (written) return written;
     await turn.resumeRead();
     return work(isCold);
@@ -146,7 +156,8 @@ async function runBackup(
       );
   // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
   if (purpose === 'backup') {
-    const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
+    const { madeAtMs: atMs, ...order } = takeNextOrder(ctx.deps);
+    const last: LastBackup = { ...result, atMs, ...order, durationMs: Math.max(0, atMs - startedAtMs) };
     const other = state.stack.lastBackups.get(stack);
     // A deploy may have taken a newer backup while this one was being stored.
     const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
@@ -156,7 +167,7 @@ async function runBackup(
     if (attempt?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE' && !attempt.isCancelled)
       resetOneShotAttempts(ctx.deps, stack);
   }
-  state.archive.backupDurationMs.put(result.archive, clock.nowMs() - startedAtMs);
+  state.archive.backupDurationMs.put(result.archive, Math.max(0, clock.nowMs() - startedAtMs));
   for (const { code, message, data } of restartFaults) {
     const summary = `archive ${result.archive} is complete, but after the backup ${message}`;
     // The enclosing deploy or restore replaces these containers, and may be what repairs them.

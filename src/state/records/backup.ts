@@ -15,6 +15,8 @@ export interface BackupResult {
 /** The latest successful backup of a stack. */
 export interface LastBackup extends BackupResult {
   readonly atMs: number;
+  /** Takes the place of `atMs` in the order of archives and restores. Set only after a wrong clock. */
+  readonly orderMs?: number;
   readonly durationMs: number;
 }
 
@@ -96,4 +98,11 @@ export interface ReplicaPrune {
   /** When the last attempt began that covered all stacks. */
   readonly fullAtMs: number;
   readonly failure?: { readonly code: string; readonly message: string };
+}
+
+/** Space that retention should have freed, and has not. */
+export interface UnfreedSpace {
+  readonly sinceMs: number;
+  readonly triedAtMs: number;
+  readonly reason: string;
 }

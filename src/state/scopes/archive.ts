@@ -1,9 +1,16 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { StateStore } from '../../ports/store.ts';
-import type { FailingReplica, GroupBackupProgress, ReplicaPrune, ReplicaSkips } from '../records/backup.ts';
+import type {
+  FailingReplica,
+  GroupBackupProgress,
+  ReplicaPrune,
+  ReplicaSkips,
+  UnfreedSpace,
+} from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
 import type { ActiveProof } from '../records/dump-proof.ts';
+import type { StoreCheck, StoreDamage, StoreSample } from '../records/store-check.ts';
 import type { SyntheticCommit } from '../records/synthetic-commit.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
@@ -27,11 +34,24 @@ export function defineArchiveScope(store: StateStore) {
     resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),
     /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */
     storeArchives: new Repository<readonly string[]>(store, 'store-held/'),
-    /** The blobs that were found damaged. The ID is `STORE LOCATION DIGEST`. */
+    /** The blobs and manifests that were found damaged. The ID is `STORE LOCATION DIGEST`. */
     damagedBlobs: new Repository<true>(store, 'blob-damaged/'),
+    /** The archives that a store must have, because this host has not removed them. The ID is `STORE LOCATION ARCHIVE`. */
+    expectedArchives: new Repository<true>(store, 'store-expected/'),
+    /** The ID of these three is `main` or `replica:NAME`. */
+    storeChecks: new Repository<StoreCheck>(store, 'store-check/'),
+    storeSamples: new Repository<StoreSample>(store, 'store-sample/'),
+    storeDamage: new Repository<StoreDamage>(store, 'store-damage/'),
+
+    /** The highest order of any archive, by where it was seen. See archive-order.ts. */
+    highestOrderMs: new Repository<number>(store, 'archive-order/'),
+    /** The order of the archives that earlier releases dated wrongly, by the message of their run. */
+    formerOrderMs: new SingleValue<Readonly<Record<string, number>>>(store, 'archive-former-order'),
 
     /** The history of each stack's retention. It outlives the stack, whose name may be used again. */
     retention: new Repository<RetentionHistory>(store, 'retention/'),
+    /** The ID is `REPLICA/` for a replica, `/` for the main store, and `/STACK` for one stack's archives there. */
+    unfreedSpace: new Repository<UnfreedSpace>(store, 'space-unfreed/'),
     /** The commits that Windlass built from archives to deploy restored stacks, by commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
     /** The blobs of deployed synthetic commits that git lacks, in base64, by digest. Host files stay sealed. */

@@ -4,13 +4,13 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openSigningKey } from '../../../src/adapters/archive/signing.ts';
 import { checkReplicaRetention } from '../../../src/app/system/doctor/replica-check.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
-import { Replication } from '../../../src/controller/replication.ts';
+import { Replication } from '../../../src/controller/schedules/replication.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import type { RetentionPolicy } from '../../../src/core/archive/retention.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { recordRetention } from '../../../src/operations/archive/record-retention.ts';
-import { listReplicaStatuses } from '../../../src/operations/archive/replicate.ts';
+import { listReplicaStatuses } from '../../../src/operations/archive/replica-status.ts';
 import { createLostHold } from '../../../src/operations/reconcile/request-holds.ts';
 import { chunksOf } from '../../adapters/archive/store-fixture.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
@@ -167,7 +167,7 @@ it('prunes nothing after a bootstrap until the recovery has ended', async () => 
 });
 
 it('warns once of a replica that refuses deletions, and goes on copying', async () => {
-  getReplica().remove = () => Promise.reject(new Fault('ARCHIVE_DENIED', 'the key may not delete'));
+  getReplica().removeMany = () => Promise.reject(new Fault('ARCHIVE_DENIED', 'the key may not delete'));
   await storeAndCopy(3);
   nowMs += DAY_MS;
   await storeAndCopy(1);

@@ -8,15 +8,12 @@ import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { RemoteStore } from '../../../src/adapters/archive/remote/remote-store.ts';
 import { S3Objects } from '../../../src/adapters/archive/s3/s3-objects.ts';
 import { withReplicas } from '../../../src/adapters/archive/with-replicas.ts';
-import { Replication } from '../../../src/controller/replication.ts';
+import { Replication } from '../../../src/controller/schedules/replication.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import {
-  fetchFromReplica,
-  listReplicaStatuses,
-  replicate,
-  replicateAndRecord,
-} from '../../../src/operations/archive/replicate.ts';
+import { fetchFromReplica } from '../../../src/operations/archive/repair-archives.ts';
+import { listReplicaStatuses } from '../../../src/operations/archive/replica-status.ts';
+import { replicate, replicateAndRecord } from '../../../src/operations/archive/replicate.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
 import { collectStatus } from '../../../src/operations/published/collect-status.ts';

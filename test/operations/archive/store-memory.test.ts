@@ -1,6 +1,7 @@
 // Tests what the controller remembers of its stores: that they held archives, and what is damaged in them.
 import {
   chmodSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -13,7 +14,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { classifyReadError } from '../../../src/adapters/archive/store-rules.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
-import { Replication } from '../../../src/controller/replication.ts';
+import { Replication } from '../../../src/controller/schedules/replication.ts';
 import { formatRemoteLocation, parseStoreLocation } from '../../../src/core/archive/store-config.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
@@ -200,6 +201,45 @@ describe('damage', () => {
     writeFileSync(pathOf('main/blobs/sha256'), '');
     expect(await readJson('backups', 'verify', id)).toMatchObject([{ fault: { code: 'ARCHIVE_FAILED' } }]);
     expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }]);
+  });
+
+  it('is not what a check finds on a disk that is not mounted, whose archives are not off-site', async () => {
+    await backUp();
+    await replicateDue();
+    await unmount('offsite');
+    const [main, offsite] = await readJson('backups', 'check');
+    expect(main).toMatchObject({ damaged: [], failure: null });
+    expect(offsite).toMatchObject({ damaged: [], failure: { code: 'ARCHIVE_STORE_GONE' } });
+    expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null, replicas: [] }]);
+    expect(await findCheck('store check')).toMatchObject({ warning: true });
+  });
+
+  it('is not an archive that was removed', async () => {
+    const [first, second] = [await backUp(), await backUp()];
+    await replicateDue();
+    await run('backups', 'remove', first, '--yes');
+    expect((await run('backups', 'check')).code).toBe(0);
+    expect(await readJson('backups', 'list')).toMatchObject([{ id: second }]);
+  });
+
+  it('in a tar is found by the check, and repaired by the next backup', async () => {
+    const id = await backUp();
+    await damage('main', id);
+    expect((await run('backups', 'check')).code).toBe(1);
+    expect((await readJson('backups', 'check', '--last'))[0]).toMatchObject({ count: 1, damaged: [id] });
+    await backUp();
+    expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }, { damagedAtMs: null }]);
+  });
+
+  it('is forgotten once a blob that was put back by hand has been verified', async () => {
+    const id = await backUp();
+    cpSync(pathOf('main/blobs'), pathOf('saved'), { recursive: true });
+    await damage('main', id);
+    await run('backups', 'verify', id);
+    rmSync(pathOf('main/blobs'), { recursive: true });
+    renameSync(pathOf('saved'), pathOf('main/blobs'));
+    await run('backups', 'verify', id);
+    expect((await sim.deps.archives!.health!.inspect(signal)).damaged).toEqual([]);
   });
 
   it('in restic makes the next backups read their snapshots back, until one is intact', async () => {

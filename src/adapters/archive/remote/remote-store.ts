@@ -11,29 +11,33 @@ import {
 } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
-import { asFault, Fault, ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import type {
   ArchiveIntegrity,
   ArchiveStore,
   ArchiveStoreEntry,
   CollectedBlobs,
+  RemovalObserver,
   StoredManifest,
 } from '../../../ports/archive-store.ts';
+import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import {
-  assertNotGroupMember,
   assertReferencesExist,
-  isContentFault,
-  loadStoredManifest,
+  describeRemoval,
   MAX_SIGNATURE_BYTES,
   parseSignedManifest,
+  refuseGroupMembers,
+  removeOne,
   requireDigest,
+  skipMissingArchives,
   sortArchivesNewestFirst,
-  summarizeManifest,
   verifyArchive,
 } from '../store-rules.ts';
 import { untilAborted } from '../until-aborted.ts';
+import { NO_CACHE } from './disk-cache.ts';
 import { COLLECTOR_MARKERS, RemoteMarkers, WRITER_MARKERS, WRITER_TTL_MS } from './markers.ts';
+import { manifestKey, RemoteManifests, signatureKey } from './remote-manifests.ts';
 import { type RemoteObjectInfo, type RemoteObjects, SMALL_TEMP_FOLDER } from './remote-objects.ts';
 import { MIN_PROGRESS_BYTES, requireProgress } from './require-progress.ts';
 import {
@@ -45,17 +49,19 @@ import {
 } from './retry.ts';
 
 const BLOBS = 'blobs/sha256/';
-const MANIFESTS = 'manifests/';
 const INCOMING = 'incoming/';
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 const CONCURRENCY = 8;
 
 export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
+  readonly cache?: FileCache;
   readonly retry?: RemoteRetryPolicy;
   /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
   readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
 }
+
+const LEFT_TO_WRITER: CollectedBlobs = { blobs: 0, sizeBytes: 0, deferred: 'a backup or copy is writing to the store' };
 
 export class RemoteStore implements ArchiveStore {
   readonly #objects: RemoteObjects;
@@ -63,7 +69,7 @@ export class RemoteStore implements ArchiveStore {
   readonly #isInRepository: (location: ResticLocation) => Promise<boolean>;
   readonly #markers: RemoteMarkers;
   readonly #retainedBlobs = new Set<string>();
-  readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
+  readonly #manifests: RemoteManifests;
   #activeWrites = 0;
   #uploadCount = 0;
   /**
@@ -72,9 +78,10 @@ export class RemoteStore implements ArchiveStore {
    */
   #collecting: Promise<void> | null = null;
 
-  constructor({ objects, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
+  constructor({ objects, cache = NO_CACHE, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
     this.#objects = objects;
     this.#markers = new RemoteMarkers(objects);
+    this.#manifests = new RemoteManifests(objects, cache);
     this.#retry = retry;
     this.#isInRepository = holdsElsewhere ?? (async () => false);
   }
@@ -104,7 +111,12 @@ export class RemoteStore implements ArchiveStore {
             data: { expected: expected.digest, found: digest },
           });
         throwIfCancelled(signal);
-        await upload.commit(blobKey(digest));
+        await upload.commit(blobKey(digest)).catch(async (error: unknown) => {
+          ignoreCodes('ARCHIVE_DENIED')(error);
+          // A locked bucket refuses to overwrite a blob, which does no harm if that blob is intact.
+          if (!(await this.#hasIntactBlob({ digest, sizeBytes }, signal).catch(ignoreFault))) throw error;
+          await upload.discard().catch(() => {});
+        });
         this.#retainedBlobs.add(digest);
         return { digest, sizeBytes };
       } catch (error) {
@@ -193,7 +205,7 @@ export class RemoteStore implements ArchiveStore {
           );
         if (!(await this.#hasIntactManifest(parsed.id))) {
           // Write the signature first, so that every listed manifest has one.
-          await this.#objects.write(signatureKey(parsed.id), Buffer.from(signature, 'utf8'));
+          await this.#writeSignature(parsed.id, Buffer.from(signature, 'utf8'));
           if (!(await this.#objects.create(manifestKey(parsed.id), bytes))) {
             const existing = await this.#objects.read(manifestKey(parsed.id), MAX_MANIFEST_BYTES).catch(ignoreDamaged);
             if (existing === null || computeArchiveId(existing) !== parsed.id)
@@ -207,44 +219,47 @@ export class RemoteStore implements ArchiveStore {
     );
   }
 
-  async manifest(id: string): Promise<StoredManifest> {
-    const key = manifestKey(id);
-    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
-      return await loadStoredManifest(id, {
-        manifest: () => this.#objects.read(key, MAX_MANIFEST_BYTES),
-        signature: () => this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES),
-      });
-    });
+  async manifest(id: string, freshness: Freshness = 'fresh'): Promise<StoredManifest> {
+    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, () =>
+      this.#manifests.read(id, freshness),
+    );
   }
 
   async list(): Promise<readonly ArchiveStoreEntry[]> {
-    return await this.#mapErrors('cannot list archives', async () => {
-      const archives: ArchiveStoreEntry[] = [];
-      await forEachConcurrently(await this.#listManifests(), CONCURRENCY, async ({ id, version }) => {
-        const listed = await this.#readSummary(id, version);
-        if (listed !== null) archives.push(listed);
-      });
-      return sortArchivesNewestFirst(archives);
+    return sortArchivesNewestFirst(await this.#mapErrors('cannot list archives', () => this.#manifests.list()));
+  }
+
+  remove(id: string): Promise<boolean> {
+    return removeOne(this, id);
+  }
+
+  async removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
+    await this.#mapErrors(describeRemoval(ids), async () => {
+      const exists = async (id: string): Promise<boolean> => (await this.#objects.getSize(manifestKey(id))) !== null;
+      let pending = await skipMissingArchives(ids, exists, observer);
+      while (pending.length > 0) pending = await this.#removeRound(pending, observer);
     });
   }
 
-  async remove(id: string): Promise<boolean> {
-    const key = manifestKey(id);
-    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
-      if ((await this.#objects.getSize(key)) === null) return false;
-      return await this.#markers.asCollector(async ({ otherWriters }) => {
-        if (await this.#markers.isPendingMember(id, otherWriters))
-          throw new Fault(
-            'ARCHIVE_IN_USE',
-            `cannot remove archive ${id}: a group archive that includes it is being stored`,
-            { data: { archive: id } },
-          );
-        assertNotGroupMember(id, await this.list());
-        const existed = await this.#objects.remove(key);
+  /** Removes archives for as long as one marker allows, and returns those that are left. */
+  async #removeRound(ids: readonly string[], observer: RemovalObserver): Promise<readonly string[]> {
+    return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
+      const isPendingMember = await this.#markers.readPendingMembers(otherWriters);
+      const removable = refuseGroupMembers(ids, await this.list(), observer);
+      const left: string[] = [];
+      await forEachConcurrently(removable, CONCURRENCY, async (id) => {
+        // The first archive always goes, or a store that is very slow to list could never be pruned.
+        if (id !== removable[0] && !mayDelete()) return void left.push(id);
+        if (isPendingMember(id)) {
+          const message = `cannot remove archive ${id}: a group archive that includes it is being stored`;
+          return observer.onRefused(id, new Fault('ARCHIVE_IN_USE', message, { data: { archive: id } }));
+        }
+        if (!observer.mayRemove(id)) return;
+        observer.onRemoved(id, await this.#objects.remove(manifestKey(id)));
+        await this.#manifests.forget(id);
         await this.#objects.remove(signatureKey(id));
-        this.#summaries.delete(id);
-        return existed;
       });
+      return left;
     });
   }
 
@@ -257,7 +272,7 @@ export class RemoteStore implements ArchiveStore {
   async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
     const pinned = new Set(pins);
     while (this.#collecting !== null) await this.#collecting;
-    if (this.#activeWrites > 0) return { blobs: 0, sizeBytes: 0 };
+    if (this.#activeWrites > 0) return LEFT_TO_WRITER;
     const { promise, resolve: done } = Promise.withResolvers<void>();
     this.#collecting = promise;
     try {
@@ -271,9 +286,10 @@ export class RemoteStore implements ArchiveStore {
   async #collect(pinned: ReadonlySet<string>): Promise<CollectedBlobs> {
     const total = { blobs: 0, sizeBytes: 0 };
     for (;;) {
-      const { blobs, sizeBytes, isDone } = await this.#collectRound(pinned);
+      const { blobs, sizeBytes, deferred, isDone } = await this.#collectRound(pinned);
       total.blobs += blobs;
       total.sizeBytes += sizeBytes;
+      if (deferred) return { ...total, deferred };
       if (isDone || blobs === 0) return total;
     }
   }
@@ -281,24 +297,32 @@ export class RemoteStore implements ArchiveStore {
   async #collectRound(pinned: ReadonlySet<string>): Promise<CollectedBlobs & { readonly isDone: boolean }> {
     // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
     // lists.
-    return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
-      const manifests = await this.#listManifests();
+    return await this.#markers.asCollector(async ({ otherWriters, mayDelete, isMarked }) => {
+      const { ids, strayKeys } = await this.#manifests.listIds();
       const needed = new Set([...pinned, ...this.#retainedBlobs]);
-      // Read the manifests even if nothing will be removed, so that a damaged one is reported.
-      await forEachConcurrently(manifests, CONCURRENCY, async ({ id }) => {
-        for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
+      // Read the manifests even if nothing will be removed, so that a damaged one is reported. A cached manifest
+      // names the same blobs as the stored one, because the ID is the digest of its content.
+      await forEachConcurrently(ids, CONCURRENCY, async (id) => {
+        for (const blob of listManifestBlobs(await this.#readManifest(id, 'cached'))) needed.add(blob.digest);
       });
-      if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
+      if (otherWriters.length > 0) return { ...LEFT_TO_WRITER, isDone: true };
       let blobs = 0;
       let sizeBytes = 0;
-      await forEachConcurrently(await this.#objects.list(BLOBS), CONCURRENCY, async ({ key, sizeBytes: size }) => {
-        const digest = key.slice(-64);
-        if (key !== uncheckedBlobKey(digest) || needed.has(digest)) return;
+      // A blob that an outdated listing lacks is removed by a later collection.
+      const stored = await this.#objects.list(BLOBS, 'cached');
+      const unneeded = stored.filter(
+        ({ key }) => key === uncheckedBlobKey(key.slice(-64)) && !needed.has(key.slice(-64)),
+      );
+      // A store that is too full for a marker holds off new writers only until there is room. So only the largest blob
+      // goes, and the next round tries to write the marker again.
+      const selected = isMarked ? unneeded : unneeded.toSorted((a, b) => b.sizeBytes - a.sizeBytes).slice(0, 1);
+      await forEachConcurrently(selected, CONCURRENCY, async ({ key, sizeBytes: size }) => {
         if (!mayDelete() || !(await this.#objects.remove(key))) return;
         blobs += 1;
         sizeBytes += size;
       });
-      await this.#removeLeftovers(new Set(manifests.map(({ id }) => id)), mayDelete);
+      if (!isMarked && blobs > 0) return { blobs, sizeBytes, isDone: false };
+      await this.#removeLeftovers(strayKeys, mayDelete);
       return { blobs, sizeBytes, isDone: mayDelete() };
     });
   }
@@ -356,48 +380,38 @@ export class RemoteStore implements ArchiveStore {
     }
   }
 
-  async #readManifest(id: string): Promise<ParsedArchive | ParsedGroup> {
-    return readManifest((await this.manifest(id)).bytes);
+  async #readManifest(id: string, freshness?: Freshness): Promise<ParsedArchive | ParsedGroup> {
+    return readManifest((await this.manifest(id, freshness)).bytes);
   }
 
   async #hasIntactManifest(id: string): Promise<boolean> {
     return (await this.manifest(id).catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'))) !== null;
   }
 
-  async #listManifests(): Promise<readonly { readonly id: string; readonly version: string | null }[]> {
-    return (await this.#objects.list(MANIFESTS)).flatMap(({ key, version: mark }) => {
-      const id = /^manifests\/([0-9a-f]{64})\.json$/.exec(key)?.[1];
-      return id === undefined ? [] : [{ id, version: mark }];
-    });
+  async #hasIntactBlob({ digest, sizeBytes }: BlobRef, signal: AbortSignal | undefined): Promise<boolean> {
+    if ((await this.#objects.getSize(blobKey(digest))) !== sizeBytes) return false;
+    for await (const _ of this.readBlob(digest, signal));
+    return true;
   }
 
-  async #readSummary(id: string, version: string | null): Promise<ArchiveStoreEntry | null> {
-    const cached = this.#summaries.get(id);
-    if (version !== null && cached?.version === version) return cached.listed;
-    let listed: ArchiveStoreEntry;
+  async #writeSignature(id: string, signature: Buffer): Promise<void> {
     try {
-      listed = summarizeManifest(await this.#readManifest(id));
+      await this.#objects.write(signatureKey(id), signature);
     } catch (error) {
-      const fault = asFault(error, 'ARCHIVE_FAILED');
-      if (fault.code === 'ARCHIVE_MISSING') return null;
-      // One archive that is encrypted to another key must not hide the others.
-      if (!isContentFault(fault) && fault.code !== 'ARCHIVE_KEY_WRONG') throw fault;
-      return { kind: 'damaged', id, code: fault.code, why: fault.message };
+      ignoreCodes('ARCHIVE_DENIED')(error);
+      // A locked bucket refuses to overwrite the signature that an interrupted attempt has left.
+      const existing = await this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES);
+      if (existing === null || !signature.equals(existing)) throw error;
     }
-    if (version !== null) this.#summaries.set(id, { version, listed });
-    return listed;
   }
 
   /** Removes what crashed writers left behind: temporary files, signatures without a manifest, and old markers. */
-  async #removeLeftovers(ids: ReadonlySet<string>, mayDelete: () => boolean): Promise<void> {
+  async #removeLeftovers(strayKeys: readonly string[], mayDelete: () => boolean): Promise<void> {
     const remove = async (key: string): Promise<void> => {
       if (mayDelete()) await this.#objects.remove(key);
     };
     for (const { key } of await this.#objects.list(INCOMING)) await remove(key);
-    for (const { key } of await this.#objects.list(MANIFESTS)) {
-      const id = /^manifests\/([0-9a-f]{64})\.sig$/.exec(key)?.[1];
-      if (id !== undefined && !ids.has(id)) await remove(key);
-    }
+    for (const key of strayKeys) await remove(key);
     const markers: RemoteObjectInfo[] = [];
     for (const folder of [WRITER_MARKERS, COLLECTOR_MARKERS, SMALL_TEMP_FOLDER])
       markers.push(...(await this.#objects.list(folder)));
@@ -410,7 +424,5 @@ export class RemoteStore implements ArchiveStore {
 
 const uncheckedBlobKey = (digest: string): string => `${BLOBS}${digest.slice(0, 2)}/${digest}`;
 const blobKey = (digest: string): string => uncheckedBlobKey(requireDigest(digest));
-const manifestKey = (id: string): string => `${MANIFESTS}${requireDigest(id)}.json`;
-const signatureKey = (id: string): string => `${MANIFESTS}${id}.sig`;
 
 const ignoreDamaged = ignoreCodes('ARCHIVE_DAMAGED');

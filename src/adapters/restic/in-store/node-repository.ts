@@ -1,25 +1,25 @@
-// The restic repository of one node inside an archive store. Backups, copies and reads share it, while a prune or a
-// repair needs it alone. A lock on this host enforces that, and ends with its process.
+// A restic repository whose files Windlass serves to restic: one inside an archive store, or in the folder of
+// `archives.restic`. Windlass can therefore also read those files itself, and clean up after a crash.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
-import { asArchiveFault } from '../../archive/archive-fault.ts';
-import { type HeldLock, tryLock } from '../../archive/store-lock.ts';
-import { resticCancelledFault } from '../output.ts';
+import type { HeldLock } from '../../archive/store-lock.ts';
+import { withCache } from '../cached-files.ts';
+import { type Examination, RepositoryHealth } from '../health/repository-health.ts';
 import { repairRepository } from '../repair-repository.ts';
+import { RepositoryDriver } from '../repository-driver.ts';
 import { ID, TEMP_FOLDER } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { OWN_TAG, type ResticSnapshot } from '../restic.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
-import { WRITE_LOCK_TIMEOUT_MS } from '../writer-lock.ts';
 import { createRepository } from './create-repository.ts';
+import { removeDeadLocks } from './dead-locks.ts';
 import { indexLeftoverPacks } from './index-packs.ts';
-import { RepositoryRecords } from './repository-records.ts';
 
-const POLL_MS = 200;
 const PROBE = `${TEMP_FOLDER}probe`;
+/** How long a repair waits for the repository's other users. */
+const REPAIR_WAIT_MS = 15_000;
 
 /**
  * Whether the snapshot is the one at `location`, or a copy of it. restic gives a copy a new ID, and keeps the first in
@@ -37,20 +37,21 @@ export interface NodeOptions extends SessionOptions {
   readonly isExternal: boolean;
 }
 
-export class NodeRepository {
-  readonly records: RepositoryRecords;
+export class NodeRepository extends RepositoryDriver<StoreSession> {
   /** The session options for restic commands that run under the lock from `share`. */
   readonly options: SessionOptions;
+  readonly health: RepositoryHealth;
   readonly #files: RepositoryFiles;
   readonly #createOther: NodeOptions['create'];
   readonly #isExternal: boolean;
 
   constructor({ directory, create, isExternal, ...options }: NodeOptions) {
+    super(options.files.url, directory);
     this.#isExternal = isExternal;
-    this.records = new RepositoryRecords(directory);
     this.#createOther = create;
     this.#files = options.files;
     this.options = { ...options, files: this.#recordLocks('shared-lock') };
+    this.health = new RepositoryHealth(options, this.records, !isExternal);
   }
 
   async exists(): Promise<boolean> {
@@ -59,11 +60,11 @@ export class NodeRepository {
 
   /** Returns the ID of the snapshot or of its copy, or null. */
   async find(location: ResticLocation, signal?: AbortSignal): Promise<string | null> {
-    if (!(await this.exists())) return null;
-    const key = await RepositoryKey.open(this.#files);
+    const key = await this.health.openKey();
+    if (key === null) return null;
     const own = await key.readSnapshot(location.snapshot).catch(async (error: unknown) => {
       ignoreCodes('ARCHIVE_DAMAGED')(error);
-      await this.records.put('flag', 'damaged');
+      await this.health.checkFile(`snapshots/${location.snapshot}`);
       return null;
     });
     if (own?.tree === location.tree) return own.id;
@@ -74,64 +75,99 @@ export class NodeRepository {
     return await (await RepositoryKey.open(this.#files)).listSnapshots(signal);
   }
 
-  /** Takes the shared lock. It waits for a running prune, and no prune can start until the lock is released. */
-  async share(signal: AbortSignal | undefined): Promise<HeldLock> {
-    const lock = await this.#lock('users', 'shared', WRITE_LOCK_TIMEOUT_MS, signal);
-    if (lock !== null) return lock;
-    throw new Fault('LOCK_HELD', `timed out waiting for the prune of the restic repository ${this.#files.url}`);
-  }
-
   /**
    * Takes the shared lock for a writer. First it creates the repository if that is missing, or repairs what a crash or
    * damage has left.
    */
   async shareForWriting(signal: AbortSignal, model?: RepositoryFiles): Promise<HeldLock> {
-    if (!(await this.exists())) await this.#create(model, signal);
-    else if ((await this.#listUnindexedRuns()).length > 0 || (await this.records.read('flag', 'damaged')))
-      // Another controller may be writing, or the credentials may not delete. The repair is then tried next time.
-      await this.useAlone(0, signal, (session) => this.mend(session)).catch(
-        ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'),
-      );
+    const key = await this.health.openKey();
+    if (key === null) await this.#create(model, signal);
+    // Another controller may be writing, or the credentials may not delete. The repair is then tried next time, and
+    // `assertWhole` refuses a snapshot that needs the lost data.
+    else
+      await this.#tend(key, withCache(this.#files), signal).catch(ignoreCodes('REPOSITORY_LOCKED', 'ARCHIVE_DENIED'));
     const lock = await this.share(signal);
-    await this.#removeOwnLocks('exclusive-lock').catch((error: unknown) => {
+    try {
+      await this.#removeOwnLocks('exclusive-lock');
+      await removeDeadLocks(this.options.files, this.records, 'exclusive');
+    } catch (error) {
       lock.release();
       throw error;
-    });
+    }
     return lock;
   }
 
-  /**
-   * Runs `work` under the repository's exclusive lock. Returns false, without running `work`, if the repository stays
-   * in use for `waitMs`.
-   */
-  async useAlone(
-    waitMs: number,
+  /** `view` changes which files restic sees, and what becomes of its changes. */
+  async runAlone(
     signal: AbortSignal | undefined,
     work: (session: StoreSession) => Promise<void>,
-  ): Promise<boolean> {
-    const lock = await this.#lock('users', 'exclusive', waitMs, signal);
-    if (lock === null) return false;
-    try {
-      await this.#removeOwnLocks('shared-lock');
-      await this.#removeOwnLocks('exclusive-lock');
-      await StoreSession.use({ ...this.options, files: this.#recordLocks('exclusive-lock') }, signal, work);
-      return true;
-    } finally {
-      lock.release();
-    }
+    view = (files: RepositoryFiles): RepositoryFiles => files,
+  ): Promise<void> {
+    await this.#removeOwnLocks('shared-lock');
+    await this.#removeOwnLocks('exclusive-lock');
+    await removeDeadLocks(this.options.files, this.records, 'all');
+    const files = this.#recordLocks('exclusive-lock', view(this.#files));
+    await StoreSession.use({ ...this.options, files }, signal, work);
+  }
+
+  /** Makes the repairs that a writer would, for a check of the store. */
+  async tend(signal: AbortSignal): Promise<void> {
+    const key = await this.health.openKey();
+    if (key === null) return;
+    await removeDeadLocks(this.options.files, this.records, 'exclusive');
+    await this.#tend(key, this.#files, signal);
   }
 
   /**
-   * Adds the packs of interrupted runs to the index and takes damaged packs out of it, because restic reuses exactly
-   * the data that its index lists. `session` must come from `useAlone`.
+   * Adds the packs that exist to the index and takes lost and damaged ones out of it, because restic reuses exactly the
+   * data that its index lists. `session` must come from `useAlone`.
    */
   async mend(session: StoreSession): Promise<void> {
+    const { health, options, records } = this;
+    const { signal } = session;
+    const key = await RepositoryKey.open(this.#files);
     const runs = await this.#listUnindexedRuns();
-    if (runs.length > 0) await indexLeftoverPacks(this.options, session.signal);
-    if ((await this.records.read('flag', 'damaged')) && (await this.#mayRepair(session.signal)))
-      await repairRepository(session, await this.records.preparePath('damaged-packs'));
-    await this.records.delete('flag', 'damaged');
-    for (const run of runs) await this.records.put('indexed', run);
+    const work = await this.#chooseRepair(await health.examine(key, signal), signal);
+    if (work !== null) {
+      if (work.length > 0) await repairRepository(session, options, work, await records.preparePath('damaged-packs'));
+      else await indexLeftoverPacks(options, signal);
+      await health.markStray((await health.examine(key, signal)).unindexedPacks);
+    }
+    for (const run of runs) await records.put('indexed', run);
+  }
+
+  /** Throws ARCHIVE_DAMAGED if the snapshot needs data that is known to be lost. The caller holds the shared lock. */
+  async assertWhole({ tree }: ResticLocation, signal = new AbortController().signal): Promise<void> {
+    const [damaged] = (await this.health.readRecord()).damaged;
+    if (damaged === undefined) return;
+    if ((await this.health.selectBroken(await RepositoryKey.open(this.#files), [tree], signal)).size === 0) return;
+    const cure = this.#isExternal
+      ? 'run `restic check --read-data` there, and make the repairs that it names'
+      : 'run `windlass backups check` with credentials that may delete, while no backup is running';
+    const message = `the snapshot needs data that ${this.url} has lost, such as ${damaged}`;
+    throw new Fault('ARCHIVE_DAMAGED', message, { data: { cure } });
+  }
+
+  async #tend(key: RepositoryKey, files: RepositoryFiles, signal: AbortSignal): Promise<void> {
+    await this.health.storeSpares(key);
+    const lock = await this.share(signal);
+    const found = await this.health.examine(key, signal, files).finally(() => lock.release());
+    const work = await this.#chooseRepair(found, signal);
+    if (work === null) return;
+    // Unindexed packs are not worth a wait, because they usually belong to a backup that is running.
+    const waitMs = work.length > 0 ? REPAIR_WAIT_MS : 0;
+    if (!(await this.useAlone(waitMs, signal, (session) => this.mend(session))) && work.length > 0)
+      throw new Fault('REPOSITORY_LOCKED', `cannot repair ${this.url} while a backup or a restore uses it`);
+  }
+
+  /** Returns the paths of the files to take out, which are none if packs only need indexing, or null to do nothing. */
+  async #chooseRepair(
+    { damaged, unindexedPacks }: Examination,
+    signal: AbortSignal,
+  ): Promise<readonly string[] | null> {
+    if (damaged.length + unindexedPacks.length === 0) return null;
+    if (await this.#mayRepair(signal)) return damaged;
+    return (await this.#listUnindexedRuns()).length > 0 ? [] : null;
   }
 
   /**
@@ -156,39 +192,17 @@ export class NodeRepository {
   }
 
   async #create(model: RepositoryFiles | undefined, signal: AbortSignal): Promise<void> {
-    const lock = await this.#lock('creator', 'exclusive', Number.POSITIVE_INFINITY, signal);
-    try {
+    await this.withCreatorLock(signal, async () => {
       if (!(await this.exists())) await (this.#createOther?.(signal) ?? createRepository(this.options, model, signal));
-    } finally {
-      lock?.release();
-    }
-  }
-
-  async #lock(
-    name: string,
-    mode: 'shared' | 'exclusive',
-    waitMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<HeldLock | null> {
-    const endMs = performance.now() + waitMs;
-    try {
-      for (;;) {
-        if (signal?.aborted) throw resticCancelledFault(signal);
-        const lock = await tryLock(await this.records.preparePath(name), mode);
-        if (lock !== null || performance.now() >= endMs) return lock;
-        await sleep(POLL_MS * (0.5 + Math.random()));
-      }
-    } catch (error) {
-      throw asArchiveFault(error, 'cannot lock the restic repository');
-    }
+    });
+    await this.health.storeSpares(await RepositoryKey.open(this.#files));
   }
 
   /**
    * Wraps the repository's files to record each lock that restic writes, so that it can be removed after a crash.
    * restic would respect the lock of a killed process for half an hour, unless the lock has the same host name.
    */
-  #recordLocks(kind: 'shared-lock' | 'exclusive-lock'): RepositoryFiles {
-    const files = this.#files;
+  #recordLocks(kind: 'shared-lock' | 'exclusive-lock', files = this.#files): RepositoryFiles {
     const toLockId = (path: string): string | undefined => /^locks\/(.+)/.exec(path)?.[1];
     return {
       ...files,

@@ -1,41 +1,45 @@
 // Frees the space of removed archives in one repository. A snapshot is removed only if this controller has recorded it as
 // its own, because a manifest that names it may be in a store that this controller cannot see.
-import { TEMP_FOLDER } from '../repository-files.ts';
-import type { ResticSnapshot } from '../restic.ts';
+
+import { ignoreFault } from '../../../core/fault.ts';
+import type { RepositoryDriver } from '../repository-driver.ts';
+import { OWN_TAG, type ResticSnapshot } from '../restic.ts';
 import { formatRunTag, formatStackTag } from '../snapshot-tags.ts';
-import type { StoreSession } from '../store-session.ts';
-import type { NodeRepository } from './node-repository.ts';
+import { freeUnusedData } from './free-unused-data.ts';
+import { openPruneTarget } from './prune-target.ts';
+import { LOW_SPACE_BYTES } from './reserve.ts';
 
 /** A prune does not wait for a backup, which may take hours. The next prune does the work. */
 const WAIT_MS = 3_000;
 /** How long the data of an interrupted first backup is kept for the next attempt. */
 const PROGRESS_KEPT_MS = 14 * 86_400_000;
-/** If the store has less free space than this, the data of an interrupted first backup is deleted instead of kept. */
-const FULL_STORE_BYTES = 1024 ** 3;
 
 export interface PruneInput {
   /** Lists the snapshots that the store's manifests name. */
   readonly listReferenced: () => Promise<ReadonlySet<string>>;
   /** Returns the store's free space, or null if that is unknown. */
   readonly freeBytes: () => Promise<number | null>;
+  /** Learns why some space is left for a later prune. */
+  readonly onDeferred?: ((reason: string) => void) | undefined;
 }
 
 /** Returns how many snapshots it removed. Every step can be repeated after a crash. */
-export async function pruneRepository(repository: NodeRepository, input: PruneInput): Promise<number> {
+export async function pruneRepository(repository: RepositoryDriver, input: PruneInput): Promise<number> {
   const { records } = repository;
-  const pending = await Promise.all([records.list('running'), records.list('finished'), records.list('unneeded')]);
-  if (pending.flat().length === 0 && !(await records.read('flag', 'unpruned'))) return 0;
+  const isOwed = (await records.list('unneeded')).length > 0 || (await records.read('flag', 'unpruned')) !== null;
+  if (!isOwed && (await records.list('running')).length + (await records.list('finished')).length === 0) return 0;
   if (!(await repository.exists())) return 0;
   let count = 0;
-  await repository.useAlone(WAIT_MS, undefined, async (session) => {
-    count = await pruneAlone(repository, session, input);
+  const isDone = await repository.holdAlone(WAIT_MS, undefined, async () => {
+    count = await pruneAlone(repository, input);
   });
+  if (!isDone && isOwed)
+    input.onDeferred?.(`a backup, restore or copy is using the restic repository ${repository.url}`);
   return count;
 }
 
-async function pruneAlone(repository: NodeRepository, session: StoreSession, input: PruneInput): Promise<number> {
+async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Promise<number> {
   const { records } = repository;
-  const { restic, files, signal } = session;
   // No backup or copy is running now, because each holds the shared lock until its manifest is stored. So a run that is
   // still recorded as `running` was interrupted.
   const [interrupted, finished] = [await records.list('running'), await records.list('finished')];
@@ -54,25 +58,30 @@ async function pruneAlone(repository: NodeRepository, session: StoreSession, inp
   const isLeftOver = ({ id, tags }: ResticSnapshot): boolean =>
     !archived.has(id) && tags.some((tag) => endedTags.has(tag));
   const obsolete = snapshots.filter((snapshot) => !isNeeded(snapshot) && (isRemoved(snapshot) || isLeftOver(snapshot)));
-  if (obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
+  // A removed archive leaves its data behind even if its snapshot was lost.
+  const hasRemovals = unneeded.values().some((id) => !needed.has(id));
+  if (hasRemovals || obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
   const ids = obsolete.map(({ id }) => id);
-  await session.runLocking(() => restic.forget(ids, { signal }));
+  const isShared = snapshots.some(({ tags }) => !tags.includes(OWN_TAG));
+  const target = openPruneTarget(repository, input.freeBytes, isShared);
+  if (ids.length > 0) await target.forget(ids);
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
+  if (!(await records.read('flag', 'unpruned'))) return obsolete.length;
   // The prune waits while a first backup can be resumed, because restic would delete the packs that it has uploaded.
-  if (resumable.size === 0 && (await records.read('flag', 'unpruned'))) {
-    const freeBytes = await input.freeBytes();
-    await session.runLocking(() => restic.prune({ signal }, freeBytes));
-    for (const { name } of await files.list(TEMP_FOLDER)) await files.remove(TEMP_FOLDER + name);
-    await records.delete('flag', 'unpruned');
-  }
+  const deferred =
+    resumable.size > 0
+      ? `the restic repository ${repository.url} keeps the progress of an interrupted first backup or copy`
+      : await freeUnusedData(target).finally(() => target.finish().catch(ignoreFault));
+  if (deferred === null) await records.delete('flag', 'unpruned');
+  else input.onDeferred?.(deferred);
   return obsolete.length;
 }
 
 /** Selects the interrupted runs of stacks that have no archive in this repository yet. */
 async function listResumableRuns(
-  { records }: NodeRepository,
+  { records }: RepositoryDriver,
   runs: readonly string[],
   archived: readonly ResticSnapshot[],
   { freeBytes }: PruneInput,
@@ -81,11 +90,13 @@ async function listResumableRuns(
   const resumable = new Set<string>();
   for (const run of runs) {
     const record = await records.read('running', run);
-    if (record === null || tags.has(formatStackTag(record.text))) continue;
+    // A record without a stack is of a run that cannot be resumed, or was left empty by a power cut.
+    if (!record?.text || tags.has(formatStackTag(record.text))) continue;
     // The time counts from the first attempt, or a backup that fails every night would keep the space forever.
-    if (Date.now() - record.atMs > PROGRESS_KEPT_MS) return new Set();
+    if (Math.abs(Date.now() - record.atMs) > PROGRESS_KEPT_MS) return new Set();
     resumable.add(run);
   }
   if (resumable.size === 0) return resumable;
-  return ((await freeBytes()) ?? FULL_STORE_BYTES) < FULL_STORE_BYTES ? new Set() : resumable;
+  // A store that is nearly full needs the space more than the next attempt needs the data.
+  return ((await freeBytes()) ?? LOW_SPACE_BYTES) < LOW_SPACE_BYTES ? new Set() : resumable;
 }
