@@ -6,7 +6,7 @@ import type { Dependencies } from '../operations/dependencies.ts';
 import { createRehearseAction } from '../operations/rehearse/gate.ts';
 import { acceptArchiveStore } from './backups/accept.ts';
 import { listCoverage } from './backups/coverage.ts';
-import { backUpGroup, backUpStack } from './backups/create.ts';
+import { backUpGroup, backUpStack, selectAllStacks } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
 import { extractArchivedFiles, listArchivedFiles } from './backups/files.ts';
 import { listArchives, showArchive } from './backups/list.ts';
@@ -163,6 +163,7 @@ export class App {
     this.jobs = { run: expose(ctx, runJobByHand), log: expose(ctx, getJobLog), exec: expose(ctx, execInService) };
     this.backups = {
       create: expose(ctx, thenPublish(backUpStack)),
+      selectAll: expose(ctx, selectAllStacks),
       createGroup: expose(ctx, thenPublish(backUpGroup, { force: true })),
       list: expose(ctx, listArchives),
       timeline: expose(ctx, listTimelines),

@@ -13,6 +13,8 @@ export interface Call {
   readonly user?: string | undefined;
   /** Receives progress messages, with secrets redacted. */
   readonly note: (line: string) => void;
+  /** Receives routine steps, which matter only while they run or if the work fails. Without it, `note` gets them. */
+  readonly onStep?: (line: string) => void;
   /** Receives frequent progress of a backup or restore, and null at its end. Without it, `note` gets occasional lines. */
   readonly onTransfer?: (progress: TransferProgress | null) => void;
   /** Receives the steps of a deploy. */

@@ -46,6 +46,7 @@ function redactListeners(call: AnyCall, redact: Redact): AnyCall {
   return {
     ...call,
     note: (line) => call.note(redact(line)),
+    onStep: (line) => (call.onStep ?? call.note)(redact(line)),
     ...(call.onTransfer && { onTransfer: (progress) => call.onTransfer?.(redactJson(progress, redact)) }),
     onItem: (item) => call.onItem?.(redactJson(item, redact)),
   };

@@ -63,6 +63,11 @@ const isCommand = (name: string): boolean => COMMANDS.some(({ path }) => path.jo
 async function runCommand(options: CliOptions): Promise<number> {
   const { io } = options;
   let opened: Promise<OpenedApp> | null = null;
+  const close = async (): Promise<void> => {
+    const handle = await opened?.catch(() => null);
+    opened = null;
+    await handle?.close();
+  };
   try {
     const parsed = parseCommandLine(options.argv, options.env ?? {}, !Number.isFinite(io.width));
     if (parsed.kind === 'help') {
@@ -86,6 +91,7 @@ async function runCommand(options: CliOptions): Promise<number> {
       json: flags['output'] === 'json',
       commands: COMMANDS,
       open,
+      close,
       openApp: async (needs) => (await open(needs)).app,
       openServices: async (needs) => remote ?? (await open(needs)).app,
       isRemote: remote !== null,
@@ -110,10 +116,7 @@ async function runCommand(options: CliOptions): Promise<number> {
     const { reportError } = await import('./report-error.ts');
     return reportError(io, error);
   } finally {
-    await (opened as Promise<OpenedApp> | null)?.then(
-      (handle) => handle.close(),
-      () => {},
-    );
+    await close();
   }
 }
 

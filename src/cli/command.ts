@@ -96,6 +96,8 @@ export interface CommandContext {
   readonly commands: readonly Command[];
   /** Opens the state directory and source once; `runCli` closes them. `overrides` replace the user's flags. */
   open(needs?: RequiredResources, overrides?: Flags): Promise<OpenedApp>;
+  /** Closes what `open` has opened, so that its next call reads the settings again. */
+  close(): Promise<void>;
   /** Like `open`, but returns only the app. */
   openApp(needs?: RequiredResources): Promise<App>;
   /** Like `openApp`, but with `--server` it returns the services of that controller and opens nothing here. */
@@ -188,3 +190,6 @@ export function countFlag(flags: Flags, name: string, fallback: number): number 
   if (!/^\d{1,6}$/.test(text)) throw new UsageError(`--${name} takes a whole number, not ${text}`);
   return Number(text);
 }
+
+/** Declares `--verbose`. `details` names what the command leaves out without it. */
+export const verboseFlag = (details: string): Flag => ({ type: 'boolean', short: 'v', help: `also print ${details}` });

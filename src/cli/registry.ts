@@ -4,6 +4,8 @@ import type { Command } from './command.ts';
 import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
 import { coverage } from './commands/backups/coverage.ts';
+import { backup } from './commands/backups/create.ts';
+import { drill } from './commands/backups/drill.ts';
 import { extractFiles, listFiles } from './commands/backups/files.ts';
 import { openBackup } from './commands/backups/open.ts';
 import { protect } from './commands/backups/protect.ts';
@@ -106,7 +108,7 @@ export const COMMANDS: readonly Command[] = [
   job.run,
   job.log,
   protect,
-  backups.backup,
+  backup,
   backups.list,
   backups.show,
   listFiles,
@@ -114,7 +116,7 @@ export const COMMANDS: readonly Command[] = [
   openBackup,
   coverage,
   verifyBackups,
-  backups.drill,
+  drill,
   backupsRemove.prune,
   backupsRemove.remove,
   backupsTransfer.exportArchive,

@@ -51,6 +51,9 @@ export function formatSigner({ signing, principal }: Signer): string {
   return `${principal ?? 'not in the policy'} (${signing.format} ${signing.fingerprint})`;
 }
 
+/** Like `formatSigner`, but leaves out the fingerprint of a key that the policy knows. */
+export const nameSigner = (signer: Signer): string => signer.principal ?? formatSigner(signer);
+
 /** Returns the checked-out branch. If HEAD is detached, throws a UsageError that suggests `alternative`. */
 export function requireBranch({ branch }: Pick<CloneAuthority, 'branch'>, alternative: string): string {
   if (branch !== null) return branch;

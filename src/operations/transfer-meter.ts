@@ -10,6 +10,8 @@ const MAX_LINE_INTERVAL_MS = 60_000;
 
 export interface TransferListeners {
   readonly note?: ((line: string) => void) | undefined;
+  /** Receives the routine steps in place of `note`. */
+  readonly onStep?: ((line: string) => void) | undefined;
   /** Receives frequent updates for a terminal, and null at the end. Without it, `note` gets occasional lines. */
   readonly onTransfer?: ((progress: TransferProgress | null) => void) | undefined;
 }

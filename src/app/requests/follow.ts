@@ -1,5 +1,7 @@
 // Follows a published request until the controller on this host has finished it.
+
 import { Fault } from '../../core/fault.ts';
+import { formatItemName, isRoutineItem } from '../../core/request/item-name.ts';
 import { isClaimed, isTerminal, type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -27,6 +29,8 @@ export interface FollowedRequest {
   readonly snapshot: RequestSnapshot | null;
   /** Why the wait ended. In all cases but `finished`, the request can still run. */
   readonly end: 'finished' | 'no-controller' | 'unseen' | 'pending' | 'stopped';
+  /** Set for a finished restore that has backed up the data which it replaced. */
+  readonly undo?: { readonly stack: string; readonly archive: string } | undefined;
 }
 
 export async function followRequest(
@@ -46,14 +50,14 @@ export async function followRequest(
       const snapshot = ledger.snapshot(id);
       const nowMs = clock.nowMs();
       report(snapshot);
-      if (snapshot && isTerminal(snapshot.state)) return { snapshot, end: 'finished' };
+      if (snapshot && isTerminal(snapshot.state)) return { snapshot, end: 'finished', undo: findUndo(ctx, id) };
       if (call.stop.aborted) return { snapshot, end: 'stopped' };
       if (findController(ctx)) aliveAtMs = nowMs;
       else if (nowMs - aliveAtMs > RESTART_MS) return { snapshot, end: 'no-controller' };
       if (snapshot === null && nowMs - startMs > UNSEEN_MS) return { snapshot, end: 'unseen' };
       // A scheduled request with the reason `authorised` counts as under way: the controller is planning it, or is busy
       // with an earlier one. Any other reason names an obstacle.
-      const isUnderWay = isClaimed(snapshot) || (snapshot?.state === 'scheduled' && snapshot.reason === 'authorised');
+      const isUnderWay = isClaimed(snapshot) || isBeingChecked(snapshot);
       if (!isUnderWay && nowMs - startMs > PENDING_MS) return { snapshot, end: 'pending' };
       if (!isUnderWay && nowMs >= retry.atMs) {
         await notifyController(ctx, FLEET, true, call.trigger);
@@ -66,30 +70,44 @@ export async function followRequest(
   }
 }
 
+function findUndo({ deps }: OperationContext, id: string): FollowedRequest['undo'] {
+  const record = deps.state.request.restores.get(id);
+  return record?.safetyArchive ? { stack: record.plan.target, archive: record.safetyArchive } : undefined;
+}
+
 /** Returns a function that reports what has changed since its last call. */
 function createReporter(
   { deps }: OperationContext,
   id: string,
-  { note, onTransfer }: Call,
+  { note, onStep = note, onTransfer }: Call,
 ): (snapshot: RequestSnapshot | null) => void {
   const shown = new Map<string, string>();
-  const show = (key: string, line: string): void => {
-    if (shown.get(key) !== line) note(line);
+  const show = (key: string, line: string, isRoutine: boolean): void => {
+    if (shown.get(key) !== line) (isRoutine ? onStep : note)(line);
     shown.set(key, line);
   };
   return (snapshot) => {
     if (snapshot === null) return;
-    if (!isTerminal(snapshot.state)) show('', describeState(snapshot));
+    if (!isTerminal(snapshot.state)) show('', describeState(snapshot), isBeingChecked(snapshot));
+    const record = deps.state.request.restores.get(id);
+    // Replaced data that alone has the excluded paths stays until the operator removes it, so they must hear of it.
+    const isLeft = (item: string): boolean =>
+      record?.switch?.unkept?.some((name) => item.endsWith(` ${name}`)) ?? false;
+    const isRoutine = (item: string): boolean => item === record?.plan.target || (isRoutineItem(item) && !isLeft(item));
     const items = listRequestProgress(deps, id);
-    for (const { item, state, transfer } of items) if (!transfer) show(item, `  ${item}: ${state}`);
+    for (const { item, state, transfer } of items)
+      if (!transfer) show(item, `  ${formatItemName(item)}: ${state}`, isRoutine(item));
     onTransfer?.(items.find(({ transfer }) => transfer)?.transfer ?? null);
   };
 }
 
+const isBeingChecked = (snapshot: RequestSnapshot | null): boolean =>
+  snapshot?.state === 'scheduled' && snapshot.reason === 'authorised';
+
 function describeState(snapshot: RequestSnapshot): string {
-  const { state, reason, detail } = snapshot;
+  const { reason, detail } = snapshot;
   if (reason === WAITING_REASON) return `the request waits: ${detail}`;
   if (isClaimed(snapshot)) return 'the controller is running the request';
-  if (state === 'scheduled' && reason === 'authorised') return 'the controller is checking the request';
+  if (isBeingChecked(snapshot)) return 'the controller is checking the request';
   return `the request is pending: ${[reason, detail].filter((part) => part !== '').join(': ')}`;
 }

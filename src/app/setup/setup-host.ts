@@ -70,6 +70,8 @@ export interface SetupHost {
   testAddress(listen: string, former: string | undefined): Promise<void>;
   /** Sends a test message to the named receiver of alerts. */
   testReceiver(draft: Draft, name: string): Promise<void>;
+  /** Returns the fingerprint that an SFTP server presents, or null if `knownHosts` has a key for that server. */
+  scanUnknownHost(url: string, knownHosts: string): Promise<string | null>;
   /** Lists the store, and writes and deletes a file there. */
   testReplica(draft: Draft, name: string): Promise<void>;
   testKit(path: string, recipients: readonly string[]): Promise<void>;

@@ -1,4 +1,5 @@
 // Opens the host for `windlass setup`. Until it is closed, this process has the variables that the service will have.
+
 import { chmodSync, existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ import { parseConfigText } from '../settings/config-file.ts';
 import { parseAccess, resolveAddress } from '../settings/source.ts';
 import { findInstallation } from './find-installation.ts';
 import { createSetupFault, findOwner, getOwnCommand, type Owner } from './programs.ts';
+import { scanUnknownHost } from './scan-host-key.ts';
 import { installService, planService } from './service.ts';
 import { createAnswerTests } from './test-answers.ts';
 import { inspectController, superviseStart } from './watch-controller.ts';
@@ -51,6 +53,7 @@ export async function openSetupHost(flags: Flags, clone: Clone | null, signal: A
     ownerName: owner.name,
     ...createAnswerTests(found, clone, signal),
     readFile: async (path) => readIfExists(path),
+    scanUnknownHost: (url, knownHosts) => scanUnknownHost(url, knownHosts, signal),
     hide: (value) => redactor.add(value),
     parseSource(url) {
       const address = parseAddress(resolveAddress(url));

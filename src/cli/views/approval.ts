@@ -92,26 +92,35 @@ function describeOperation(request: Request): readonly string[] {
 }
 
 export function formatApprovalRules(
-  { hint, hintChangedBy, policy, drift }: Pick<CloneAuthority, 'hint' | 'hintChangedBy' | 'policy' | 'drift'>,
+  authority: Pick<CloneAuthority, 'hint' | 'hintChangedBy' | 'policy' | 'drift'>,
   rules: RequestRules,
 ): readonly string[] {
+  const { hint, policy } = authority;
   return [
     formatDetailRow('for', `environment ${hint.environment}, fleet ${hint.fleet}, ${hint.ref}`),
-    ...(hintChangedBy === null
-      ? []
-      : [
-          formatDetailRow(
-            '',
-            `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}; compare it with the controller's trust.anchor`,
-          ),
-        ]),
     formatDetailRow('policy', `version ${policy.version}, sha256:${policy.sha256}`),
-    ...(drift === null
-      ? []
-      : [formatDetailRow('', `version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd())]),
-    ...rules.matching.map(({ index, rule }) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule))),
+    ...formatPolicyDoubts(authority),
+    ...formatRuleRows(rules),
   ];
 }
+
+/** Lists the signs that the controller may follow another policy than the signer expects. */
+export function formatPolicyDoubts({
+  hintChangedBy,
+  drift,
+}: Pick<CloneAuthority, 'hintChangedBy' | 'drift'>): readonly string[] {
+  const doubts: string[] = [];
+  if (hintChangedBy !== null)
+    doubts.push(
+      `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}; compare it with the controller's trust.anchor`,
+    );
+  if (drift !== null)
+    doubts.push(`policy version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd());
+  return doubts.map((doubt) => formatDetailRow('', doubt));
+}
+
+export const formatRuleRows = ({ matching }: RequestRules): readonly string[] =>
+  matching.map(({ index, rule }) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule)));
 
 /** Formats the requester and the approvals that this clone can see. */
 export function formatApprovals(evaluation: RequestEvaluation): readonly string[] {

@@ -40,14 +40,13 @@ export function toArchiveFacts(archive: ReadableArchive): ArchiveFacts {
 
 export function formatArchiveFacts(archive: ArchiveFacts, nowMs: number): readonly string[] {
   const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, isDamaged } = archive;
-  return [
-    `archive ${id.slice(0, 12)}${isDamaged ? ', which is DAMAGED' : ''}:`,
-    formatDetailRow('stack', stacks.join(', ')),
-    formatDetailRow('made', formatTime(madeAtMs, nowMs)),
-    ...(sizeBytes === null ? [] : [formatDetailRow('size', formatSize(sizeBytes))]),
-    formatDetailRow('coverage', uncovered.length === 0 ? 'complete' : `PARTIAL, lacks ${uncovered.join(', ')}`),
-    formatDetailRow('drill', drilledAtMs === null ? 'never drilled' : `passed ${formatTime(drilledAtMs, nowMs)}`),
-  ];
+  const facts = [`made ${formatTime(madeAtMs, nowMs)}`];
+  if (sizeBytes !== null) facts.push(formatSize(sizeBytes));
+  if (uncovered.length === 0) facts.push('complete');
+  facts.push(drilledAtMs === null ? 'never drilled' : `drilled ${formatAge(Math.max(0, nowMs - drilledAtMs))} ago`);
+  const headline = `archive ${id.slice(0, 12)} of ${stacks.join(', ')}${isDamaged ? ', which is DAMAGED' : ''}: ${facts.join(', ')}`;
+  if (uncovered.length === 0) return [headline];
+  return [headline, formatDetailRow('coverage', `PARTIAL, lacks ${uncovered.join(', ')}`)];
 }
 
 export interface PublishedFacts {

@@ -9,3 +9,9 @@ const DISPLAY_NAMES = new Map([
 /** The items of a recovery start with their stack, as in `shop, going back`. */
 export const formatItemName = (item: string): string =>
   item.replace(/(?<=^|, )[^,]+$/, (name) => DISPLAY_NAMES.get(name) ?? name);
+
+const ROUTINE_ITEM =
+  /^(?:(?:archive|live data|secrets|first boot|reference|beside its archive)$|(?:volume|folder|file) )/;
+
+/** Whether every restore reports this item. Any other one tells of something that the operator may have to act on. */
+export const isRoutineItem = (item: string): boolean => ROUTINE_ITEM.test(item.replace(/^[^\s,]+, /, ''));

@@ -3,6 +3,8 @@ import type { TransferListeners } from '../transfer-meter.ts';
 import type { TurnOptions } from './backup-turn.ts';
 
 export interface BackupOptions extends TurnOptions {
+  /** Receives the routine steps in place of `note`. */
+  readonly onStep?: ((line: string) => void) | undefined;
   readonly onTransfer?: TransferListeners['onTransfer'];
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;

@@ -110,7 +110,7 @@ async function dumpDatabase(
   database: Database,
   input: DumpInput,
 ): Promise<Dump | string | Fault> {
-  const { subject, signal, note, writer, proofs } = input;
+  const { subject, signal, note, onStep = note, writer, proofs } = input;
   const { service } = database;
   const live = await locateServer(ctx, subject.resolved.desired, database, signal);
   if (!live) return useFiles('it is not running, or has several replicas');
@@ -151,14 +151,14 @@ async function dumpDatabase(
     proofs.findFailure(service) ?? (await server.findInexactValues()) ?? (await proofs.checkExtensions(live, database));
   if (obstacle !== null) return useFiles(obstacle);
 
-  note?.(`dumping database ${service}`);
+  onStep?.(`dumping database ${service}`);
   const settingsFiles = await server.readSettings();
   const settings = await writer.put(Buffer.from(JSON.stringify(settingsFiles)));
   const dump = server.dump();
   const repository = isForRestic(input.settings, location) ? input.repository : null;
   const payload = await storeDump(ctx, service, dump.stream, { ...input, repository });
   const tables = [...dump.getTables()];
-  note?.(`dumped ${describeTables(tables)}`);
+  onStep?.(`dumped ${describeTables(tables)}`);
   const record = { service, kind: database.kind, version, dataDirectory, logins: [...logins], settings, tables };
   const taken = { database: record, payload, schema: dump.getSchemaDigest(), settings: settingsFiles, sizeBytes };
   // The tables of an extension may have changed since they were checked.

@@ -43,6 +43,7 @@ export interface TakenDump extends Pick<ProofInput, 'settings' | 'sizeBytes'> {
 
 interface ProofsOptions {
   readonly signal: AbortSignal;
+  readonly onStep?: ((line: string) => void) | undefined;
   readonly note?: ((line: string) => void) | undefined;
   /**
    * Set for a backup inside another operation. Its notes may be published, so they leave out the output of the
@@ -178,8 +179,8 @@ export class BackupProofs {
 
   async #replay(service: string, { dump, run }: PendingProof): Promise<Verdict> {
     const { state, clock, redact } = this.#ctx.deps;
-    const { note } = this.#options;
-    note?.(`replaying the dump of database ${service} in an isolated server`);
+    const { note, onStep = note } = this.#options;
+    onStep?.(`replaying the dump of database ${service} in an isolated server`);
     const verdict = await run();
     if (verdict.kind === 'failed') {
       const reason = redact(verdict.reason);
@@ -188,7 +189,7 @@ export class BackupProofs {
       recordFailedReplay(state, this.#identify(service), { dump: dump.dump, reason, atMs: clock.nowMs() });
     }
     if (verdict.kind === 'replayed') {
-      note?.(`the dump of database ${service} can be restored`);
+      onStep?.(`the dump of database ${service} can be restored`);
       this.#outcomes.set(service, { ...verdict, dump });
     }
     return verdict;

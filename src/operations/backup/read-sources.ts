@@ -126,6 +126,7 @@ class SourceReader {
       mayReuse,
       signal,
       note,
+      onStep: input.onStep,
       report,
       listLiveWriters,
     };

@@ -36,13 +36,13 @@ describe('windlass approve', () => {
     expect([code, json['state'], json['missing']]).toEqual([0, 'ready', 0]);
   });
 
-  it('shows the environment, fleet, file and full hash before prompting', async () => {
+  it('shows the environment, fleet, file and full hash before prompting, with --verbose', async () => {
     people.signAs('bert');
     const before = people.git('rev-parse', 'HEAD');
-    const { code, err } = await people.windlass(['approve', ID], { tty: true, answer: 'n' });
+    const { code, err } = await people.windlass(['approve', ID, '--verbose'], { tty: true, answer: 'n' });
     for (const line of people.read(`requests/${ID}.yaml`).trim().split('\n')) expect(err).toContain(line);
     expect(err).toMatch(/sha256 {3}[0-9a-f]{64}/);
-    expect(err).toMatch(/env {6}production/);
+    expect(err).toMatch(/environment production/);
     expect(err).toMatch(/fleet {4}fleet-[0-9a-f]{24}/);
     expect(err).toMatch(/from +anna/);
     expect(err).toMatch(/pgdata .*permanently deleted/);
@@ -96,7 +96,7 @@ describe('windlass approve', () => {
 
   it('escapes invisible characters and warns about a modified anchor hint', async () => {
     people.commitFile('requests/odd.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"clo\u202esed"'));
-    expect((await people.runAs('bert', 'approve', 'odd')).err).toMatch(/reason: "clo\\u\{202e\}sed"/);
+    expect((await people.runAs('bert', 'approve', 'odd')).err).toMatch(/reason +"clo\\u\{202e\}sed"/);
     expect((await people.runAs('bert', 'approve', ID)).err).not.toMatch(/anchor\.yaml was changed/);
     people.commitFile('trust/anchor.yaml', people.read('trust/anchor.yaml').replace('"production"', '"elsewhere"'));
     expect((await people.runAs('cleo', 'approve', ID)).err).toMatch(/anchor\.yaml was changed by [0-9a-f]{12}/);

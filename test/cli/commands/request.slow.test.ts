@@ -133,7 +133,7 @@ describe('windlass request', () => {
   it('previews the file, data loss and approvers, and changes nothing if declined', async () => {
     people.signAs('anna');
     const before = people.git('rev-parse', 'HEAD');
-    const { code, err } = await people.windlass(purge(), { tty: true, answer: 'n' });
+    const { code, err } = await people.windlass(purge('--verbose'), { tty: true, answer: 'n' });
     expect(err).toMatch(/\| kind: "Purge"/);
     expect(err).toMatch(/pgdata of shop are permanently deleted/);
     expect(err).toMatch(/rule 5 {3}purge of \*: .*anna, bert, cleo; .*2 of anna, bert, cleo/);
@@ -291,7 +291,7 @@ describe('windlass request', () => {
       '--admin',
       `anna=${people.file('anna.pub')}`,
     ]);
-    const { code, json, err } = await people.windlass(purge('--yes', '-o', 'json'));
+    const { code, json, err } = await people.windlass(purge('--yes', '-o', 'json', '--verbose'));
     expect(err).toMatch(new RegExp(`you {6}dora \\(openpgp ${fingerprint}\\)`));
     expect([code, json['principal'], json['counts']]).toEqual([0, 'dora', true]);
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);

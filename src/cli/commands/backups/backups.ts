@@ -1,4 +1,4 @@
-// `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
+// `windlass backups list|show`: list and inspect archives.
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
 import { formatRestoreCaveat, listCaveats } from '../../../core/archive/caveats.ts';
@@ -13,48 +13,9 @@ import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type CommandContext, type Flag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { findPublishedArchives, PUBLISHED_FLAG } from '../../published.ts';
-import { withTransferLine } from '../../transfer-line.ts';
 import { formatSnapshots } from '../../views/archive-snapshots.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable } from '../../views/table.ts';
-
-export const backup: Command = {
-  path: ['backup'],
-  summary: 'back up a deployed stack or a group of stacks',
-  details: "The archive contains the stack's data and the files it was deployed from.",
-  usage: 'STACK | --group GROUP',
-  example: 'windlass backup shop',
-  arity: [0, 1],
-  remote: true,
-  localFlags: ['group'],
-  flags: {
-    group: {
-      type: 'string',
-      value: 'GROUP',
-      help: 'back up each stack of the group, plus a group archive that lists them',
-    },
-    full: { type: 'boolean', help: 'read all data, even if it is unchanged since the last backup' },
-  },
-  drains: true,
-  async run({ io, json, flags, args, openApp, openServices, call }) {
-    const [stack] = args;
-    const group = textFlag(flags, 'group');
-    if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
-    const full = flags['full'] === true;
-    const startedAtMs = Date.now();
-    const result =
-      group === undefined
-        ? await (await openServices()).backups.create({ stack: stack ?? '', full }, withTransferLine(io, call))
-        : await (await openApp()).backups.createGroup({ group, full }, withTransferLine(io, call));
-    if (json) io.json(result);
-    else io.print(result.archive);
-    const size = formatSize(
-      ('members' in result ? result.members : [result]).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-    );
-    io.log(`backed up ${stack ?? `group ${group}`}: ${size} in ${formatElapsed(Date.now() - startedAtMs)}`);
-    return EXIT.done;
-  },
-};
 
 export const STORE_FLAG: Flag = {
   type: 'string',
@@ -240,26 +201,5 @@ export const show: Command = {
       ].join('\n'),
     );
     return EXIT.done;
-  },
-};
-
-export const drill: Command = {
-  path: ['backups', 'drill'],
-  summary: 'test that the latest archive of a stack restores',
-  details: 'Restores the archive as an isolated temporary stack, runs its `test` hooks and then removes that stack.',
-  usage: 'STACK',
-  example: 'windlass backups drill shop',
-  arity: [1, 1],
-  drains: true,
-  async run({ io, json, args, openApp, call }) {
-    const app = await openApp();
-    const result = await app.backups.drill({ stack: args[0] ?? '' }, withTransferLine(io, call));
-    if (json) io.json(result);
-    else
-      io.print(
-        `${result.archive}: ${result.outcome} in ${formatElapsed(result.durationMs)}: ${oneLine(result.message)}`,
-      );
-    if (result.outcome === 'inconclusive') return EXIT.inconclusive;
-    return result.outcome === 'verified' ? EXIT.done : EXIT.failed;
   },
 };

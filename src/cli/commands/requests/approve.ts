@@ -11,13 +11,14 @@ import type { RequestEvaluation } from '../../../core/trust/request/request-eval
 import { parseRequestPath, requestPath } from '../../../core/trust/request/request-file.ts';
 import { findRequestRules } from '../../../core/trust/request/request-rules.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, type CommandContext, textFlag } from '../../command.ts';
+import { type Command, type CommandContext, textFlag, verboseFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatPublication, openPushRemote, publish, publishFlags } from '../../publish.ts';
 import {
   formatSigner,
   instantFlag,
+  nameSigner,
   openCloneService,
   requireBranch,
   requireSigner,
@@ -32,6 +33,7 @@ import {
   quoteFileText,
 } from '../../views/approval.ts';
 import { describePublishedRequest } from '../../views/request-facts.ts';
+import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 import { locateInHead, locateOnRemote } from './locate-request.ts';
 import { readSharedData, warnOfSharedData } from './shared-data.ts';
 
@@ -63,6 +65,7 @@ const defineSigningCommand = (
           : 'when the signature expires; default: with the request',
     },
     reason: { type: 'string', value: 'TEXT', help: 'a comment for the other signers' },
+    verbose: verboseFlag("the request's file, and the full digests"),
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
   },
   run: (context) => signStatement(context, action),
@@ -123,20 +126,21 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
   ];
 
+  const content = flags['verbose'] ? [quoteFileText(decodeUtf8(before.bytes) ?? '')] : formatOtherSettings(request);
+  const signing = flags['verbose']
+    ? ['approval rules:', ...formatApprovalRules(authority, rules), formatDetailRow('you', formatSigner(signer))]
+    : formatSigning(authority, rules, { signer: nameSigner(signer), isSufficient: false });
   io.log(
     [
       `${requestPath(id)} ${located.place}`,
-      quoteFileText(decodeUtf8(before.bytes) ?? ''),
-      formatDetailRow('sha256', subject),
+      ...content,
+      formatDetailRow('sha256', flags['verbose'] ? subject : subject.slice(0, 16)),
       formatDetailRow('fleet', authority.hint.fleet),
-      formatDetailRow('env', authority.hint.environment),
       ...published.facts,
       'what would be lost:',
       ...[...describeDataLoss(request), ...published.losses].map((line) => `  ${line}`),
-      'approval rules:',
-      ...formatApprovalRules(authority, rules),
+      ...signing,
       ...formatApprovals(before),
-      formatDetailRow('you', formatSigner(signer)),
       ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
     ].join('\n'),
   );

@@ -20,7 +20,7 @@ import {
 } from '../../../app/clone/publish-request.ts';
 import { fetchFleet, getFetchedRef, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
 import { signCommittedRequest } from '../../../app/clone/sign-request.ts';
-import { getRequestOperation, getRequestTarget, type Request } from '../../../core/spec/kinds/request.ts';
+import { getRequestOperation } from '../../../core/spec/kinds/request.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type CommandContext, type Flags, textFlag } from '../../command.ts';
@@ -93,13 +93,9 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const approves =
     flags['approve'] === true || ((fleet !== null || route.isWatched) && !flags['no-approve'] && isAlone);
 
-  const review = { draft, signer, facts, warnings, checks: route.checks };
+  const review = { draft, signer, facts, warnings, checks: route.checks, isSufficient: approves && isAlone };
   if (!(await reviewRequest(context, service, authority, review))) return EXIT.refused;
   if (pending) io.log(`resuming ${id}, which an earlier run signed`);
-  if (approves && isAlone)
-    io.log(
-      `your own approval is signed too, and no other is needed once the request is on ${getBranchName(authority)}`,
-    );
   const operation = getRequestOperation(request);
   const isImplied = route.isDirect || route.isWatched;
   await requireConfirmation(
@@ -112,7 +108,8 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const base = destination === null ? local : await local.at(destination.parent);
   const signed = pending?.signed ?? (await commitRequest(base, authority, draft, localBranch));
   if (fleet !== null && signed.statement.lacks === null) await markPending(local, id, signed.statement.oid);
-  io.log(formatStatementResult(io.stderrPainter, signed.statement, fleet === null).join('\n'));
+  if (flags['verbose'] || signed.statement.lacks !== null)
+    io.log(formatStatementResult(io.stderrPainter, signed.statement, fleet === null).join('\n'));
   const approval =
     approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
   const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
@@ -177,9 +174,10 @@ async function publishRequest(
   }
   if (missing > 0)
     lines.push(formatDetailRow('then', `windlass approve ${id} --push, by ${missing} of ${mayStillSign.join(', ')}`));
-  io.log(lines.join('\n'));
+  // The progress of a request that runs at once shows that it was approved and published.
+  if (context.flags['verbose'] || !follows || evaluation.state !== 'ready') io.log(lines.join('\n'));
   if (follows) {
-    const { exitCode, outcome } = await followRequest(context, id, describeHold(draft.file.request));
+    const { exitCode, outcome } = await followRequest(context, id);
     if (json) io.json({ ...fields, outcome });
     return exitCode;
   }
@@ -187,14 +185,8 @@ async function publishRequest(
   return approval?.result.counts === false ? EXIT.refused : EXIT.done;
 }
 
-function describeHold(request: Request): string | undefined {
-  if (request.kind !== 'Restore' || request.then === 'follow-git') return undefined;
-  const stack = getRequestTarget(request);
-  return `${stack} is held at the archive's version until a commit changes it, or you run \`windlass resume ${stack}\``;
-}
-
 async function approveOwnRequest(
-  { io }: CommandContext,
+  { io, flags }: CommandContext,
   authority: CloneAuthority,
   { file, rules }: RequestDraft,
   { service, statement: { principal }, evaluation }: SignedRequest,
@@ -210,7 +202,8 @@ async function approveOwnRequest(
     expiresMs: undefined,
     earlier: await findEarlierSignature(service, authority, evaluation, { type: 'approve', principal }),
   });
-  io.log(formatStatementResult(io.stderrPainter, approval.details.statement).join('\n'));
+  if (flags['verbose'] || !approval.result.counts)
+    io.log(formatStatementResult(io.stderrPainter, approval.details.statement).join('\n'));
   return approval;
 }
 

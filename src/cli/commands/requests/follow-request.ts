@@ -1,9 +1,11 @@
 // Shows the progress of a request on the controller's host, and how it ended.
+
 import type { FollowedRequest } from '../../../app/requests/follow.ts';
 import { oneLine } from '../../../core/escape-text.ts';
+import { formatStackAddress } from '../../../core/state/stack-address.ts';
 import type { CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { withTransferLine } from '../../transfer-line.ts';
+import { withHiddenSteps } from '../../transfer-line.ts';
 
 const UNFINISHED: Readonly<Record<Exclude<FollowedRequest['end'], 'finished'>, string>> = {
   'no-controller': 'no controller is running here, so the request waits until one starts',
@@ -12,13 +14,18 @@ const UNFINISHED: Readonly<Record<Exclude<FollowedRequest['end'], 'finished'>, s
   stopped: 'stopped waiting, which does not cancel the request',
 };
 
-/** Returns the exit code, and the fields for `-o json`. `advice` is shown if the request succeeds. */
+/** Returns the exit code, and the fields for `-o json`. */
 export async function followRequest(
-  { io, call, openApp }: CommandContext,
+  context: CommandContext,
   id: string,
-  advice?: string,
 ): Promise<{ readonly exitCode: number; readonly outcome: { state: string; reason: string; detail: string } }> {
-  const { snapshot, end } = await (await openApp('state')).requests.follow({ id }, withTransferLine(io, call));
+  const { io, openApp } = context;
+  const { requests } = await openApp('state');
+  const { snapshot, end, undo } = await withHiddenSteps(
+    context,
+    (call) => requests.follow({ id }, call),
+    (followed) => followed.snapshot?.state !== 'succeeded',
+  );
   const { state, reason, detail } = snapshot ?? { state: 'unknown', reason: '', detail: '' };
   const outcome = { state, reason, detail };
   if (end !== 'finished') {
@@ -26,7 +33,10 @@ export async function followRequest(
     return { exitCode: EXIT.failed, outcome };
   }
   const hasSucceeded = state === 'succeeded';
-  if (hasSucceeded && advice !== undefined) io.log(advice);
+  if (hasSucceeded && undo)
+    io.log(
+      `to undo it: windlass request restore ${formatStackAddress(undo.stack)} --archive ${undo.archive.slice(0, 12)}`,
+    );
   if (!hasSucceeded) io.log(`\`windlass requests ${id}\` shows the details`);
   io.log(`${io.stderrPainter.paint(hasSucceeded ? 'green' : 'red', state)}: ${oneLine(detail || reason)}`);
   const hasRun = state === 'failed' || state === 'indeterminate';

@@ -3,7 +3,7 @@
 import { Fault } from '../../../core/fault.ts';
 import type { RequestSummary } from '../../../core/request/summary.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import type { Command, CommandContext } from '../../command.ts';
+import { type Command, type CommandContext, verboseFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { createUnknownFault, lookUpPublished, PUBLISHED_FLAG } from '../../published.ts';
 import { openCloneService } from '../../signing.ts';
@@ -27,6 +27,7 @@ export const command: Command = {
       help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
     },
     wait: { type: 'boolean', help: "on the controller's host, show the request's progress until it has ended" },
+    verbose: verboseFlag('every step, with --wait'),
     published: PUBLISHED_FLAG,
   },
   async run(context) {
@@ -34,6 +35,7 @@ export const command: Command = {
     const [id] = args;
     if (flags['receipt'] === true && id === undefined) throw new UsageError('--receipt requires a request ID');
     if (flags['wait'] === true) return waitForRequest(context, id);
+    if (flags['verbose']) throw new UsageError('--verbose has no effect without --wait');
     const exitCode = context.isRemote ? null : await showPublishedRequests(context, id);
     if (exitCode !== null) return exitCode;
     if (flags['receipt'] === true && id !== undefined) {

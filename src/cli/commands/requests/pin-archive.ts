@@ -30,7 +30,6 @@ import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../v
 import type { RequestDocument } from './build-document.ts';
 import { warnOfSharedData } from './shared-data.ts';
 
-const MAX_CHOICES = 20;
 const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
 
 export interface PinnedRequest {
@@ -158,10 +157,7 @@ async function chooseArchive(
     const lines = newest.map((archive) => `  known    ${describe(archive)}`);
     throw new UsageError(['--archive is missing', ...lines, '  example  --archive latest'].join('\n'));
   }
-  const candidates = listCandidates(inventory, need);
-  if (candidates.length > MAX_CHOICES)
-    context.io.log(`the newest ${MAX_CHOICES} of ${candidates.length} archives; name an older one with --archive ID`);
-  return chooseFromList(context, 'Which archive?', candidates.slice(0, MAX_CHOICES), describe);
+  return chooseFromList(context, 'Which archive?', listCandidates(inventory, need), describe);
 }
 
 /**

@@ -1,5 +1,5 @@
 // `windlass request purge|restore|recover|clone|move|upgrade`: the commands that create requests, and their flags.
-import type { Command, Flag } from '../../command.ts';
+import { type Command, type Flag, verboseFlag } from '../../command.ts';
 import { publishFlags } from '../../publish.ts';
 import {
   buildCloneDocument,
@@ -39,6 +39,7 @@ const commonFlags: Readonly<Record<string, Flag>> = {
     help: 'the request ID and file name; default: derived from operation, stack and date',
   },
   branch: { type: 'string', value: 'NAME', help: 'commit on this new branch instead of the current one' },
+  verbose: verboseFlag("the request's file, the full digests, the signatures and every step"),
   yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
 };
 

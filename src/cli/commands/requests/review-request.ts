@@ -9,8 +9,9 @@ import type { Purge } from '../../../core/spec/kinds/request.ts';
 import { decodeUtf8 } from '../../../core/trust/policy/policy-file.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import type { CommandContext } from '../../command.ts';
-import { formatSigner } from '../../signing.ts';
+import { formatSigner, nameSigner } from '../../signing.ts';
 import { describeDataLoss, formatApprovalRules, formatDetailRow, quoteFileText } from '../../views/approval.ts';
+import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 
 export interface RequestReview {
   readonly draft: RequestDraft;
@@ -20,6 +21,8 @@ export interface RequestReview {
   readonly warnings: readonly string[];
   /** Whether to ask this host's controller if the request could run. */
   readonly checks: boolean;
+  /** Whether the requester approves too, and nobody else has to. */
+  readonly isSufficient: boolean;
 }
 
 /** Returns false if the request was refused. */
@@ -27,24 +30,27 @@ export async function reviewRequest(
   context: CommandContext,
   service: CloneService,
   authority: CloneAuthority,
-  { draft: { file, bytes, rules }, signer, facts, warnings, checks }: RequestReview,
+  { draft: { file, bytes, rules }, signer, facts, warnings, checks, isSufficient }: RequestReview,
 ): Promise<boolean> {
-  const { io } = context;
+  const { io, flags } = context;
   const warn = (line: string): string => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`;
   const { request } = file;
   const declared = request.kind === 'Purge' ? await service.readDeclaredVolumes(authority.commit, request.stack) : null;
   const lifetimeMs = file.expiresMs - service.nowMs();
+  const content = flags['verbose']
+    ? [`${requestPath(file.id)}  sha256:${file.sha256}`, quoteFileText(decodeUtf8(bytes) ?? '')]
+    : formatOtherSettings(request, ['reason', 'expires']);
+  const signing = flags['verbose']
+    ? ['approval rules:', ...formatApprovalRules(authority, rules), formatDetailRow('you', formatSigner(signer))]
+    : formatSigning(authority, rules, { signer: nameSigner(signer), isSufficient });
   io.log(
     [
-      `${requestPath(file.id)}  sha256:${file.sha256}`,
-      quoteFileText(decodeUtf8(bytes) ?? ''),
+      ...content,
       ...facts,
       'what would be lost:',
       ...describeDataLoss(request).map((line) => `  ${line}`),
       ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
-      'approval rules:',
-      ...formatApprovalRules(authority, rules),
-      formatDetailRow('you', formatSigner(signer)),
+      ...signing,
       ...warnings.map(warn),
     ].join('\n'),
   );

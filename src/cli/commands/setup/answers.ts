@@ -92,6 +92,13 @@ export class Answers {
     return answer || NONE;
   }
 
+  /** Returns false if nobody can be asked, so --yes never agrees to this question. */
+  async agrees(message: string): Promise<boolean> {
+    const { io, stop } = this.#context;
+    this.#mayRetry ||= this.canAsk;
+    return this.canAsk && (await io.confirm(message, stop));
+  }
+
   /** The flag names a file. At the prompt, the secret itself is typed. */
   async secret(flag: string, message: string, fallback?: string): Promise<string> {
     const answer =

@@ -1,4 +1,5 @@
 // Asks for the off-site store and the recovery kit.
+
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { REPLICA_KEEP } from '../../../core/archive/retention.ts';
@@ -6,8 +7,9 @@ import type { ArchiveStoreConfig } from '../../../core/archive/store-config.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { readRecipients } from '../../recipients.ts';
 import { NONE } from './answers.ts';
+import { askHostKey, HOST_KEY } from './ask-host-key.ts';
 import { decline, wasDeclined } from './declined.ts';
-import { addKnownHosts, hasChanged, type Interview } from './interview.ts';
+import { hasChanged, type Interview } from './interview.ts';
 
 const REPLICA = 'offsite';
 const CREDENTIALS = 'offsite-credentials-file';
@@ -26,7 +28,7 @@ export async function askOffsite(interview: Interview): Promise<void> {
   const { replicas, kind = 'dir' } = draft.config.archives ?? {};
   const present = replicas?.find(({ name }) => name === REPLICA);
   const presentAddress = present && formatAddress(present);
-  const isNamed = answers.hasAny(['offsite', CREDENTIALS, 'offsite-region']);
+  const isNamed = answers.hasAny(['offsite', CREDENTIALS, HOST_KEY, 'offsite-region']);
   if (!isNamed && (replicas?.length || kind !== 'dir' || (await wasDeclined(interview, 'offsite')))) return;
   const address =
     answers.flag('offsite') ?? presentAddress ?? (await answers.text('offsite', `Off-site store: ${FORMS}`, NONE));
@@ -36,7 +38,14 @@ export async function askOffsite(interview: Interview): Promise<void> {
   // A replica that exists keeps its own retention and limit, also if it has none.
   const { keep, uploadLimit } = present ?? { keep: REPLICA_KEEP, uploadLimit: undefined };
   const replica = isSameStore
-    ? { ...present, ...store, ...(store.kind !== 'dir' && { encrypt: present?.encrypt }), name: REPLICA }
+    ? {
+        ...present,
+        hostKey: undefined,
+        knownHostsFile: undefined,
+        ...store,
+        ...(store.kind !== 'dir' && { encrypt: present?.encrypt }),
+        name: REPLICA,
+      }
     : { name: REPLICA, ...store, keep, uploadLimit };
   // The round trip through JSON drops the keys whose value is undefined.
   draft.putNamed(['archives', 'replicas'], replicas, JSON.parse(JSON.stringify(replica)) as { name: string });
@@ -66,11 +75,15 @@ async function askStore(
   // replaces the key, which is then asked for.
   const keepsKey =
     known !== undefined && !answers.hasAny([CREDENTIALS]) && (!answers.canAsk || !answers.hasAny(['offsite']));
+  if (keepsKey && known.kind === 'sftp' && answers.hasAny([HOST_KEY])) {
+    const { knownHostsFile: _replaced, ...rest } = known;
+    return { ...rest, ...(await askHostKey(interview, address, known)) };
+  }
   if (keepsKey && !answers.hasAny(['offsite-region'])) return known;
   if (url?.protocol === 'sftp:') {
     const key = await answers.file(CREDENTIALS, 'File with the SSH key for the store, without a passphrase');
-    const knownHostsFile = await addKnownHosts(interview, 'offsite-known-hosts', known !== undefined);
-    return { kind: 'sftp', url: address, sshKeyFile: draft.addFile('offsite-key', key), knownHostsFile, encrypt: true };
+    const identity = await askHostKey(interview, address, known);
+    return { kind: 'sftp', url: address, sshKeyFile: draft.addFile('offsite-key', key), ...identity, encrypt: true };
   }
   const isAws = url?.protocol === 's3:';
   const [bucket, ...prefix] = `${isAws ? url.host : ''}${url?.pathname}`.split('/').filter(Boolean);

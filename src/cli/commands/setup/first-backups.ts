@@ -1,15 +1,15 @@
 // The last step of `windlass setup`: takes, drills and replicates the backups of the stacks that have none yet.
+
 import type { FirstBackup, FirstBackups } from '../../../app/protect/first-backups.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
-import { formatStackAddress } from '../../../core/state/stack-address.ts';
 import type { CommandContext } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
 import { openRootCheckout } from '../backups/protect.ts';
 import type { SetupPlan } from './plan-steps.ts';
+import { attempt, openApp, runBackups } from './run-backups.ts';
 
 /** How long the controller may take to accept and deploy the commit with the settings. */
-const RECONCILE_TIMEOUT = '2m';
+const RECONCILE_TIMEOUT_MS = 2 * 60_000;
 
 const NONE: FirstBackups = { due: [], skipped: [] };
 
@@ -20,9 +20,6 @@ const hasController = ({ service, controller }: SetupPlan): boolean => service !
  * commits that this run pushes.
  */
 const readsCheckout = (plan: SetupPlan): boolean => hasController(plan) && plan.clone !== null;
-
-const openApp = async (context: CommandContext, { host }: SetupPlan) =>
-  (await context.open('source', { config: host.found.settingsPath, state: host.found.stateDir })).app;
 
 /**
  * Lists the backups for the summary of changes. Before the first deploy, nobody knows what they would stop, so
@@ -85,8 +82,15 @@ export async function takeFirstBackups(
   // The controller first gets time to deploy the new settings. The result of that wait is ignored, because a stack that
   // is not Ready is backed up all the same.
   if (announced.length > 0 && hasController(plan)) {
-    const stacks = announced.map(({ stack }) => formatStackAddress(stack));
-    await plan.tryCommand(['reconcile', ...stacks, '--wait', '--fail-fast', '--timeout', RECONCILE_TIMEOUT]);
+    const input = {
+      stacks: announced.map(({ stack }) => stack),
+      wait: true,
+      failFast: true,
+      timeoutMs: RECONCILE_TIMEOUT_MS,
+    };
+    await attempt(context, plan, ({ deployments }, call) =>
+      deployments.reconcile(input, { ...call, note: call.onStep ?? call.note, onPreview: () => {} }),
+    );
   }
   const { due, skipped } = await list(context, plan, false);
   await keepFromController(context, plan, due);
@@ -97,23 +101,7 @@ export async function takeFirstBackups(
   const takesAll =
     others.length === 0 || plan.isConfirmed || (io.interactive && (await io.confirm('Take these backups now?', stop)));
   for (const { stack, message } of skipped) plan.warn(`cannot plan the first backup of ${stack}: ${oneLine(message)}`);
-  const taken: FirstBackup[] = [];
-  const failures: string[] = [];
-  const succeeds = async (...argv: string[]): Promise<boolean> => {
-    stop.throwIfAborted();
-    const code = await plan.tryCommand(argv);
-    return code === EXIT.done || code === EXIT.inconclusive;
-  };
-  for (const backup of takesAll ? due : due.filter(isAgreed)) {
-    const address = formatStackAddress(backup.stack);
-    if (await succeeds('backup', address)) taken.push(backup);
-    else failures.push(`windlass backup ${address}`);
-  }
-  // The archives are copied to the replicas before the drills, which take longer and protect nothing.
-  if (taken.length > 0 && plan.draft.config.archives?.replicas?.length && !(await succeeds('backups', 'replicate')))
-    failures.push('windlass backups replicate');
-  for (const address of taken.flatMap(({ stack, hasDrill }) => (hasDrill ? formatStackAddress(stack) : [])))
-    if (!(await succeeds('backups', 'drill', address))) failures.push(`windlass backups drill ${address}`);
+  const failures = await runBackups(context, plan, takesAll ? due : due.filter(isAgreed));
   for (const { stack } of announced)
     if (![...due, ...skipped].some((other) => other.stack === stack))
       plan.warn(`${stack} was not backed up by this run; check that its settings are committed`);

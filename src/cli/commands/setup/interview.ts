@@ -18,7 +18,7 @@ export interface Interview {
   warn(message: string): void;
 }
 
-const KNOWN_HOSTS = '~/.ssh/known_hosts';
+export const KNOWN_HOSTS = '~/.ssh/known_hosts';
 
 /**
  * Copies the host keys that the user has already verified, and returns the copy's path. With `keepsCopy`, which is for

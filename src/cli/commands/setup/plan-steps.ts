@@ -1,11 +1,13 @@
 // Turns the answers of `windlass setup` into the steps that it shows and then runs. Each is planned from what the host
 // has, so a later run continues after a failure.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { ControllerCondition, ServicePlan } from '../../../app/setup/setup-host.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Variables } from '../../../core/self-backup/contents.ts';
 import { ENVIRONMENT_FILE } from '../../../core/self-backup/variables.ts';
+import { Draft } from '../../../core/setup/draft.ts';
 import { type ApproverKey, isPolicyOf, readCommittedAnchor } from './ask-approver.ts';
 import type { KitAnswer } from './ask-recovery.ts';
 import type { Branch } from './ask-source.ts';
@@ -30,15 +32,19 @@ export interface SetupPlan extends Interview {
   readonly isConfirmed: boolean;
   /** Runs another command on the installation, and throws if that fails. */
   runCommand(argv: readonly string[], env?: Variables): Promise<void>;
-  /** Like `runCommand`, but returns the exit code. */
-  tryCommand(argv: readonly string[], env?: Variables): Promise<number>;
 }
 
-export async function describeFiles({ host, draft }: Interview, variables: Variables): Promise<readonly string[]> {
+export async function describeFiles(
+  { host, draft }: Interview,
+  variables: Variables,
+  showsLines: boolean,
+): Promise<readonly string[]> {
   const { text, movedFrom } = host.found;
   const lines = movedFrom === null ? [] : [`move ${movedFrom} to ${draft.path}, and leave a copy that ends in .moved`];
-  if (draft.text !== text)
-    lines.push(`${text === undefined ? 'create' : 'change'} ${draft.path}`, ...listAddedLines(text ?? '', draft.text));
+  if (text === undefined) lines.push(`create ${draft.path}`);
+  else if (draft.text !== text)
+    lines.push(`change ${draft.path}: ${listChangedKeys(new Draft(draft.path, text), draft).join(', ')}`);
+  if (showsLines) lines.push(...listAddedLines(text ?? '', draft.text));
   for (const [path, content] of draft.files) {
     const before = await host.readFile(path);
     if (path === draft.locate(DECLINED_FILE) || before?.trim() === content.trim()) continue;
@@ -47,6 +53,11 @@ export async function describeFiles({ host, draft }: Interview, variables: Varia
   const names = Object.keys(variables).join(', ');
   if (names !== '') lines.push(`copy ${names} from this shell to ${draft.locate(ENVIRONMENT_FILE)}`);
   return lines;
+}
+
+function listChangedKeys(before: Draft, after: Draft): readonly string[] {
+  const former = new Map(Object.entries(before.config));
+  return Object.entries(after.config).flatMap(([key, value]) => (isDeepStrictEqual(value, former.get(key)) ? [] : key));
 }
 
 function listAddedLines(before: string, after: string): readonly string[] {

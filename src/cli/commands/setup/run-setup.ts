@@ -1,13 +1,12 @@
 // Runs `windlass setup`: asks and tests, shows the changes, makes them, and checks the result.
+
 import { Fault } from '../../../core/fault.ts';
 import { Draft } from '../../../core/setup/draft.ts';
-import { formatListenAddress, parseListenAddress } from '../../../core/spec/listen-address.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { CommandContext } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { tryOpenCloneService } from '../../signing.ts';
-import { NEXT_STEPS } from '../../views/next-steps.ts';
 import { Answers } from './answers.ts';
 import { askApprover } from './ask-approver.ts';
 import { askDashboard, askReceiver } from './ask-monitoring.ts';
@@ -16,6 +15,7 @@ import { addPlaces, askSource } from './ask-source.ts';
 import { describeFirstBackups, planFirstBackups, takeFirstBackups } from './first-backups.ts';
 import type { Interview } from './interview.ts';
 import { describeFiles, planSteps, type SetupPlan } from './plan-steps.ts';
+import { reportResult } from './report-result.ts';
 
 /** `questions` are the flags that answer questions. One that is passed but never used is an error. */
 export async function runSetup(context: CommandContext, questions: readonly string[]): Promise<number> {
@@ -29,7 +29,11 @@ export async function runSetup(context: CommandContext, questions: readonly stri
     const draft = new Draft(host.found.settingsPath, host.found.text);
     const pass = (subject: string, result: string): void =>
       io.log(`${io.stderrPainter.paint('green', 'ok  ')} ${subject.padEnd(10)} ${result}`);
-    const warn = (message: string): void => io.log(`warning: ${message}`);
+    let hasWarned = false;
+    const warn = (message: string): void => {
+      hasWarned = true;
+      io.log(`warning: ${message}`);
+    };
     const { plan, files, variables } = await askAll(context, { host, answers, clone, env, draft, pass, warn });
     answers.assertUsed(questions);
 
@@ -46,11 +50,11 @@ export async function runSetup(context: CommandContext, questions: readonly stri
       stop.throwIfAborted();
       await step.run();
     }
+    // The backups were planned with the former settings, which may lack the off-site store.
+    await context.close();
     const failures = await takeFirstBackups(context, plan, backups);
-    const isSound = await reportResult(io, plan);
-    if (failures.length === 0) return isSound ? EXIT.done : EXIT.failed;
-    io.log(['The first backups are not complete. Fix the errors above, then run:', ...failures].join('\n  '));
-    return EXIT.failed;
+    await context.close();
+    return await reportResult(context, plan, { failures, hasWarned });
   } finally {
     host.close();
   }
@@ -83,12 +87,10 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
   // The shell's variables are copied to the service only the first time, so that a stray DOCKER_HOST in a later shell
   // cannot redirect a service that works.
   const variables = controller.isRunning || service?.isEnabled ? {} : host.listNewVariables(interview.draft);
-  const files = await describeFiles(interview, variables);
+  const files = await describeFiles(interview, variables, Boolean(flags['verbose'] || flags['dry-run']));
   const changesSettings = files.length > 0 || keys.length > 0;
   const isKitCurrent = controller.isKitCurrent && !changesSettings;
   const kit = await ask((attempt) => askKit(attempt, isKitCurrent, flags['dry-run'] === true));
-  const tryCommand: SetupPlan['tryCommand'] = (argv, env) =>
-    runCommand([...argv, '--config', settingsPath, '--state', stateDir], env);
   const plan: SetupPlan = {
     ...interview,
     branch,
@@ -99,38 +101,10 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
     controller,
     changesSettings,
     isConfirmed: flags['yes'] === true,
-    tryCommand,
     async runCommand(argv, env) {
-      if ((await tryCommand(argv, env)) !== EXIT.done)
+      if ((await runCommand([...argv, '--config', settingsPath, '--state', stateDir], env)) !== EXIT.done)
         throw new Fault('SETUP_FAILED', `the step \`${argv[0]}\` did not succeed; your answers are saved`);
     },
   };
   return { plan, files, variables };
-}
-
-/** Ends with what needs attention, and then with the next step. Returns false if a check has failed. */
-async function reportResult(io: CommandContext['io'], plan: SetupPlan): Promise<boolean> {
-  const { draft, service, controller } = plan;
-  const { config, path } = draft;
-  const { listen = '', tokenFile, tls } = config.api ?? {};
-  const address = parseListenAddress(listen);
-  const url = address && 'port' in address && `http${tls ? 's' : ''}://${formatListenAddress(address)}`;
-  const lines = [
-    '',
-    service
-      ? 'The controller is running as a service.'
-      : `The settings are ready. Start or restart the controller with: windlass run --config ${path}`,
-    ...(url ? [`The dashboard is at ${url}${tokenFile ? `, and its token is in ${tokenFile}` : ''}.`] : []),
-    ...(config.notify?.length ? [] : ['Nobody gets alerts; to change that, run this again with --notify KIND.']),
-    ...(config.trust?.anchor ? [] : ['Nobody can approve a restore; run this again with --approver or --policy.']),
-    ...(config.hostAccess || controller.isRunning
-      ? []
-      : [
-          `Whoever can deploy controls this host and its trust anchor; to prevent that, set \`hostAccess\` in ${path}.`,
-        ]),
-  ];
-  io.log(lines.join('\n'));
-  const isSound = service === null || (await plan.tryCommand(['doctor', '--problems'])) === EXIT.done;
-  if (isSound && !controller.isRunning) io.log(`Next:\n  ${NEXT_STEPS.protect}`);
-  return isSound;
 }

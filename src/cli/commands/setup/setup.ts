@@ -1,5 +1,5 @@
 // `windlass setup`: turns a checkout into a running service.
-import type { Command, Flag } from '../../command.ts';
+import { type Command, type Flag, verboseFlag } from '../../command.ts';
 
 const answer = (value: string, help: string): Flag => ({ type: 'string', value, help });
 
@@ -28,6 +28,7 @@ const QUESTIONS: Readonly<Record<string, Flag>> = {
     'FILE',
     'the lines AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…, or the private key for SFTP',
   ),
+  'offsite-host-key': answer('SHA256:…', "the fingerprint of the SFTP server's host key, instead of known hosts"),
   'offsite-region': answer('NAME', 'the region of the bucket'),
   approver: {
     ...answer('NAME=FILE', 'who approves restores, and their public key, or none; may be repeated'),
@@ -54,6 +55,7 @@ export const command: Command = {
     'no-service': { type: 'boolean', help: 'deploy nothing, and install no service' },
     'no-backup': { type: 'boolean', help: 'leave the first backups to their schedules' },
     'dry-run': { type: 'boolean', help: 'only test the answers and show the changes' },
+    verbose: verboseFlag('the new lines of windlass.yaml, and every step of the first backups'),
     yes: { type: 'boolean', short: 'y', help: 'ask nothing: take the defaults, and make the changes' },
   },
   run: async (context) => (await import('./run-setup.ts')).runSetup(context, Object.keys(QUESTIONS)),

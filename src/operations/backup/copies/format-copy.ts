@@ -37,6 +37,7 @@ export interface CopyContext {
   readonly reusable: ReusablePayloads | null;
   readonly mayReuse: boolean;
   readonly signal: AbortSignal;
+  readonly onStep?: ((line: string) => void) | undefined;
   readonly note: (line: string) => void;
   readonly report: ReportBytes;
   /** Names the running services and other containers that can write to the data and that the backup never stops. */

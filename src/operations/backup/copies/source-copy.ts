@@ -164,11 +164,11 @@ export class SourceCopy {
 
   /** A `live` pass counts no changed files, because the next scan decides whether its result is valid. */
   #startPass(activity: string, pass: Pass, totalBytes: number | null): ReadPayloadOptions {
-    const { signal, note, report, listLiveWriters } = this.#context;
+    const { signal, note, onStep = note, report, listLiveWriters } = this.#context;
     const { exclude, identity } = this.entry;
     const changedFiles = new Set<string>();
     this.#changedFiles = changedFiles;
-    note(activity);
+    onStep(activity);
     return {
       signal,
       exclude,

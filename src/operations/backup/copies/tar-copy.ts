@@ -135,10 +135,10 @@ export class TarCopy implements FormatCopy {
   }
 
   async #verifyReused(payload: ReusablePayload): Promise<PayloadRecord> {
-    const { reusable, signal, note, report } = this.#parts.context;
+    const { reusable, signal, note, onStep = note, report } = this.#parts.context;
     const { label, identity } = this.#parts.entry;
     const activity = `verifying the last backup of ${label}`;
-    note(`${label} is unchanged; verifying its last backup`);
+    onStep(`${label} is unchanged; verifying its last backup`);
     const onBytes = (doneBytes: number) => report(activity, doneBytes, payload.stored.blob.sizeBytes);
     if (!(await reusable?.isIntact(payload, signal, onBytes)))
       throw new ReuseFailed(`the last backup of ${label} is damaged or unreadable`);

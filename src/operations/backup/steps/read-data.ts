@@ -53,6 +53,7 @@ export async function readData(
     confirmRead: async () => swarm?.assertUnmoved(plan.sources),
     signal,
     note,
+    onStep: plan.options.onStep,
     onTransfer,
     onDowntimeEnd: () => void store.storeProject(contents.sealed).catch(() => {}),
   };

@@ -29,7 +29,8 @@ export async function reportArchive(
   const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack}\`` : '';
   if (partial) note(`warning: the archive${suffix}`);
   const { still, stops } = describeAutoQuiesce(manifest);
-  for (const line of [...still, ...reasons, ...stops]) note(line);
+  for (const line of still) (options.onStep ?? note)(line);
+  for (const line of [...reasons, ...stops]) note(line);
   const unstopped = describeLiveData(manifest);
   const killed = describeKilledWriters(manifest);
   const caveats = (manifest.caveats ?? []).map(formatCaveat);

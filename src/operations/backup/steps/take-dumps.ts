@@ -25,6 +25,7 @@ export interface ArchiveContents {
 
 export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenStore): Promise<ArchiveContents> {
   const { ctx, subject, settings, note } = plan;
+  const { onStep } = plan.options;
   const { move, isNested = false, untilMs, onTransfer } = plan.options;
   const { signal } = plan.waits;
   const { services } = subject.resolved.desired;
@@ -32,7 +33,7 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
   const databases = settings.databases.filter(
     ({ service }) => move === undefined && services.some(({ name }) => name === service),
   );
-  const proofs = new BackupProofs(ctx, subject.resolved, { signal, note, isNested, untilMs });
+  const proofs = new BackupProofs(ctx, subject.resolved, { signal, note, onStep, isNested, untilMs });
   const dumps = await dumpDatabases(ctx, databases, {
     subject,
     settings,
@@ -43,6 +44,7 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
     toleratesFailure: isNested,
     signal,
     note,
+    onStep,
     onTransfer,
   });
   for (const { message } of dumps.skipped) note(`warning: ${message}`);

@@ -39,6 +39,8 @@ export const toCopyName = ({ node }: OperationContext, stack: string): string =>
 export interface CopyOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
+  /** Receives the routine steps in place of `note`. */
+  readonly onStep?: ((line: string) => void) | undefined;
   readonly onTransfer?: TransferListeners['onTransfer'];
 }
 
@@ -220,12 +222,12 @@ async function restoreCopy(
   member: Member,
   { id, members, rehearsal, opened, purpose = { subjects: [] } }: CopyRequest,
   running: readonly EvaluatedStack[],
-  { signal, note = () => {}, onTransfer }: CopyOptions,
+  { signal, note = () => {}, onStep = note, onTransfer }: CopyOptions,
 ): Promise<StartedCopy> {
   signal.throwIfAborted();
   const { stack, archive, manifest, bulk: parts = [] } = member;
   const target = opened?.toName(stack) ?? toCopyName(ctx, stack);
-  note(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
+  onStep(`restoring ${stack} as ${target} from ${archive.slice(0, 12)}`);
   const peers = running.filter((other) => other.stack.runtime === manifest.runtime);
   const imitation = {
     original: stack,
@@ -255,7 +257,7 @@ async function restoreCopy(
     id: toCopyRestoreId(id, members.indexOf(member)),
     onTransfer,
     // The steps of the restore are what a drill tests, but would only distract from a rehearsal's update.
-    note: rehearsal ? () => {} : note,
+    note: rehearsal ? () => {} : onStep,
     backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     async deploy(restoreCtx, first, operation, signal) {
       started = await startCopy(restoreCtx, first, {
@@ -291,16 +293,16 @@ async function restoreCopy(
 export async function testCopy(
   isolatedCtx: OperationContext,
   copy: string,
-  { signal, note = () => {} }: CopyOptions,
+  { signal, note = () => {}, onStep = note }: CopyOptions,
   onHookEnd: (hook: HookRecord) => void,
 ): Promise<boolean> {
   const { store, clock } = isolatedCtx.deps;
   const applied = store.applied(copy);
   if (!applied) throw new Error(`restored stack ${copy} has no applied state`);
-  note('running the test hooks');
+  onStep('running the test hooks');
   const subject = { ...(await loadDeployedSubject(isolatedCtx, applied, signal)), runningRevision: 'this' as const };
   const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
-  const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
+  const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note: onStep });
   if (!result) return false;
   onHookEnd(toHookRecord(result.state));
   clearHookRun(isolatedCtx, result);

@@ -76,7 +76,7 @@ async function runDrill(
   run: RunRecorder,
 ): Promise<LastDrill> {
   const { deps } = ctx;
-  const { signal, trigger = 'cli' } = options;
+  const { signal, trigger = 'cli', note = () => {}, onStep = note } = options;
   await removeCopies(ctx, options.note);
   const revision = deps.store.applied(stack)?.revision ?? '';
   const { id } = run.start({ operation: 'drill', trigger, revision, digest: '', hooks: [] });
@@ -127,7 +127,7 @@ async function runDrill(
     );
     const healthchecks = await listHealthchecks(isolatedCtx, evaluated.resolved.desired);
     const copy = { stack, declared: stacks?.get(stack), isolated: isolatedCtx, restored: evaluated };
-    const asked = await askRestoredCopy(ctx, copy, options);
+    const asked = await askRestoredCopy(ctx, copy, { ...options, note: onStep });
     evidence = { hasTests, healthchecks, answers: asked.answers };
     if (asked.fault) throw asked.fault;
     const oneShots = reviewFailedOneShots(deps, toCopyName(ctx, stack), manifest);
