@@ -26,6 +26,7 @@ import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
 import { locateResticRecords, type OpenStore, openArchiveStore } from './archive-store.ts';
 import type { ArchiveOptions } from './options.ts';
+import { withRecordedListing } from './replica-listing.ts';
 
 /** The signing key is read, or created, on first use. */
 export function openArchiveBackend(
@@ -76,7 +77,12 @@ export function openArchiveBackend(
       uploadLimit: uploadBytesPerSecond === undefined ? undefined : new UploadLimit(uploadBytesPerSecond),
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
-      wrap: (store) => withMemory(store, openStoreMemory(state, replica, location), { location, replica }),
+      wrap: (store) =>
+        withRecordedListing(
+          withMemory(store, openStoreMemory(state, replica, location), { location, replica }),
+          state,
+          replica,
+        ),
     });
   };
   const { createCopier: _, ...main } = open(place);

@@ -1,4 +1,6 @@
 // Turns the byte counts of a backup or restore into progress reports, at a pace that suits each reader.
+
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { formatTransfer, measureTransfer, type TransferProgress } from '../core/transfer.ts';
 import type { Clock } from '../ports/clock.ts';
 
@@ -19,12 +21,21 @@ export interface TransferListeners {
 /** Reports the bytes transferred so far. A change of `activity` starts a new measurement of the rate. */
 export type ReportBytes = (activity: string, doneBytes: number, totalBytes: number | null) => void;
 
+type StoreProgress = (progress: TransferProgress | null) => void;
+
+const watchers = new AsyncLocalStorage<StoreProgress>();
+
+/** Passes the progress of every transfer within `work` to `store`, however deeply the transfer is nested. */
+export const watchTransfers = <T>(store: StoreProgress, work: () => Promise<T>): Promise<T> =>
+  watchers.run(store, work);
+
 /** `store` saves the progress for other processes, and gets null at the end if it has saved any. */
 export async function withTransferMeter<T>(
   clock: Pick<Clock, 'nowMs'>,
-  { note, onTransfer, store }: TransferListeners & { readonly store?: (progress: TransferProgress | null) => void },
+  { note, onTransfer, store }: TransferListeners & { readonly store?: StoreProgress },
   work: (report: ReportBytes) => Promise<T>,
 ): Promise<T> {
+  const stores = [store, watchers.getStore()].filter((save) => save !== undefined);
   let current = { activity: '', startedAtMs: 0 };
   let [shownAtMs, storedAtMs, loggedAtMs] = [clock.nowMs(), clock.nowMs(), clock.nowMs()];
   let lineIntervalMs = FIRST_LINE_MS;
@@ -42,15 +53,15 @@ export async function withTransferMeter<T>(
       lineIntervalMs = Math.min(2 * lineIntervalMs, MAX_LINE_INTERVAL_MS);
       note?.(`${activity}: ${formatTransfer(progress)}`);
     }
-    if (!store || nowMs - storedAtMs < STORE_INTERVAL_MS) return;
+    if (nowMs - storedAtMs < STORE_INTERVAL_MS) return;
     storedAtMs = nowMs;
     hasStored = true;
-    store(progress);
+    for (const save of stores) save(progress);
   };
   try {
     return await work(report);
   } finally {
     onTransfer?.(null);
-    if (hasStored) store?.(null);
+    if (hasStored) for (const save of stores) save(null);
   }
 }

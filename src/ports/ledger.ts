@@ -118,6 +118,11 @@ export interface Ledger {
    * transition, and for a claimed state that did not come from `claim`.
    */
   putSnapshot(snapshot: RequestSnapshot): void;
+  /**
+   * Stores how a request ended on a lost controller, without a claim or a receipt. It does nothing if the ledger knows
+   * the request, and throws a plain Error unless the request has run to its end.
+   */
+  inheritOutcome(snapshot: RequestSnapshot): void;
   /** Deletes the snapshot of a request that is still `observed` or `verifying`. Snapshots in other states are kept. */
   deleteSnapshot(id: string): void;
 

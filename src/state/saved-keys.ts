@@ -8,7 +8,15 @@ const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: 
  * Lists the state keys that the controller's backup leaves out. They describe this host's processes and deliveries, or
  * belong with the ledger.
  */
-export const listUnsavedKeys = ({ controller, source, archive, notify, stack, activity }: State): readonly string[] =>
+export const listUnsavedKeys = ({
+  controller,
+  source,
+  archive,
+  notify,
+  stack,
+  activity,
+  request,
+}: State): readonly string[] =>
   toKeys([
     controller.heartbeat,
     controller.pendingTriggers,
@@ -19,6 +27,10 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack, ac
     // A session that was ended after the backup must not come back.
     controller.sessions,
     archive.drillClaims,
+    // A bootstrap lists the replicas anew.
+    archive.replicaEntries,
+    request.open,
+    request.transfers,
     stack.jobLogs,
     stack.jobWaiters,
     ...Object.values(activity),

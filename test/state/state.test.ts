@@ -106,6 +106,7 @@ const KEYS = {
     activeProofs: 'proving/',
     drillClaims: 'drill-claim/',
     replicatedAtMs: 'replica-last/',
+    replicaEntries: 'replica-entry/',
     replicaOnlyIds: 'replica-only/',
     replicaFailures: 'replica-failing/',
     replicaSkips: 'replica-skips/',
@@ -121,6 +122,8 @@ const KEYS = {
   request: {
     intents: 'request-intent/',
     awaitedStacks: 'request-awaited/',
+    open: 'requests-open',
+    transfers: 'request-transfer/',
     discards: 'discards/',
     restores: 'restore/',
     switchLocks: 'switch-lock/',

@@ -1,6 +1,7 @@
 // Groups, names and colours a stack's conditions.
 
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
+import { formatRequestActivity } from '../../../src/core/request/activity.ts';
 import type { Condition, ConditionType, Reason } from '../../../src/core/status/condition.ts';
 import { isFailure } from '../../../src/core/status/status-events.ts';
 import { formatReason, shortenIds } from './labels.ts';
@@ -49,7 +50,7 @@ export interface StackState {
   readonly sync: keyof typeof SYNC;
 }
 
-type StackFacts = Pick<StackSummary, 'conditions' | 'protection' | 'jobs'>;
+type StackFacts = Pick<StackSummary, 'conditions' | 'protection' | 'jobs' | 'request'>;
 
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
 const WORKING_REASONS: readonly Reason[] = [
@@ -66,7 +67,18 @@ const RUNTIME_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'BackingUp
 export const findCondition = ({ conditions }: StackFacts, type: ConditionType): Condition | undefined =>
   conditions.find((condition) => condition.type === type);
 
-export function describeStack(stack: StackFacts & { readonly revision?: string | null }): StackState {
+type DeployedFacts = StackFacts & { readonly revision?: string | null };
+
+export function describeStack(stack: DeployedFacts): StackState {
+  const state = describeConditions(stack);
+  if (!stack.request?.isRunning) return state;
+  const progress = formatRequestActivity(stack.request);
+  // A request that runs must not hide a failure.
+  if (state.group === 'failing') return { ...state, message: `${state.message}; ${progress}` };
+  return { ...state, group: 'progressing', tone: 'busy', label: 'Request running', message: progress };
+}
+
+function describeConditions(stack: DeployedFacts): StackState {
   const ready = findCondition(stack, 'Ready');
   const warning = ready?.status === 'True' ? findWarning(stack) : null;
   const healthy = findCondition(stack, 'Healthy');

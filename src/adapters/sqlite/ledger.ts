@@ -1,5 +1,11 @@
 // The Ledger port on SQLite. It has its own file, so restoring other state cannot roll back replay protection.
-import { isReachable, isTerminal, type RequestSnapshot, type RequestState } from '../../core/request/lifecycle.ts';
+import {
+  hasRun,
+  isReachable,
+  isTerminal,
+  type RequestSnapshot,
+  type RequestState,
+} from '../../core/request/lifecycle.ts';
 import type { StoredPolicy } from '../../core/trust/policy/policy-chain.ts';
 import type { ReceivedCancellation } from '../../core/trust/request/request-evaluation.ts';
 import type { Claim, ClaimResult, Ledger, LedgerOrigin, Receipt } from '../../ports/ledger.ts';
@@ -142,6 +148,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
   );
   const selectReceipt = database.prepare('SELECT body FROM receipts WHERE fleet = ? AND id = ?');
   const selectReceipts = database.prepare('SELECT body FROM receipts WHERE fleet = ? ORDER BY seq');
+  const insertOutcome = database.prepare('INSERT OR IGNORE INTO requests (fleet, id, state, body) VALUES (?, ?, ?, ?)');
   const insertReceipt = database.prepare('INSERT INTO receipts (fleet, id, outcome, body) VALUES (?, ?, NULL, ?)');
   const completeReceipt = database.prepare('UPDATE receipts SET outcome = ?, body = ? WHERE fleet = ? AND id = ?');
 
@@ -283,6 +290,14 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
           throw new Error(`the request ${snapshot.id} was never claimed`);
         recordTransition(snapshot);
       });
+    },
+
+    inheritOutcome(snapshot) {
+      if (!hasRun(snapshot)) throw new Error(`the request ${snapshot.id} has not run to its end`);
+      database.write(
+        'disk',
+        () => void insertOutcome.run(fleet, snapshot.id, snapshot.state, JSON.stringify(snapshot)),
+      );
     },
 
     deleteSnapshot(id) {

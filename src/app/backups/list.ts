@@ -4,7 +4,8 @@ import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts'
 import { markPartial } from '../../core/archive/partial.ts';
 import { isNodePayload, type PayloadRecord, STREAM_FILE } from '../../core/archive/payload.ts';
 import { ignoreFault } from '../../core/fault.ts';
-import { ArchiveCatalog, type ListedArchive } from '../../operations/archive/catalog.ts';
+import { type LocatedArchive, listInAllStores } from '../../operations/archive/all-stores.ts';
+import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { TREE_ROOT } from '../../ports/trees.ts';
 import type { Detailed } from '../call.ts';
@@ -24,7 +25,7 @@ export interface ShowArchiveInput extends StoreInput {
   readonly allFiles?: boolean;
 }
 
-export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'listed'>;
+export type ArchiveSummary = LocatedArchive['listed'] & Omit<LocatedArchive, 'listed'>;
 
 /** Says where a payload's snapshot is, so that it can be read with plain restic, without Windlass. */
 export interface SnapshotDescription {
@@ -50,11 +51,15 @@ export interface ArchiveDescription {
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }
 
+/** Without `store`, the list also has the archives that only a replica is known to have. */
 export async function listArchives(
-  ctx: OperationContext,
+  ctx: Pick<OperationContext, 'deps'>,
   { store, stack }: ArchiveFilter,
 ): Promise<readonly ArchiveSummary[]> {
-  const archives = await new ArchiveCatalog(ctx.deps, store).list(stack);
+  const archives =
+    store === undefined
+      ? await listInAllStores(ctx.deps, stack)
+      : await new ArchiveCatalog(ctx.deps, store).list(stack);
   return archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata }));
 }
 

@@ -1,8 +1,9 @@
 // Lists requests with their state and signatures.
 
 import { ignoreFault } from '../../core/fault.ts';
+import type { RequestActivity } from '../../core/request/activity.ts';
 import type { Discard } from '../../core/request/discard.ts';
-import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
+import { hasRun, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -17,6 +18,7 @@ import { listRequestProgress, type RequestProgressItem } from '../../operations/
 import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
 import type { TrustSnapshot } from '../../operations/trust/trust-snapshot.ts';
 import { loadTrust } from '../trust/status.ts';
+import { findRequestActivity } from './activity.ts';
 
 export interface RequestView {
   readonly id: string;
@@ -43,6 +45,8 @@ export interface RequestView {
   readonly caveats?: readonly string[];
   /** What a pending move or clone will do with each mount, or why it waits. Only present if it is queried by ID. */
   readonly storage?: readonly string[];
+  /** Present while the controller is checking or running the request. */
+  readonly activity?: RequestActivity;
   /** The results of the request's work so far. */
   readonly items: readonly RequestProgressItem[];
   /** The reasons that the signers gave. They are only included when the request is queried by ID. */
@@ -73,7 +77,9 @@ export async function listRequests(
     };
     const reasons = only === undefined ? [] : await listSignerComments(trust, id);
     const items = listRequestProgress(ctx.deps, id, { namesTables: only !== undefined });
-    const unclaimed = only === undefined || claimed !== null ? null : (evaluation?.request ?? null);
+    const snapshot = trust.ledger.snapshot(id);
+    const activity = findRequestActivity(ctx.deps, id);
+    const unclaimed = only === undefined || claimed !== null || hasRun(snapshot) ? null : (evaluation?.request ?? null);
     const discards = unclaimed
       ? await findDiscards(ctx, unclaimed)
       : only === undefined
@@ -84,12 +90,13 @@ export async function listRequests(
     const storage = unclaimed && !evaluation?.isFinal ? await findStorage(ctx, unclaimed) : [];
     const view = {
       id,
-      snapshot: trust.ledger.snapshot(id),
+      snapshot,
       evaluation,
       claimed,
       discards,
       ...(storage.length > 0 && { storage }),
       ...(unclaimed && caveats.length > 0 && { caveats }),
+      ...(activity && { activity }),
       items,
       said: reasons,
       ...(unmerged && { isUnmerged: true as const }),

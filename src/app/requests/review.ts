@@ -1,8 +1,10 @@
 // Describes requests as their pull request comments do, including those that are not merged yet.
 import { Fault } from '../../core/fault.ts';
 import { decideRequestVerdict } from '../../core/markdown/request.ts';
+import type { RequestActivity } from '../../core/request/activity.ts';
 import { formatApproveCommand, formatRejectCommand, getHelpForAnyClone } from '../../core/request/commands.ts';
 import { listRequestFields, type RequestField } from '../../core/request/fields.ts';
+import { hasRun } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { AUTHORISATION_CODES, type AuthorisationCode } from '../../core/trust/authorisation-codes.ts';
 import type { IgnoredStatement } from '../../core/trust/request/request-evaluation.ts';
@@ -14,6 +16,7 @@ import { selectRequests } from '../../operations/requests/select-requests.ts';
 import { createSummaryCache, type Summarise } from '../../operations/requests/summary-cache.ts';
 import { loadAcceptedTrust } from '../../operations/trust/accepted-trust.ts';
 import type { Call } from '../call.ts';
+import { findRequestActivity } from './activity.ts';
 
 /** How long a request's summary is cached. It includes the sizes of the data that the request would replace. */
 const SUMMARY_TTL_MS = 60_000;
@@ -22,6 +25,8 @@ const MAX_IGNORED_STATEMENTS = 20;
 export interface RequestReview extends RequestSummary {
   /** The state in a few words, such as `Needs 1 more approval`. */
   readonly headline: string;
+  /** Present while the controller is checking or running the request. */
+  readonly activity?: RequestActivity;
   /** The next step for a request that was refused or is blocked. */
   readonly help: string | null;
   /** The other fields of the request file that decide what it does. */
@@ -73,9 +78,12 @@ export async function reviewRequests(
     const summary = await summarise(ctx, { id, evaluation, isMerged: true }, signal);
     const receipt = ledger.receipt(id);
     const fields = listRequestFields(receipt ? readReceiptRequest(receipt) : evaluation?.request);
-    const ignored = receipt ? [] : (evaluation?.ignored.slice(0, MAX_IGNORED_STATEMENTS) ?? []);
+    const ignored =
+      receipt || hasRun(summary.snapshot) ? [] : (evaluation?.ignored.slice(0, MAX_IGNORED_STATEMENTS) ?? []);
     const items = listRequestProgress(deps, id).map(({ item, state }) => ({ item, state }));
-    merged.push(toReview({ ...summary, items }, { fields, ignored, pullRequest: null }));
+    const review = toReview({ ...summary, items }, { fields, ignored, pullRequest: null });
+    const activity = findRequestActivity(deps, id);
+    merged.push(activity ? { ...review, activity } : review);
   }
 
   // The controller can accept a merge before it has asked the forge about the pull request again.

@@ -16,6 +16,7 @@ import {
 } from '../../operations/self-backup/check-nodes.ts';
 import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
 import { findLatestArchives } from '../../operations/self-backup/latest-archives.ts';
+import { inheritOutcomes } from '../../operations/self-backup/request-outcomes.ts';
 import { SelfBackup } from '../../operations/self-backup/self-backup.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
@@ -56,6 +57,7 @@ export async function takeOver(
     ...declared.filter((name) => archives.has(name)),
   ]);
   if (record.uncheckedNodes === null) {
+    inheritOutcomes(deps, record.outcomes ?? []);
     abandonRequests(deps);
     skipMissedSlots(deps);
     const created = inventory.flatMap((applied) => (isCreatedByRequest(deps.state, applied) ? applied.stack : []));
@@ -64,6 +66,7 @@ export async function takeOver(
       ...record,
       uncheckedNodes: [...byNode.keys()],
       heldStacks,
+      outcomes: [],
       requestStacks: [...record.requestStacks, ...created],
     };
     bootstrap.put(record);

@@ -4,6 +4,7 @@ import { redactJson } from '../../core/redact-json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getLatestEventSeq } from '../../state/event-bus.ts';
 import { leaseName } from '../../state/stack-lease.ts';
+import { listStackRequests } from '../requests/activity.ts';
 import { listShownStackIds, summarizeStacks } from '../stacks/status.ts';
 
 /**
@@ -90,12 +91,14 @@ export class SummaryCache {
     // A summary can change at any time while the stack or one of its jobs or backups has a lease, and once more when
     // that lease ends.
     const isLeased = (name: string): boolean => state.heldLeases.has(name) || leased.has(leaseName(name));
+    const requests = listStackRequests(this.#ctx.deps);
     const listRecords = (name: string) => [
       conditions.get(name),
       holds.get(name),
       applied.get(name),
       isLeased(name),
       isFull,
+      JSON.stringify(requests.get(name)),
     ];
     const outdated = names.filter((name) => {
       const entry = this.#entries.get(name);

@@ -4,11 +4,11 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { formatStackAddress, matchStackAddress, parseStackAddress } from '../../core/state/stack-address.ts';
 import { formatStackId, getProjectName } from '../../core/state/stack-id.ts';
 import { UsageError } from '../../core/usage-error.ts';
-import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findRootStack } from '../../operations/source/stack-names.ts';
 import { listInventory } from '../../state/inventory.ts';
+import { listArchives } from '../backups/list.ts';
 import { fetchFleet } from '../source.ts';
 import { getScopeStack } from '../vault/access.ts';
 
@@ -74,7 +74,7 @@ export function listKnownStacks({ deps }: OperationContext): string[] {
 async function listOwners({ deps }: OperationContext, { alsoIn, store }: AddressOptions): Promise<string[]> {
   if (alsoIn === 'vault') return ((await deps.vault?.list()) ?? []).flatMap(({ scope }) => getScopeStack(scope) ?? []);
   if (alsoIn !== 'archives') return [];
-  return (await new ArchiveCatalog(deps, store).list()).flatMap(({ listed }) =>
+  return (await listArchives({ deps }, { store })).flatMap((listed) =>
     'stack' in listed && listed.stack ? [listed.stack] : [],
   );
 }

@@ -113,6 +113,7 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     ...withUpdates(summary.availableUpdates),
     ...withJobs(summary.jobs),
     ...withActivities(summary.activities),
+    ...(summary.request && { request: summary.request }),
     ...(summary.protection && { protection: summary.protection }),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),

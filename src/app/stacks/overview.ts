@@ -11,7 +11,9 @@ import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.t
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange, listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
 import type { StackInput } from '../call.ts';
+import { listStackRequests } from '../requests/activity.ts';
 import { requireStack } from './lookup.ts';
+import { findHoldHelp, withRequest } from './request-wait.ts';
 import { withLiveState } from './status.ts';
 
 export interface RelatedStack {
@@ -71,15 +73,21 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
   const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
   const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });
   const declared = stacks?.get(stack);
-  const problem = findProblem(stack, readConditions(stack), store.attempt(stack)?.lastFault?.code);
+  const status = withRequest(
+    { conditions: readConditions(stack), holds: store.holds(stack), revision: applied?.revision ?? null },
+    listStackRequests(deps).get(stack),
+  );
+  const problem = findProblem(stack, status.conditions, store.attempt(stack)?.lastFault?.code);
   const isHeldBack = problem?.reason === 'RolledBack' && deps.state.stack.rollbacks.get(stack)?.isHeld;
+  const holdHelp = problem?.reason === 'Held' ? findHoldHelp(status) : null;
+  const help = isHeldBack ? `fix the stack in git, then run \`windlass resume ${stack}\`` : holdHelp;
   return {
     stack,
     commit,
     change,
     pendingChange: newest?.id === change?.id ? null : newest,
     imageChanges: listImageChanges(deps, stack),
-    problem: isHeldBack ? { ...problem, help: `fix the stack in git, then run \`windlass resume ${stack}\`` } : problem,
+    problem: problem && { ...problem, help: help ?? problem.help },
     dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
     dependents: stacks
       ? [...stacks.values()].flatMap((other) => {

@@ -1,6 +1,7 @@
 // Reads the stored status of all stacks.
 
 import { type DeployedImage, listDeployedImages } from '../../core/images/deployed-images.ts';
+import type { RequestActivity } from '../../core/request/activity.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Activity } from '../../core/status/activity.ts';
@@ -20,6 +21,8 @@ import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts
 import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
 import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
+import { listStackRequests } from '../requests/activity.ts';
+import { withRequest } from './request-wait.ts';
 
 export interface StackSummary {
   /** The stack's ID: `PROJECT`, or `PROJECT@NODE` on a node other than `local`. */
@@ -44,6 +47,8 @@ export interface StackSummary {
   readonly jobs?: readonly JobStatus[];
   /** The backup, drill, rehearsal and jobs that are running. Absent if there are none. */
   readonly activities?: readonly Activity[];
+  /** The request that is changing the stack, or that is signed and will restore it. Absent if there is none. */
+  readonly request?: RequestActivity;
   /** Whether a deployed stack without `backup` has a writable volume or folder. Absent for other stacks. */
   readonly hasData?: boolean;
   /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
@@ -89,7 +94,8 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
   const { store } = ctx.deps;
   const conditions = store.allConditions();
   const unrestored = findUnrestoredReplicas(ctx);
-  return names.map((name) => ({
+  const requests = listStackRequests(ctx.deps);
+  const summarize = (name: string): StackSummary => ({
     ...identifyStack(name),
     conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),
@@ -100,7 +106,8 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...withActivities(listRunningWork(ctx.deps, name)),
     ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
-  }));
+  });
+  return names.map((name) => withRequest(summarize(name), requests.get(name)));
 }
 
 export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =>

@@ -137,6 +137,7 @@ function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: 
       uncheckedNodes: null,
       requestStacks,
       heldStacks,
+      outcomes: backup.outcomes ?? [],
     });
     if (layout.overlay !== null) overlay.put({ location: layout.overlay, inode: '' });
   });

@@ -2,8 +2,10 @@
 
 import type { RequestView } from '../../app/requests/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
+import { formatRequestActivity } from '../../core/request/activity.ts';
 import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
 import { formatItemName } from '../../core/request/item-name.ts';
+import { hasRun } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import { getRequestHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
@@ -23,8 +25,14 @@ const getRequest = ({ evaluation, claimed }: RequestView) => claimed?.request ??
 /** Limits column padding, because anyone with push access can add a request file with a very long name. */
 const MAX_PADDING = 40;
 
-export const formatRequestTable = (views: readonly RequestView[], width: number): string =>
-  formatTable(['ID', 'KIND', 'STATE', 'WHY'], views.map(formatRequestRow), width, undefined, MAX_PADDING);
+export function formatRequestTable(views: readonly RequestView[], width: number): string {
+  const table = formatTable(['ID', 'KIND', 'STATE', 'WHY'], views.map(formatRequestRow), width, undefined, MAX_PADDING);
+  // The progress goes below the table, which would cut off the time left.
+  const notes = views.flatMap(({ id, activity }) =>
+    activity ? oneLine(`${id}: ${formatRequestActivity(activity)}`) : [],
+  );
+  return notes.length === 0 ? table : [table, '', ...notes].join('\n');
+}
 
 const formatRequestRow = (view: RequestView): string[] => {
   const { state, reason, detail } = resolveStatus(view);
@@ -139,6 +147,9 @@ export function formatRequest(io: Painter, view: RequestView): string {
       ? []
       : [`  why        ${status.reason}${status.detail === '' ? '' : `: ${oneLine(status.detail)}`}`]),
   ];
+  const hasStarted = claimed !== null || hasRun(snapshot);
+  if (view.activity) lines.push(`  step       ${oneLine(formatRequestActivity(view.activity))}`);
+  if (hasStarted && claimed === null) lines.push('  receipt    none; it ran before the controller was restored');
   if (view.isUnmerged) lines.push('  merged     not yet; it runs only once its file is on the deployed branch');
   const subject = (claimed === null ? evaluation?.subject : null) ?? snapshot?.subject ?? '';
   const request = getRequest(view);
@@ -151,7 +162,7 @@ export function formatRequest(io: Painter, view: RequestView): string {
   // Once the controller has claimed a request for execution, show the signatures that counted at that time.
   for (const { type, principal, oid } of claimed?.signatures ?? [])
     lines.push(`  ${type === 'request' ? 'requester' : 'approved '}  ${principal} (${oid.slice(0, 12)})`);
-  if (evaluation && claimed === null) {
+  if (evaluation && !hasStarted) {
     const { requester, approvals, missing, mayStillSign, ignored } = evaluation;
     if (requester) lines.push(`  requester  ${requester.principal} (${requester.oid.slice(0, 12)})`);
     for (const approval of approvals) lines.push(`  approved   ${approval.principal} (${approval.oid.slice(0, 12)})`);
@@ -172,12 +183,12 @@ export function formatRequest(io: Painter, view: RequestView): string {
     if (type !== 'request' || reason !== request?.reason)
       lines.push(`  comment    ${principal} (${type}, ${oid.slice(0, 12)}): ${oneLine(reason)}`);
   for (const discard of view.discards ?? [])
-    if (claimed === null || UNFINISHED_CLAIM_STATES.has(status.state))
+    if (!hasStarted || UNFINISHED_CLAIM_STATES.has(status.state))
       lines.push(`  discards   ${oneLine(formatDiscard(discard))}`);
     else if (status.state === 'succeeded') lines.push(`  discarded  ${oneLine(formatDiscarded(discard))}`);
     // A failed restore replaced no data, but a failed purge may have deleted some of its volumes.
     else if (discard.sinceMs === null) lines.push(`  targeted   ${oneLine(formatDiscarded(discard))}`);
-  if (view.discards === null && claimed === null && evaluation?.request)
+  if (view.discards === null && !hasStarted && evaluation?.request)
     lines.push(
       `  discards   unknown, because its ${evaluation.request.kind === 'Purge' ? 'volumes cannot be found' : 'archive cannot be read'}`,
     );

@@ -3,6 +3,7 @@
 import type { StackStatus, SwarmStatus } from '../../app/stacks/details.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
+import { formatRequestActivity } from '../../core/request/activity.ts';
 import { formatSize } from '../../core/size.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
@@ -69,6 +70,7 @@ export function formatStatuses(
   // The notes go below the table, because the table cuts long lines and a path must stay whole.
   const notes = statuses.flatMap((status) =>
     [
+      ...formatRequest(status).map((line) => `request ${line}`),
       ...formatActivities(status, nowMs),
       ...formatLeftBehind(io, status),
       ...formatUpdates(status, nowMs),
@@ -89,6 +91,9 @@ function formatProtectionWarnings(io: Painter, statuses: readonly StackSummary[]
   );
   return groupWarnings(warnings, nowMs).map(({ text, help }) => io.paint('yellow', oneLine(`${text}; ${help}`)));
 }
+
+const formatRequest = ({ request }: Pick<StackSummary, 'request'>): string[] =>
+  request ? [oneLine(`${request.id}: ${formatRequestActivity(request)}`)] : [];
 
 function formatActivities({ activities = [] }: Pick<StackSummary, 'activities'>, nowMs: number): string[] {
   return activities.map((activity) => {
@@ -145,6 +150,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(lastFault.message)}` : ''}`,
     ]);
   }
+  for (const line of formatRequest(status)) rows.push(['request', line]);
   for (const line of formatActivities(status, nowMs)) rows.push(['running', line]);
   for (const { path, change } of status.serviceFiles ?? [])
     rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);

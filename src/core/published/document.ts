@@ -19,6 +19,8 @@ interface ArchiveFacts {
   readonly damagedAtMs: number | null;
   readonly durationMs: number | null;
   readonly replicas: readonly string[];
+  /** The replica to read the archive from. Present only if the main store lacks the archive. */
+  readonly store?: string;
   readonly wasOf: string | null;
 }
 

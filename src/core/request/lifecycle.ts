@@ -154,3 +154,7 @@ export const WAITING_REASON = 'waits';
 /** Whether the request has spent its approvals and has not ended. */
 export const isClaimed = (snapshot: Pick<RequestSnapshot, 'state'> | null): boolean =>
   snapshot?.state === 'claimed' || snapshot?.state === 'executing';
+
+/** Whether the request was executed and has ended. It has no receipt if a lost controller executed it. */
+export const hasRun = (snapshot: Pick<RequestSnapshot, 'state'> | null): boolean =>
+  snapshot?.state === 'succeeded' || snapshot?.state === 'failed' || snapshot?.state === 'indeterminate';

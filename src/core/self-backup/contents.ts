@@ -1,6 +1,7 @@
 // What a backup of the controller and a recovery kit hold. Both are JSON, and exist only encrypted outside the process.
 import { Fault } from '../fault.ts';
 import { parseJson } from '../json.ts';
+import type { RequestSnapshot } from '../request/lifecycle.ts';
 
 export const BACKUP_FORMAT = 'windlass-controller-backup';
 export const KIT_FORMAT = 'windlass-recovery-kit';
@@ -70,6 +71,8 @@ export interface ControllerBackup extends SavedSetup {
   readonly state: DatabaseDump;
   /** Null if the state directory has no vault. */
   readonly vault: DatabaseDump | null;
+  /** How the executed requests ended. Absent in the backups of version 0.4.0 and earlier. */
+  readonly outcomes?: readonly RequestSnapshot[];
   /** Null if no controller was running. */
   readonly running: RunningController | null;
 }

@@ -19,6 +19,7 @@ const archiveFacts = {
   damagedAtMs: nullable(Time),
   durationMs: nullable(Type.Number()),
   replicas: Texts,
+  store: Type.Optional(Text),
   wasOf: nullable(Text),
 };
 

@@ -20,6 +20,8 @@ export function listLaggingReplicas(
     const damagedAtMs = state.archive.copyDamagedAtMs.get(id);
     if (damagedAtMs !== null) return { replica, sinceMs: damagedAtMs };
     if (state.archive.replicaCopies.get(id) !== null) return [];
+    // After a lost host, only the replica has the last archive.
+    if (state.archive.replicaOnlyIds.get(replica)?.includes(last.archive)) return [];
     const sinceMs = findFirstUncopiedMs(deps, stack, replica) ?? last.atMs;
     const isCopying = state.controller.heartbeat.get() !== null && state.archive.replicaFailures.get(replica) === null;
     return isCopying && clock.nowMs() - sinceMs < GRACE_MS ? [] : { replica, sinceMs };

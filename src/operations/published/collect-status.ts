@@ -6,6 +6,7 @@ import { redactJson } from '../../core/redact-json.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { listSharedPlaces } from '../../core/storage/shared-places.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
+import { listInAllStores } from '../archive/all-stores.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
 import { listReplicaStatuses } from '../archive/replicate.ts';
 import type { OperationContext } from '../context.ts';
@@ -85,7 +86,7 @@ function listReplicaOnly(deps: Dependencies, archives: readonly PublishedArchive
     if (stored === null) return null;
     for (const id of [...stored, ...has]) ids.add(id);
   }
-  for (const { id } of archives ?? []) ids.delete(id);
+  for (const { id, store } of archives ?? []) if (store === undefined) ids.delete(id);
   return ids.size > MAX_REPLICA_ONLY ? null : [...ids].sort();
 }
 
@@ -93,8 +94,10 @@ async function listArchives(deps: Dependencies): Promise<readonly PublishedArchi
   const catalog = new ArchiveCatalog(deps);
   const archives: PublishedArchive[] = [];
   let explained = 0;
-  for (const { listed, ...facts } of await catalog.list()) {
-    const isExplained = listed.kind === 'archive' && listed.partial && ++explained <= MAX_EXPLAINED_ARCHIVES;
+  for (const { listed, ...facts } of await listInAllStores(deps)) {
+    // Only the manifest says what is left out, and publishing must not contact a replica.
+    const isExplained =
+      listed.kind === 'archive' && listed.partial && !facts.store && ++explained <= MAX_EXPLAINED_ARCHIVES;
     const shown = isExplained ? await catalog.show(listed.id).catch(() => null) : null;
     const coverage = shown?.read.kind === 'archive' ? { uncovered: describeUncoveredData(shown.read.manifest) } : {};
     archives.push({ ...listed, ...facts, ...coverage });

@@ -23,7 +23,7 @@ export const isRestoredHold = ({ because }: Hold): boolean => because === 'resto
 export const createUnrestoredHold = (request: string, stack: string, sinceMs: number): Hold =>
   createHold(
     'unrestored',
-    `request ${request} did not restore the stack from its archive; run \`windlass resume ${stack}\` to deploy it without that data`,
+    `request ${request} did not restore the stack from its archive; make a new request, or run \`windlass resume ${stack}\` to deploy it without that data`,
     sinceMs,
   );
 
@@ -37,7 +37,7 @@ export const createLostHold = (
     'unrestored',
     archive === undefined
       ? `its data was lost with its host, and it has no archive; run \`windlass resume ${stack}\` to deploy it empty`
-      : `its data is only in an archive; run the request that bootstrap printed, or \`windlass request recover --stacks ${stack} --archive ${archive.id}${archive.stack === stack ? '' : ` --from ${stack}=${archive.stack}:${archive.id}`} --push\`; \`windlass resume ${stack}\` deploys it empty`,
+      : `its data is only in an archive; run the request that bootstrap printed, or \`windlass request recover --stacks ${stack} --archive ${archive.id}${archive.stack === stack ? '' : ` --from ${stack}=${archive.stack}:${archive.id}`} --push\``,
     sinceMs,
   );
 

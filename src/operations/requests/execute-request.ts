@@ -27,6 +27,7 @@ import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
 import { holdUnrestoredStacks } from './pending-restores.ts';
+import { recordTransfers } from './record-activity.ts';
 import { storeDiscards } from './request-discards.ts';
 import type { RequestHost } from './request-host.ts';
 import { findOperationOutage } from './request-nodes.ts';
@@ -72,7 +73,9 @@ export async function claimAndExecute(
   if (request === null) throw new Error(`request ${plannedRequest.id} is ready but was not parsed`);
   const stacks = listAffectedStacks(request);
   const deployed = fingerprintDeployed(ctx, stacks);
-  const planned = await host.runUnlocked(() => planRequestOperation(ctx, request, signal));
+  const planned = await host.runUnlocked(() =>
+    recordTransfers(deps, plannedRequest.id, () => planRequestOperation(ctx, request, signal)),
+  );
   const tip = host.getTip();
   const authorised =
     tip && (await authoriseAtTip(ctx, { trust: plannedTrust, evaluated: plannedRequest }, stacks, tip));
@@ -200,7 +203,8 @@ async function executeClaimed(
   });
   let detail: string;
   try {
-    detail = redact(await host.runUnlocked(() => executeRequestOperation(ctx, id, work, { signal })));
+    const execute = (): Promise<string> => executeRequestOperation(ctx, id, work, { signal });
+    detail = redact(await host.runUnlocked(() => recordTransfers(deps, id, execute)));
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
     const message = redact(fault.message);

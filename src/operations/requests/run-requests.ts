@@ -5,6 +5,7 @@ import type { OperationContext } from '../context.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 import { claimAndExecute, findBlockingRequest, resumeClaimedRequests } from './execute-request.ts';
 import { reportIgnoredFiles, reportRemovedRequests } from './file-warnings.ts';
+import { recordOpenRequests } from './record-activity.ts';
 import { createStaticHost, type RequestHost } from './request-host.ts';
 import { getRequestStack, type RequestLog, recordEvaluation, recordWaiting } from './request-status.ts';
 
@@ -35,6 +36,7 @@ export async function runRequests(
   // Record every request's status up front, so that a long operation does not delay it.
   const recordAll = (): void => {
     for (const request of trust.requests) recordEvaluation(ctx, trust, request, report);
+    recordOpenRequests(ctx.deps, trust);
   };
   const finished = await resumeClaimedRequests(ctx, trust, { isBusy, signal, log, host });
   const ran: RequestSnapshot[] = [...finished.done];

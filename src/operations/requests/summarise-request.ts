@@ -10,6 +10,7 @@ import type { RequestedArchive, RequestSummary } from '../../core/request/summar
 import { getArchivedName, isInPlaceRequest, listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { listRememberedCopies } from '../archive/all-stores.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import { describeUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
@@ -118,9 +119,14 @@ async function describeArchive(
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
   for (const line of manifests.flatMap((manifest) => describeUnfinishedDeploy(deps, manifest))) warnings.add(line);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
-  const sizes = (listing ?? (await archives.store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []).map(
-    (entry) => (entry.kind === 'archive' && ids.includes(entry.id) ? entry.sizeBytes : 0),
-  );
+  const entries = listing ?? [
+    ...((await archives.store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []),
+    ...listRememberedCopies(deps).map(({ listed }) => listed),
+  ];
+  const sizes = [...new Set(ids)].map((member) => {
+    const entry = entries.find((candidate) => candidate.id === member);
+    return entry?.kind === 'archive' ? entry.sizeBytes : 0;
+  });
   return {
     id,
     stacks: manifests.map(({ stack }) => stack),

@@ -27,6 +27,7 @@ import {
   listStackRoots,
   readRecordedVariables,
 } from './collect-setup.ts';
+import { listOutcomes } from './request-outcomes.ts';
 
 /** A running controller backs itself up this often without a change, so an older backup shows that it is gone. */
 export const REFRESH_MS = 3600_000;
@@ -201,6 +202,7 @@ export class SelfBackup {
       version: CONTENTS_VERSION,
       ...describeSetup(this.#deps, settingsText, variables, previous ? keepOmitted(read, previous) : read),
       ...installation.dumpState(listUnsavedKeys(state)),
+      outcomes: listOutcomes(this.#deps),
       running: this.#running,
     };
     return { sealed: await installation.seal.seal(JSON.stringify(backup)), omitted: read.omitted };

@@ -1,4 +1,6 @@
 // The stored facts about the controller's own backup, its recovery kit, and the bootstrap that restored it.
+
+import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Layout, OmittedFile } from '../../core/self-backup/contents.ts';
 import type { FailingReplica } from './backup.ts';
 
@@ -43,6 +45,8 @@ export interface BootstrapRecord {
   readonly uncheckedNodes: readonly string[] | null;
   /** The stacks that only a request had created, which git cannot bring back. */
   readonly requestStacks: readonly string[];
+  /** How the lost controller's requests ended, until the new ledger has that. */
+  readonly outcomes?: readonly RequestSnapshot[];
   /** The stacks that were held after a restore, and that their recovery holds again. */
   readonly heldStacks?: readonly string[];
 }

@@ -1,5 +1,6 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
+import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingReplica, GroupBackupProgress, ReplicaPrune, ReplicaSkips } from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
@@ -47,6 +48,8 @@ export function defineArchiveScope(store: StateStore) {
 
     /** When replication last succeeded, by replica name. */
     replicatedAtMs: new Repository<number>(store, 'replica-last/'),
+    /** The readable archives that the replica had when it was last used. The ID is `REPLICA/ARCHIVE`. */
+    replicaEntries: new Repository<ArchiveStoreEntry>(store, 'replica-entry/'),
     /** The archives that only the replica had at the last replication, by replica name. */
     replicaOnlyIds: new Repository<readonly string[]>(store, 'replica-only/'),
     /** By replica name. */

@@ -3,10 +3,11 @@ import type { StateStore } from '../../ports/store.ts';
 import type { CloneRecord } from '../records/clone.ts';
 import type { SwitchLock } from '../records/data-switch.ts';
 import type { DiscardsRecord } from '../records/discards.ts';
+import type { OpenRequest, RequestTransfer } from '../records/open-request.ts';
 import type { RecoverRecord } from '../records/recover.ts';
 import type { RequestOperation } from '../records/request-intent.ts';
 import type { RestoreRecord } from '../records/restore.ts';
-import { Repository } from '../repository.ts';
+import { Repository, SingleValue } from '../repository.ts';
 
 export function defineRequestScope(store: StateStore) {
   return {
@@ -14,6 +15,9 @@ export function defineRequestScope(store: StateStore) {
     intents: new Repository<RequestOperation>(store, 'request-intent/'),
     /** The stacks that an approved request will restore, until it succeeds or the stacks are put on hold. */
     awaitedStacks: new Repository<readonly string[]>(store, 'request-awaited/'),
+    open: new SingleValue<readonly OpenRequest[]>(store, 'requests-open'),
+    /** The latest figures of the data transfer that the request is running. */
+    transfers: new Repository<RequestTransfer>(store, 'request-transfer/'),
     discards: new Repository<DiscardsRecord>(store, 'discards/'),
     /** By restore ID. A recovery or drill runs one restore per stack. */
     restores: new Repository<RestoreRecord>(store, 'restore/'),

@@ -46,7 +46,7 @@ export function ArchivePage({ id }: { readonly id: string }) {
 
 interface DetailsProps {
   readonly archive: ArchiveDescription;
-  /** Undefined while the list loads, and for an archive that only a replica has. */
+  /** Undefined while the list loads, and for an archive of a replica that has not been listed yet. */
   readonly summary: ArchiveSummary | undefined;
 }
 
@@ -116,7 +116,7 @@ function listChecks(summary: ArchiveSummary): readonly Fact[] {
     ['Took', durationMs !== null && formatAge(Math.max(1_000, durationMs))],
     ['Digests checked', formatCheck(readAtMs)],
     ['Passed a drill', formatCheck(verifiedAtMs)],
-    ['Replicas', replicas.join(', ') || 'None'],
+    [summary.store === undefined ? 'Replicas' : 'Only in replica', replicas.join(', ') || 'None'],
   ];
 }
 

@@ -49,7 +49,8 @@ export function describeArchive(archive: ArchiveSummary): Entry {
   const isGroup = archive.kind === 'group';
   const name = isGroup ? `Group ${archive.group}` : archive.purpose === 'safety' ? 'Safety backup' : 'Backup';
   const contents = isGroup ? archive.members.map(({ stack }) => stack).join(', ') : formatSize(archive.sizeBytes);
-  const copies = archive.replicas.length > 0 ? `copied to ${archive.replicas.join(', ')}` : '';
+  const place = archive.store === undefined ? 'copied to' : 'only in replica';
+  const copies = archive.replicas.length > 0 ? `${place} ${archive.replicas.join(', ')}` : '';
   const detail = [contents, archive.verifiedAtMs === null ? '' : 'passed a drill', copies].filter(Boolean).join(' · ');
   const entry = { ...common, atMs: archive.madeAtMs, detail };
   if (archive.damagedAtMs !== null) return { ...entry, label: `${name}, damaged`, tone: 'bad' };

@@ -5,6 +5,7 @@ import type { ReactNode } from 'react';
 import type { RequestReview } from '../../../../src/app/requests/review.ts';
 import { oneLine } from '../../../../src/core/escape-text.ts';
 import { formatItemName } from '../../../../src/core/request/item-name.ts';
+import { hasRun } from '../../../../src/core/request/lifecycle.ts';
 import type { RequestedArchive } from '../../../../src/core/request/summary.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { Banner } from '../../components/banner.tsx';
@@ -13,6 +14,7 @@ import { type Fact, Facts } from '../../components/facts.tsx';
 import { Message } from '../../components/message.tsx';
 import { formatMoment, Moment } from '../../components/moment.tsx';
 import { Panel } from '../../components/page.tsx';
+import { RequestProgress } from '../../components/request-progress.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { formatReason, shortenIds } from '../../status/labels.ts';
 import { archiveHref } from '../backups/links.ts';
@@ -44,6 +46,7 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
           </Title>
           <RequestBadge request={request} />
         </Group>
+        {request.activity && <RequestProgress activity={request.activity} title="Running now" />}
         {state !== 'awaitingApprovals' && (detail || help) && (
           <Banner tone={tone} title={request.isFinished ? 'Outcome' : reason}>
             {shortenIds(detail)}
@@ -128,6 +131,8 @@ function listArchiveFacts({ id, madeAtMs, sizeBytes, uncovered, drilledAtMs }: R
 
 function Signatures({ request }: Props) {
   const { requester, approvedBy, missing, mayStillSign, ignored } = request;
+  if (requester === null && hasRun(request.snapshot))
+    return <Text size="sm">This controller has no record of the signatures. They are in git.</Text>;
   const required = approvedBy.length + missing;
   return (
     <Stack gap={8}>

@@ -32,6 +32,8 @@ export function ActionButtons({ status, actions }: Props) {
   const isSuspended = holds.some(({ kind }) => kind === 'suspended');
   // Resuming lifts every hold, including those that protect restored data.
   const needsConfirmation = isRolledBack(status) || holds.some(({ kind }) => kind !== 'suspended');
+  // Resuming a stack that waits for its restore would deploy it empty.
+  const awaitsData = applied === null && status.request !== undefined;
   const createButton = (action: 'suspend' | 'resume' | 'backup' | 'rollback', label: string, Icon: LucideIcon) =>
     isOperator && (
       <Button
@@ -54,7 +56,7 @@ export function ActionButtons({ status, actions }: Props) {
       </Button>
       {applied && createButton('rollback', isRolledBack(status) ? 'Go further back' : 'Roll back', Undo2)}
       {!isSuspended && createButton('suspend', 'Suspend', Pause)}
-      {(isSuspended || needsConfirmation) && createButton('resume', 'Resume', Play)}
+      {(isSuspended || (needsConfirmation && !awaitsData)) && createButton('resume', 'Resume', Play)}
       {applied && createButton('backup', 'Back up', Archive)}
       {proposal && <Confirmation status={status} actions={actions} proposal={proposal} />}
     </div>
@@ -88,6 +90,11 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
     case 'resume':
       return (
         <Dialog {...describe('Resume')}>
+          {holds.some(({ because }) => because === 'unrestored') && (
+            <Text size="sm" fw={700}>
+              The data of this stack has not been restored. Without its hold, the stack starts empty.
+            </Text>
+          )}
           <Text size="sm">The stack is then deployed as git declares it. This ends:</Text>
           <ul className="plain-list">
             {isRolledBack(status) && <li>the rollback to an older revision</li>}

@@ -10,6 +10,7 @@ import { useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
+import { RequestProgress } from '../../components/request-progress.tsx';
 import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { StackUpdateBanner } from '../../components/update-banner.tsx';
@@ -17,6 +18,7 @@ import { stackHref } from '../../frame/location.ts';
 import { formatReason, shortenIds } from '../../status/labels.ts';
 import { PROTECTION } from '../../status/protection.ts';
 import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
+import { requestHref } from '../requests/describe.tsx';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome } from './parts.tsx';
 import { useHookRuns, useOverview } from './queries.ts';
@@ -129,6 +131,13 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
   return (
     <>
       {overview.error && !overview.data && <ErrorState error={overview.error} onRetry={overview.refetch} />}
+      {status.request && (
+        <RequestProgress
+          activity={status.request}
+          title={`Request ${status.request.id}`}
+          action={<BannerLink href={requestHref(status.request.id)}>Show the request</BannerLink>}
+        />
+      )}
       {problem && overview.data && (
         <ProblemBanner
           stack={stack}

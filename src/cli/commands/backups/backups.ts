@@ -26,7 +26,8 @@ export const STORE_FLAG: Flag = {
 export const list: Command = {
   path: ['backups', 'list'],
   summary: 'list archives, newest first',
-  details: 'In a clone on another machine, reads the status document that the controller publishes.',
+  details:
+    'Also lists the archives that only a replica had when it was last used. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
@@ -37,25 +38,16 @@ export const list: Command = {
     const { io, json, args } = context;
     const [stack] = args;
     const { archives, replicas, nowMs, emptyMessage, isUnknown } = await findArchives(context, stack);
+    const hasReplicas = replicas.length > 0 || archives.some(({ store }) => store !== undefined);
     if (archives.length === 0 && (!json || isUnknown)) io.log(emptyMessage);
     if (json) io.json(archives);
     else if (archives.length > 0)
       io.print(
         formatTable(
-          [
-            'ID',
-            'STACK',
-            'KIND',
-            'AGE',
-            'SIZE',
-            'TOOK',
-            'READ',
-            'VERIFIED',
-            ...(replicas.length > 0 ? ['REPLICAS'] : []),
-          ],
+          ['ID', 'STACK', 'KIND', 'AGE', 'SIZE', 'TOOK', 'READ', 'VERIFIED', ...(hasReplicas ? ['REPLICAS'] : [])],
           archives.map((archive) => [
             ...formatArchiveRow(archive, nowMs),
-            ...(replicas.length > 0 ? [archive.replicas.join(',') || 'none'] : []),
+            ...(hasReplicas ? [formatReplicas(archive)] : []),
           ]),
           io.width,
         ),
@@ -85,7 +77,7 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
   const { flags, isRemote, openApp, openServices } = context;
   const store = textFlag(flags, 'store');
   if (store !== undefined && flags['published'])
-    throw new UsageError('--published lists only the main store; omit --store');
+    throw new UsageError('--published cannot list a single store; omit --store');
   const published = store === undefined && !isRemote ? await findPublishedArchives(context) : null;
   if (published?.archives) {
     // A git clone does not know the nodes. If a name without `@NODE` has no archives on `local`, it therefore selects
@@ -128,6 +120,9 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
     formatSince(verifiedAtMs),
   ];
 }
+
+const formatReplicas = ({ replicas, store }: ArchiveSummary): string =>
+  store === undefined ? replicas.join(',') || 'none' : `only ${replicas.join(',')}`;
 
 function formatOwner(archive: ArchiveSummary): string {
   if (archive.kind === 'archive') return archive.stack;

@@ -1,0 +1,61 @@
+// Lists the archives of the main store together with those that only a replica has. It contacts no replica, and takes
+// their archives from what the state remembers of them.
+import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { toCopyId } from '../../state/store-memory.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { ArchiveCatalog, type ListedArchive } from './catalog.ts';
+import { findDamage } from './verification-records.ts';
+
+export interface LocatedArchive extends ListedArchive {
+  /** The replica to read the archive from. Present only if the main store lacks the archive. */
+  readonly store?: string;
+}
+
+interface Copy {
+  readonly replica: string;
+  readonly listed: ArchiveStoreEntry;
+}
+
+export const listRememberedCopies = ({ archives, state }: Dependencies): readonly Copy[] =>
+  (archives?.replicas ?? []).flatMap(({ name }) =>
+    state.archive.replicaEntries.list(toCopyId(name, '')).map((listed) => ({ replica: name, listed })),
+  );
+
+const getCreationMs = ({ listed }: ListedArchive): number => (listed.kind === 'damaged' ? 0 : listed.madeAtMs);
+
+/** The newest archive comes first. */
+export async function listInAllStores(deps: Dependencies, stack?: string): Promise<readonly LocatedArchive[]> {
+  const inMain = await new ArchiveCatalog(deps).list(stack);
+  const mainIds = new Set(inMain.map(({ listed }) => listed.id));
+  const elsewhere = listRememberedCopies(deps).filter(
+    ({ listed }) =>
+      !mainIds.has(listed.id) && (stack === undefined || (listed.kind === 'archive' && listed.stack === stack)),
+  );
+  const copies = [...Map.groupBy(elsewhere, ({ listed }) => listed.id).values()];
+  return [...inMain, ...copies.map((ofArchive) => describeCopies(deps, ofArchive))].sort(
+    (a, b) => getCreationMs(b) - getCreationMs(a),
+  );
+}
+
+/** The archive counts as damaged only if all of its copies are. */
+function describeCopies({ state }: Dependencies, copies: readonly Copy[]): LocatedArchive {
+  const { replicaEntries, verifiedAtMs, drilledAtMs, backupDurationMs } = state.archive;
+  const intact = copies.find((copy) => findDamage(state, copy.listed.id, copy.replica) === null);
+  const { replica, listed } = intact ?? copies[0]!;
+  const members =
+    listed.kind === 'group'
+      ? listed.members.map(({ archive }) => replicaEntries.get(toCopyId(replica, archive)))
+      : [listed];
+  const isPartial = members.some((member) => member?.kind === 'archive' && member.partial);
+  return {
+    listed,
+    store: replica,
+    ...(isPartial && { partial: true }),
+    readAtMs: verifiedAtMs.get(listed.id),
+    verifiedAtMs: isPartial ? null : drilledAtMs.get(listed.id),
+    damagedAtMs: findDamage(state, listed.id, replica),
+    durationMs: backupDurationMs.get(listed.id),
+    replicas: copies.map((copy) => copy.replica),
+    wasOf: null,
+  };
+}
