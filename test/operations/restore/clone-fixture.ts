@@ -2,8 +2,9 @@
 import { afterEach, expect } from 'vitest';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { runClone } from '../../../src/operations/restore/clone/clone.ts';
+import type { CloneRequest } from '../../../src/operations/restore/clone/clone-obstacles.ts';
 import type { CloneOptions } from '../../../src/operations/restore/clone/clone-options.ts';
-import { type CloneRequest, planClone } from '../../../src/operations/restore/clone/plan-clone.ts';
+import { planClone } from '../../../src/operations/restore/clone/plan-clone.ts';
 import type { ClonePlan } from '../../../src/state/records/clone.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 

@@ -19,7 +19,8 @@ import {
   planRequestOperation,
 } from '../../../src/operations/requests/request-operation.ts';
 import { listRequestProgress } from '../../../src/operations/requests/request-progress.ts';
-import { type CloneRequest, computeCloneDigest } from '../../../src/operations/restore/clone/plan-clone.ts';
+import type { CloneRequest } from '../../../src/operations/restore/clone/clone-obstacles.ts';
+import { computeCloneDigest } from '../../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
-import { findNameConflict } from '../../../src/operations/restore/clone/plan-clone.ts';
+import { findNameConflict } from '../../../src/operations/restore/clone/clone-obstacles.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import {

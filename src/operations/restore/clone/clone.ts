@@ -16,10 +16,11 @@ import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { planTransfer } from '../plan-transfer.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
+import { findNameConflict } from './clone-obstacles.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { moveStack } from './move.ts';
 import { moveToNode } from './move-to-node.ts';
-import { findNameConflict, isMoveToNode, toArchivedData, toRestoreRequest } from './plan-clone.ts';
+import { isMoveToNode, toArchivedData, toRestoreRequest } from './plan-clone.ts';
 import { type ArchivedData, checkTransfer } from './transfer-storage.ts';
 
 /**

@@ -18,7 +18,7 @@ import { runPhase } from '../../hooks/run-phase.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { TransferListeners } from '../../transfer-meter.ts';
-import { findNameConflict } from '../clone/plan-clone.ts';
+import { findNameConflict } from '../clone/clone-obstacles.ts';
 import { deployForRestore, evaluateForRestore } from '../deploy-restored.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';

@@ -1,53 +1,54 @@
 // Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
 
-import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import { markCaveats } from '../../../core/archive/caveats.ts';
-import type { Manifest } from '../../../core/archive/manifest.ts';
-import { listProjectContainers } from '../../../core/diff/containers.ts';
-import { asFault, Fault } from '../../../core/fault.ts';
+import type { ParsedArchive } from '../../../core/archive/manifest.ts';
+import type { ComposeProject } from '../../../core/compose/project.ts';
+import type { ArchivedImages } from '../../../core/images/archived-images.ts';
 import { listMissingExternals } from '../../../core/plan/externals.ts';
 import type { Applied } from '../../../core/state/applied.ts';
-import type { DesiredVolume } from '../../../core/state/desired.ts';
-import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
-import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
-import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
+import type { PartialPayload, RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
+import type { SyntheticCommit } from '../../../state/records/synthetic-commit.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
-import { assertRestorableEntries } from '../../archive/check-entries.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
-import { findDamage, markAffectedArchives } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
-import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
-import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { selectVaultValues } from '../rotated-secrets.ts';
-import { listFolderHosts } from '../swarm/folder-nodes.ts';
 import {
   assertRestoredPins,
   assertStoppableUsers,
   findMissingBindSource,
   openRestoreContext,
 } from '../swarm/restore-context.ts';
-import { planRestorePlacement } from '../swarm/restore-placement.ts';
+import { planRestorePlacement, type RestorePlacement } from '../swarm/restore-placement.ts';
 import { describeSecretCopies, planVaultWrites, previewVault } from '../vault-values.ts';
-import { isPathPayload } from './archived-paths.ts';
-import { checkBackup } from './backup-needs.ts';
+import { type BackupNeeds, checkBackup } from './backup-needs.ts';
+import {
+  assertArchivedLayout,
+  assertMatchingArchive,
+  assertStageable,
+  rejectUnlistedVolumes,
+  verifyBlobs,
+} from './check-archive.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
 import { listReplacedByPlan } from './discards.ts';
-import { assertSpace, listStagedData, listStagingNeeds } from './free-space.ts';
+import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from './free-space.ts';
 import { listDataDroppedByGit } from './git-storage.ts';
+import { assertQuiescedPortsFree, findSecondWriter, findUnrecordedStack } from './live-conflicts.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
-import { isKeptWhole, type RestoredArchive, reviewSharing } from './other-owners.ts';
-import { describeOverlayData, listOverlayOrigins, planOverlayPaths } from './overlay-data.ts';
+import { isKeptWhole, type RestoredArchive, reviewSharing, type Sharing } from './other-owners.ts';
+import { describeOverlayData, listOverlayOrigins, type OverlayOrigin, planOverlayPaths } from './overlay-data.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
-import { allocateStaging, matchStaging, toGeneration } from './plan-staging.ts';
-import { describePrivateData, listSharedData } from './private-data.ts';
+import { allocateStaging, matchStaging, type Staging, toGeneration } from './plan-staging.ts';
+import { describePrivateData } from './private-data.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
-import { findSharedDataConflict } from './shared-data.ts';
 import { checkSwitch } from './switch-checks.ts';
 import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
 import { listTakenNames, reviewDroppedNames } from './taken-names.ts';
@@ -71,24 +72,69 @@ export async function planRestore(
   /** The archives of the recovery that this restore is a part of. */
   members: readonly RestoredArchive[] = [],
 ): Promise<RestorePlanResult> {
+  const checked = await checkArchive(parent, request, signal);
+  const rendered = await renderStack(checked, plannedProviders, stopped);
+  if (typeof rendered === 'string') return { kind: 'wait', why: rendered };
+  const why = await findObstacle(rendered, stopped);
+  if (why !== null) return { kind: 'wait', why };
+  return completePlan(rendered, await draftPlan(rendered, members));
+}
+
+/** A request whose archive is intact and fits on the target's disks. */
+interface CheckedRestore {
+  readonly request: RestoreRequest;
+  readonly archive: ParsedArchive;
+  readonly signal: AbortSignal;
+  /** The context of the target's node. Unlike `ctx`, it does not route volumes to the nodes of a Swarm. */
+  readonly nodeCtx: OperationContext;
+  readonly ctx: OperationContext;
+  readonly placement: RestorePlacement | null;
+  readonly placed: Pick<RestorePlan, 'target' | 'volumeNodes'>;
+  readonly parts: readonly PartialPayload[];
+  /** Null if no safety archive is taken. */
+  readonly backup: BackupNeeds | null;
+  readonly earlyNeeds: readonly SpaceNeed[];
+  readonly isVerified: boolean;
+}
+
+/** Adds the archived stack, as it would run under the target's name on the staged data. */
+interface RenderedRestore extends CheckedRestore {
+  readonly live: FleetSnapshot | null;
+  readonly synthetic: SyntheticCommit;
+  readonly commit: string;
+  readonly staged: Staging;
+  /** A context that serves the synthetic commit and the archived secrets. */
+  readonly planCtx: OperationContext;
+  readonly archivedImages: ArchivedImages | undefined;
+  readonly evaluated: EvaluatedStack;
+  readonly lines: readonly string[];
+}
+
+/** A plan whose switch has not been checked, and which has no description yet. */
+interface DraftPlan {
+  readonly plan: RestorePlan;
+  readonly model: ComposeProject;
+  readonly origins: readonly OverlayOrigin[];
+  readonly sharing: Sharing | null;
+  /** Describes the archived data that the stack does not mount. */
+  readonly skipped: readonly string[];
+}
+
+async function checkArchive(
+  parent: OperationContext,
+  request: RestoreRequest,
+  signal: AbortSignal,
+): Promise<CheckedRestore> {
   const target = request.target ?? request.stack;
   const nodeCtx = parent.forStack(target);
-  const { archives } = requireArchiveTools(nodeCtx.deps);
-  const { store, state } = nodeCtx.deps;
-  const { id, manifest, derived } = await readArchive(archives, request.archive);
-  if (manifest.stack !== request.stack)
-    throw new Fault('USAGE', `archive ${id.slice(0, 12)} belongs to stack ${manifest.stack}, not ${request.stack}`);
-  const { runtime = DEFAULT_RUNTIME } = store.applied(target) ?? manifest;
-  if (runtime !== manifest.runtime)
-    throw new Fault(
-      'USAGE',
-      `cannot restore an archive of a ${manifest.runtime} stack into ${target}, which has \`runtime: ${runtime}\`: restore it under another name with --target`,
-    );
-  const placement = runtime === 'swarm' ? await planRestorePlacement(nodeCtx, manifest, target, signal) : null;
+  const archive = await readArchive(requireArchiveTools(nodeCtx.deps).archives, request.archive);
+  const { manifest } = archive;
+  assertMatchingArchive(nodeCtx.deps, request, manifest);
+  const placement = manifest.runtime === 'swarm' ? await planRestorePlacement(nodeCtx, manifest, target, signal) : null;
   const placed = { target, ...(placement && { volumeNodes: placement.volumeNodes }) };
   const ctx = openRestoreContext(nodeCtx, placed);
   const { deps } = ctx;
-  const safety = store.applied(target) !== null && request.safety !== 'none';
+  const safety = deps.store.applied(target) !== null && request.safety !== 'none';
   // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
   // vault only if it is needed: the stack being restored may be the vault server itself.
   if (manifest.vault.keys.length > 0 || (safety && usesVaultSecrets(deps, target))) await deps.vault?.check();
@@ -106,26 +152,23 @@ export async function planRestore(
   const backup = safety ? await checkBackup(nodeCtx, target, { purpose: 'safety', earlier: manifest }, signal) : null;
   const earlyNeeds = [...stagingNeeds, ...(backup?.needs ?? [])];
   assertSpace(earlyNeeds);
-  const isDamaged = findDamage(state, id) !== null;
-  const readsData = !deps.settings.plansQuickly || isDamaged;
-  const verified = readsData ? await archives.store.verify(id, signal, isDamaged ? 'full' : 'quick') : null;
-  if (verified && verified.wrong.length > 0) {
-    const primary = archives.own ?? archives.store;
-    // Report the damage even if the other affected archives cannot be marked.
-    const markingError = await markAffectedArchives(state, primary, id, verified.wrong, deps.clock.nowMs()).then(
-      () => '',
-      (error: unknown) =>
-        `; could not check which other archives are affected: ${asFault(error, 'ARCHIVE_FAILED').message}`,
-    );
-    throw new Fault(
-      'ARCHIVE_DAMAGED',
-      `${verified.wrong.length === 1 ? '1 blob' : `${verified.wrong.length} blobs`} of the archive ${id.slice(0, 12)} ${verified.wrong.length === 1 ? 'is' : 'are'} missing or damaged${markingError}`,
-      {
-        data: { archive: id, digests: verified.wrong.map((blob) => blob.digest) },
-      },
-    );
-  }
+  const isVerified = await verifyBlobs(deps, archive.id, signal);
   await assertStageable(nodeCtx, manifest, placed, signal);
+  return { request, archive, signal, nodeCtx, ctx, placement, placed, parts, backup, earlyNeeds, isVerified };
+}
+
+/** A string says why the request must wait. */
+async function renderStack(
+  checked: CheckedRestore,
+  plannedProviders: ReadonlyMap<string, string>,
+  stopped: readonly Applied[],
+): Promise<RenderedRestore | string> {
+  const { request, ctx, placement, placed, backup, signal } = checked;
+  const { id, manifest, derived } = checked.archive;
+  const { target } = placed;
+  const { deps } = ctx;
+  const { store, state } = deps;
+  const { archives } = requireArchiveTools(deps);
   // Decrypt the secrets now to detect a wrong key early. They are not stored in the plan.
   const isMinted = request.secrets === 'mint';
   const values = isMinted ? [] : await selectVaultValues(deps, manifest, request, signal);
@@ -158,9 +201,8 @@ export async function planRestore(
   const waiting = Object.values(integrate).find(
     (provider) => !plannedProviders.has(provider) && store.applied(provider) === null,
   );
-  if (waiting !== undefined) return { kind: 'wait', why: `provider ${waiting} is not deployed yet` };
+  if (waiting !== undefined) return `provider ${waiting} is not deployed yet`;
 
-  const applied = store.applied(target);
   rediscoverGeneration(state, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
   const staged = await allocateStaging(ctx, manifest, placed, synthetic.private, signal);
   const generation = toGeneration({ ...staged, volumes: staged.volumes.filter(({ live }) => live === undefined) });
@@ -176,87 +218,49 @@ export async function planRestore(
   for (const { item, state } of describeSecretCopies(writes)) lines.push(`${item} ${state}`);
   const planCtx = new OperationContext(planDeps);
   const archivedImages = await loadArchivedImages(planCtx, synthetic, commit);
-  const isOnTargetNode = (stack: string): boolean => getNodeName(stack) === ctx.node.name;
-  const stoppedHere = stopped.filter(({ stack }) => isOnTargetNode(stack));
+  const stoppedHere = stopped.filter(({ stack }) => getNodeName(stack) === ctx.node.name);
   const evaluated = await evaluateWithImages(planCtx, target, commit, archivedImages, stoppedHere);
-  const quiesced = listQuiescedStacks(ctx)
-    .filter(isOnTargetNode)
-    .flatMap((name) => store.applied(name) ?? []);
-  const conflict = findQuiescedPortConflict(
-    evaluated,
-    quiesced.map((state) => ({ name: state.stack, resolved: state })),
-  );
-  if (conflict) throw conflict;
-  const layout = manifest.layout;
-  if (layout.kind === 'compose' && evaluated.stack.layout.kind === 'compose') {
-    const loadedFiles = evaluated.stack.layout.files;
-    if (JSON.stringify(loadedFiles) !== JSON.stringify(layout.files))
-      throw new Fault(
-        'ARCHIVE_INVALID',
-        `the restored stack would load the Compose files ${loadedFiles.join(', ')}, but the archive lists ${layout.files.join(', ')}`,
-      );
-  }
-  // The original stack runs alongside a renamed copy, and the live target runs alongside its first boot.
-  const others = [
-    ...(target === manifest.stack ? [] : [manifest.stack]),
-    ...(manifest.boot.kind === 'double' ? [target] : []),
-  ];
-  const devices = manifest.volumes
-    .filter(
-      (volume) =>
-        !request.enclosed &&
-        !volume.external &&
-        volume.payload === null &&
-        isStoredOutsideDocker(volume) &&
-        !isTmpfsVolume(volume),
-    )
-    .map(({ name }) => name);
-  for (const other of others.filter(isOnTargetNode)) {
-    const why = stopped.some(({ stack }) => stack === other)
-      ? null
-      : await findSharedDataConflict(
-          ctx,
-          other,
-          evaluated.resolved,
-          signal,
-          devices,
-          listSharedData(manifest),
-          other === target ? manifest.bootServices : undefined,
-        );
-    if (why !== null) return { kind: 'wait', why };
-  }
-  // The approvers signed for a safety archive, but only a stack with applied state can be backed up.
-  if (
-    !applied &&
-    !evaluated.attempt &&
-    request.safety !== 'none' &&
-    (placement?.hasServices || listProjectContainers(evaluated.index, getProjectName(target)).length > 0)
-  )
-    return {
-      kind: 'wait',
-      why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
-    };
+  return { ...checked, live, synthetic, commit, staged, planCtx, archivedImages, evaluated, lines };
+}
+
+/** Returns a reason to wait, or null if the rendered stack can run. */
+async function findObstacle(
+  { request, archive, ctx, placement, placed, evaluated, signal }: RenderedRestore,
+  stopped: readonly Applied[],
+): Promise<string | null> {
   const { desired, unminted } = evaluated.resolved;
-  const dropped = reviewDroppedNames(deps, request, desired);
-  if (dropped.obstacle !== null) return { kind: 'wait', why: dropped.obstacle };
-  lines.push(...dropped.lines);
+  assertQuiescedPortsFree(ctx, evaluated);
+  assertArchivedLayout(archive.manifest, evaluated);
+  const conflict =
+    (await findSecondWriter(ctx, request, archive.manifest, evaluated, stopped, signal)) ??
+    findUnrecordedStack(request, evaluated, placement?.hasServices === true) ??
+    reviewDroppedNames(ctx.deps, request, desired).obstacle;
+  if (conflict !== null) return conflict;
   await assertRestoredPins(ctx, placed, desired, signal);
   const unmountable = await findMissingBindSource(ctx, placed, desired);
-  if (unmountable !== null) return { kind: 'wait', why: unmountable };
-  if (unminted.length > 0) await vault?.check();
+  if (unmountable !== null) return unmountable;
+  if (unminted.length > 0) await ctx.deps.vault?.check();
   rejectAmbiguousPorts(request.ports, (service, port) => {
     const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
     return ports.length === 1 && ports[0]?.published === port;
   });
+  return null;
+}
+
+async function draftPlan(rendered: RenderedRestore, members: readonly RestoredArchive[]): Promise<DraftPlan> {
+  const { request, nodeCtx, ctx, planCtx, placed, parts, signal } = rendered;
+  const { synthetic, commit, staged, evaluated, archivedImages } = rendered;
+  const { id, manifest, derived } = rendered.archive;
+  const { target } = placed;
+  const { deps } = ctx;
   const {
     volumes,
     folders,
     lines: skipped,
   } = await matchStaging(planCtx, staged, manifest, evaluated, request, signal);
-  lines.push(...skipped);
-  if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
+  if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, evaluated.resolved.desired.volumes);
   // With `plansQuickly`, no image is copied from the original's node, so on another node a missing image is no error.
-  if (!deps.settings.plansQuickly || isOnTargetNode(manifest.stack))
+  if (!deps.settings.plansQuickly || getNodeName(manifest.stack) === ctx.node.name)
     await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
   const model = await evaluated.resolved.project(signal);
   const restored = { stack: manifest.stack, target, made: synthetic, folders };
@@ -271,8 +275,8 @@ export async function planRestore(
     ...placed,
     commit,
     made: synthetic,
-    live: applied?.desired.digest ?? null,
-    safety,
+    live: evaluated.applied?.desired.digest ?? null,
+    safety: rendered.backup !== null,
     followGit: request.then === 'follow-git',
     boot: { ...manifest.boot },
     restoreJobs: [...manifest.restoreJobs],
@@ -297,12 +301,25 @@ export async function planRestore(
     ...(sharing?.kept.length ? { kept: sharing.kept } : {}),
     ...(sharing?.jointVolumes.length ? { jointVolumes: sharing.jointVolumes } : {}),
     ...(parts.length > 0 && { parts }),
-    vaultKeys: isMinted
-      ? []
-      : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
+    vaultKeys:
+      request.secrets === 'mint'
+        ? []
+        : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
     ...(request.currentSecrets && { currentSecrets: request.currentSecrets }),
     lines: [],
   };
+  return { plan, model, origins, sharing, skipped };
+}
+
+/** Checks the switch to the restored data, and describes the plan. */
+async function completePlan(
+  rendered: RenderedRestore,
+  { plan, model, origins, sharing, skipped }: DraftPlan,
+): Promise<RestorePlanResult> {
+  const { request, ctx, planCtx, placement, earlyNeeds, evaluated, live, signal } = rendered;
+  const { manifest } = rendered.archive;
+  const { desired } = evaluated.resolved;
+  const { deps } = ctx;
   const changed = evaluated.diff.changes.flatMap(({ service }) => service ?? []);
   const replacedNames = plan.replaced.flatMap((data) => (isKeptWhole(plan.kept, data) ? [] : data.name));
   if (placement) await assertStoppableUsers(ctx, plan, replacedNames, signal, changed);
@@ -312,15 +329,17 @@ export async function planRestore(
   assertSpace(needs);
   const droppedByGit = await listDataDroppedByGit(planCtx, plan, manifest, { ...switching, live }, signal);
   const description = [
-    ...(await describeRestorePlan(ctx, plan, manifest, live, verified !== null && !verified.sampled, signal)),
+    ...(await describeRestorePlan(ctx, plan, manifest, live, rendered.isVerified, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
     ...(sharing?.lines ?? []),
     ...droppedByGit,
     ...describeOverlayData(deps, plan, origins),
-    ...describePrivateData(synthetic.private, target),
+    ...describePrivateData(plan.made.private, plan.target),
     ...describeImageChanges(evaluated, manifest),
     ...switching.lines,
-    ...lines,
+    ...rendered.lines,
+    ...reviewDroppedNames(deps, request, desired).lines,
+    ...skipped,
   ];
   return {
     kind: 'plan',
@@ -333,42 +352,7 @@ export async function planRestore(
     missing: listMissingExternals(
       desired,
       evaluated.index,
-      volumes.flatMap(({ live }) => live ?? []),
+      plan.volumes.flatMap(({ live }) => live ?? []),
     ),
   };
-}
-
-/** Throws if this installation could not write the archive's entries next to the live data. */
-async function assertStageable(
-  { deps }: OperationContext,
-  manifest: Manifest,
-  placed: Pick<RestorePlan, 'target' | 'volumeNodes'>,
-  signal: AbortSignal,
-): Promise<void> {
-  const { target } = placed;
-  const { archives } = requireArchiveTools(deps);
-  const hasFolders = manifest.payloads.some(isPathPayload);
-  const within = getTreeDir(deps.settings.stateDir, target);
-  const staging = { kind: 'file', path: `${within}/.generation`, within } as const;
-  for (const { payloads } of hasFolders ? listFolderHosts(deps, placed) : []) {
-    const obstacle = await payloads?.findWriteObstacle(staging, signal);
-    if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
-  }
-  if (!deps.settings.plansQuickly) await assertRestorableEntries(archives, archives.store, manifest, signal);
-}
-
-/**
- * A first boot rebuilds volumes that have no payload. If the manifest does not list them, it could mount the live ones.
- */
-function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVolume[]): void {
-  if (manifest.boot.kind !== 'double') return;
-  const unlisted = declared.find(
-    ({ key, external }) => !external && manifest.volumes.every((volume) => volume.key !== key),
-  );
-  if (unlisted !== undefined)
-    throw new Fault(
-      'ARCHIVE_INVALID',
-      `cannot tell whether the first boot must rebuild volume ${unlisted.key}: the archive has neither its data nor a \`volumes\` field`,
-      { data: { volume: unlisted.key } },
-    );
 }

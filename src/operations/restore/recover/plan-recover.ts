@@ -25,7 +25,7 @@ import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import { findNameConflict } from '../clone/plan-clone.ts';
+import { findNameConflict } from '../clone/clone-obstacles.ts';
 import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from '../plan/free-space.ts';
 import { mergePortOverrides } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
