@@ -43,6 +43,7 @@ import { followRequest } from './requests/follow.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
+import { followRecovery } from './self-backup/follow-recovery.ts';
 import { takeOver } from './self-backup/take-over.ts';
 import { writeKit } from './self-backup/write-kit.ts';
 import { useLastFetch } from './serving/fetched-source.ts';
@@ -237,6 +238,7 @@ export class App {
       warnIfVolatile: expose(ctx, warnIfVolatile),
       writeKit: expose(ctx, writeKit),
       takeOver: expose(ctx, thenPublish(takeOver, { force: true })),
+      followRecovery: expose(ctx, followRecovery),
       testReceivers: expose(ctx, testReceivers),
     };
   }

@@ -6,6 +6,7 @@ import type { Clone } from '../app/clone/clone-service.ts';
 import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { BootstrapInput, BootstrapResult, KitCheck } from '../app/self-backup/report.ts';
+import type { RestoredHost } from '../app/self-backup/restored-host.ts';
 import type { SetupHost } from '../app/setup/setup-host.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import type { EngineSurvey } from '../core/init/engine-projects.ts';
@@ -79,6 +80,7 @@ export interface ServerOptions {
 export interface NewHost {
   checkKit(flags: Flags, input: BootstrapInput, call: Call): Promise<KitCheck>;
   restoreController(flags: Flags, input: BootstrapInput, call: Call): Promise<BootstrapResult>;
+  openRestoredHost(flags: Flags, restored: BootstrapResult, call: Call): Promise<RestoredHost>;
 }
 
 export interface CommandContext {

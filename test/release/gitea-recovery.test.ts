@@ -208,13 +208,13 @@ describe('a lost host', { timeout: TIMEOUT_MS }, () => {
       output: expect.stringContaining('BOOTSTRAP_UNFINISHED'),
     });
 
-    const report = await shell.follow(readGuide('Restore the controller'), people.folder);
+    const report = await shell.follow(readGuide('Recover from a script').slice(0, 1), people.folder);
     request = /^ {2}(windlass request recover .*)$/m.exec(report)?.[1] ?? '';
     expect(statSync(join(overlay, WIKI, 'token')).mode & 0o777).toBe(0o640);
   });
 
   it('deploys only the stack without data before the recovery is approved', async () => {
-    const [step] = readGuide('Request the recovery');
+    const [, step] = readGuide('Recover from a script');
     shell.compare(step!.command, request);
     const output = await shell.succeed(`${request} --id back --yes`, people.fleet);
     shell.compare(step!.shown, output);
@@ -229,7 +229,7 @@ describe('a lost host', { timeout: TIMEOUT_MS }, () => {
       people.signAs(name);
       await shell.succeed('windlass approve back --push --yes', people.fleet);
     }
-    await shell.follow([...readGuide('Start the controller'), ...readGuide('Check the result')], settingsDir);
+    await shell.follow(readGuide('Recover from a script').slice(2), settingsDir);
     const statuses: { name: string; conditions: object[] }[] = JSON.parse(await windlass('get -o json 2>/dev/null'));
     const revision = people.sh('git', '-C', firstHost.bare, 'rev-parse', 'main');
     for (const stack of [BLOG, GITEA, DATABASE, MAILER, WIKI])

@@ -1,10 +1,12 @@
 // Follows the README and the guide "Run the controller" on a host that boots systemd, and then uses that installation.
-// The tests build on each other. The git server, the SFTP store and the receiver are on the host's loopback.
-import { readFileSync } from 'node:fs';
+// A second host recovers it as "Recover a lost host" says. The tests build on each other. The git server, the SFTP
+// store and the receiver are on each host's loopback.
+import { copyFileSync, readFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ShellOptions, type SystemdHost, startSystemdHost } from '../hosts/systemd/systemd-host.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
+import { readGuide as readRecoveryGuide } from '../integration/guides/lost-host.ts';
 import { type CommandStep, findDifference, readSteps } from '../integration/guides/steps.ts';
 import {
   ANNA,
@@ -37,6 +39,12 @@ const RECEIVER = `require('node:http').createServer((request, response) =>
   request.pipe(require('node:fs').createWriteStream('/srv/alerts', { flags: 'a' })).on('finish', () => response.end()),
 ).listen(8000, '127.0.0.1');`;
 
+const SYSTEM_FILES = {
+  '/etc/hosts': '127.0.0.1 localhost server git.example.org nas.example.org ntfy.example.org\n',
+  '/etc/sudoers.d/anna': 'anna ALL=(ALL) NOPASSWD: ALL\n',
+  '/etc/skel/.gitconfig': '[user]\nname = Anna\nemail = anna@example.org\n[init]\ndefaultBranch = main\n',
+};
+
 let installed: InstalledPackage;
 let host: SystemdHost;
 
@@ -56,9 +64,15 @@ function readReadme(block: number): string[] {
 }
 
 /** Returns what the terminal has shown. */
-async function follow({ command, shown }: CommandStep, replies?: ShellOptions['replies']): Promise<string> {
-  const { exitCode, output } = await host.attempt(command, { ...ANNA, ...(replies && { replies }) });
-  const text = stripVTControlCharacters(output);
+async function follow(
+  { command, shown }: CommandStep,
+  replies?: ShellOptions['replies'],
+  { on = host, cwd = ANNA.cwd } = {},
+): Promise<string> {
+  const { exitCode, output } = await on.attempt(command, { ...ANNA, cwd, ...(replies && { replies }) });
+  // The progress line is overwritten, so only what follows its last erasure stays on the screen.
+  const lines = output.split('\n').map((line) => line.split('\r\u001b[K').at(-1));
+  const text = stripVTControlCharacters(lines.join('\n'));
   expect({ exitCode, difference: findDifference(shown, text) }, `$ ${command}\n${text}`).toEqual({ exitCode: 0 });
   expect(text).not.toContain(PASSPHRASE);
   return text;
@@ -79,9 +93,7 @@ beforeAll(async () => {
   host = await startSystemdHost({
     packageDirectory: installed.directory,
     files: {
-      '/etc/hosts': '127.0.0.1 localhost server git.example.org nas.example.org ntfy.example.org\n',
-      '/etc/sudoers.d/anna': 'anna ALL=(ALL) NOPASSWD: ALL\n',
-      '/etc/skel/.gitconfig': '[user]\nname = Anna\nemail = anna@example.org\n[init]\ndefaultBranch = main\n',
+      ...SYSTEM_FILES,
       ...PROJECT_FILES,
       '/opt/receiver.cjs': RECEIVER,
       '/etc/systemd/system/receiver.service':
@@ -216,6 +228,72 @@ it('serves the dashboard and copies a backup off-site after a reboot', async () 
   const { archive } = JSON.parse(await host.run('windlass backup blog -o json'));
   await expect.poll(listCopies, { ...PATIENTLY, interval: 10_000 }).toContain(archive);
   await host.run(`WINDLASS_KIT_PASSPHRASE='${PASSPHRASE}' windlass bootstrap windlass-kit.age --dry-run`);
+});
+
+describe('a new host', () => {
+  let successor: SystemdHost;
+
+  // The git server and the store outlive a real host, so they are copied. Anna brings only the kit and the key with
+  // which she approves, and her new account has another user ID.
+  beforeAll(async () => {
+    successor = await startSystemdHost({ packageDirectory: installed.directory, files: SYSTEM_FILES });
+    await installSoftware(successor);
+    await host.run(`systemctl kill --signal STOP windlass
+      trap 'systemctl kill --signal CONT windlass' EXIT
+      tar -cf /srv/survivors.tar -C / home/git home/store home/anna/approver -C /root windlass-kit.age`);
+    copyFileSync(host.locate('/srv/survivors.tar'), successor.locate('/srv/survivors.tar'));
+    await successor.run(`useradd -m -u 1500 -G docker anna
+      for user in git store; do useradd -m -p '*' $user; done
+      tar -xf /srv/survivors.tar -C /
+      mv /windlass-kit.age /home/anna/kit.age
+      ln -s "$(command -v windlass)" /usr/bin`);
+  }, 900_000);
+
+  afterAll(() => successor?.remove());
+
+  it('gets all stacks back with one command and four questions', { timeout: 900_000 }, async () => {
+    const [step] = readRecoveryGuide('Recover the host');
+    const replies = [
+      ['Passphrase of the kit', PASSPHRASE],
+      ['Make these changes?', 'y'],
+      ['File with your private SSH key', '~/approver'],
+      ['[y/N]', 'y'],
+    ] as const;
+    const screen = await follow(step!, replies, { on: successor, cwd: '/home/anna' });
+    expect(screen).toContain('gitea: runs, and stays held');
+    expect(await readWikiPage(successor, 'Recipes')).toBe(RECIPE);
+    const readme = 'repos/anna/recipes/raw/README.md';
+    expect(await callGitea(successor, 'GET', readme)).toBe(await callGitea(host, 'GET', readme));
+    expect(await successor.run('curl -fsS 127.0.0.1:8081/list')).toBe('milk');
+    expect(await successor.run('docker exec blog-app-1 cat /data/post /uploads/picture')).toBe('post\npicture');
+    expect(await successor.run('systemctl is-enabled windlass')).toBe('enabled');
+  });
+
+  it('knows the archives and the requests of the lost host', async () => {
+    for (const step of readRecoveryGuide('Check the result')) await follow(step, undefined, { on: successor });
+    expect(JSON.parse(await successor.run('windlass requests -o json'))).toMatchObject([
+      { id: expect.stringMatching(/^recover-/), snapshot: { state: 'succeeded' } },
+      { id: expect.stringMatching(/^restore-gitea-/), snapshot: { state: 'succeeded' } },
+    ]);
+  });
+
+  it('asks for nothing but the passphrase when the command is repeated', async () => {
+    const step = { command: 'sudo windlass bootstrap ~/kit.age', exitCode: 0, shown: '' };
+    expect(await follow(step, [['Passphrase', PASSPHRASE]], { on: successor })).toContain('No stack waits');
+  });
+
+  it('has a checkout in which `protect` and a push work', async () => {
+    expect(await successor.run('git status --porcelain', ANNA)).toBe('');
+    await successor.run(
+      `sudo windlass protect --yes
+      sed -i s/8081/8082/ notes/compose.yaml
+      git commit -qam "Move the notes to another port"; git push -q
+      sudo windlass reconcile --all
+      sudo windlass wait notes --revision head --timeout 3m`,
+      ANNA,
+    );
+    expect(await successor.run('curl -fsS 127.0.0.1:8082/list')).toBe('milk');
+  });
 });
 
 it('restores on a request from a laptop, and tells the receiver', async () => {

@@ -182,7 +182,7 @@ function requireSshSafePath(path: string): string {
 }
 
 /** Git parses GIT_SSH_COMMAND with shell rules, so each argument is single-quoted. */
-function quoteForShell(argument: string): string {
+export function quoteForShell(argument: string): string {
   return `'${argument.replaceAll("'", "'\\''")}'`;
 }
 

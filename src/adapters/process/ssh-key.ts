@@ -18,6 +18,16 @@ export function findKeyObstacle(text: string): 'crlf' | 'passphrase' | null {
   return /^(?:Proc-Type: 4,ENCRYPTED|-----BEGIN ENCRYPTED PRIVATE KEY-----)/m.test(text) ? 'passphrase' : null;
 }
 
+/** Returns the public half that a private key in OpenSSH's format holds unencrypted, or null for any other text. */
+export function extractPublicKey(text: string): Buffer | null {
+  const bytes = Buffer.from(/-----BEGIN OPENSSH PRIVATE KEY-----([^-]+)/.exec(text)?.[1] ?? '', 'base64');
+  const skipField = (offset: number): number =>
+    offset + 4 + (offset + 4 <= bytes.length ? bytes.readUInt32BE(offset) : 0);
+  // The cipher, the key derivation, its options and the number of keys come first.
+  const start = skipField(skipField(skipField('openssh-key-v1\0'.length))) + 4;
+  return skipField(start) <= bytes.length ? bytes.subarray(start + 4, skipField(start)) : null;
+}
+
 /** Returns what to do about a key with CRLF, or null if the installed version of OpenSSH loads it all the same. */
 export async function explainCrlf(path: string): Promise<string | null> {
   const input = {

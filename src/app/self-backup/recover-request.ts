@@ -17,7 +17,9 @@ export async function buildRecoverRequest(
   signal: AbortSignal,
 ): Promise<FleetReport['request']> {
   const { deps } = ctx;
-  const waiting = stacks.flatMap(({ stack, state }) => (state === 'waits' ? stack : []));
+  const waiting = stacks.flatMap(({ stack, state, requestId }) =>
+    state === 'waits' && requestId === undefined ? stack : [],
+  );
   if (waiting.length === 0) return null;
   const unpullable = waiting.filter((stack) => archives.get(stack)?.manifest.images.some(({ digest }) => !digest));
   if (unpullable.length > 0)

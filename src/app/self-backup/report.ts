@@ -10,6 +10,7 @@ import type { LatestArchive } from '../../operations/self-backup/latest-archives
 import { findInInventory, listInventory } from '../../state/inventory.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { isDeclared } from '../../state/undeclared-stacks.ts';
+import { listStackRequests } from '../requests/activity.ts';
 
 export interface StackReport {
   readonly stack: string;
@@ -31,6 +32,8 @@ export interface StackReport {
     /** Set if the stack was restored from this archive, and has not been backed up since. */
     readonly restoredAtMs?: number;
   } | null;
+  /** For a stack that waits, the ID of the request that has been made to restore it. Absent if there is none. */
+  readonly requestId?: string;
   /** For a `new` stack, the paths that it mounts from the overlay and that are not back yet. */
   readonly missingPaths: readonly string[];
   /** The stack's other holds, which stay in effect. */
@@ -43,7 +46,7 @@ export interface FleetReport {
   readonly stacks: readonly StackReport[];
   /** The nodes that could not be checked. */
   readonly unchecked: readonly { readonly node: string; readonly problem: string }[];
-  /** The words of the command that requests the recovery of all waiting stacks. Null if none waits. */
+  /** The words of the command that requests the recovery of the waiting stacks. Null if none needs a request. */
   readonly request: readonly string[] | null;
   readonly warnings: readonly string[];
 }
@@ -82,10 +85,12 @@ export async function reportStacks(
   const record = state.controller.bootstrap.get();
   const deployed = listInventory(deps).flatMap((applied) => (isTemporaryStack(state, applied) ? [] : applied.stack));
   const names = new Set([...deployed, ...(fleet?.stacks.keys() ?? []), ...store.allHolds().keys()]);
+  const requests = listStackRequests(deps);
   const classify = (stack: string): StackReport['state'] => {
     const holds = store.holds(stack);
     if (holds.some(isMovedHold)) return 'retired';
     if (record?.uncheckedNodes?.includes(getNodeName(stack))) return 'unchecked';
+    if (requests.has(stack) && archives.has(stack) && store.applied(stack) === null) return 'waits';
     if (findInInventory(deps, stack)) return 'kept';
     if (fleet !== null && !isDeclared(fleet, stack) && !record?.requestStacks.includes(stack)) return 'retired';
     if (!holds.some(isUnrestoredHold)) return 'new';
@@ -93,6 +98,7 @@ export async function reportStacks(
   };
   const report = async (stack: string): Promise<StackReport> => {
     const latest = archives.get(stack);
+    const request = classify(stack) === 'waits' ? requests.get(stack) : undefined;
     const missingPaths: string[] = [];
     for (const { location } of classify(stack) === 'new' ? readPins(state, stack).values() : [])
       if (getNodeName(stack) === LOCAL_NODE && !(await deps.installation?.exists(location)))
@@ -100,6 +106,7 @@ export async function reportStacks(
     return {
       stack,
       state: classify(stack),
+      ...(request && { requestId: request.id }),
       missingPaths,
       archive: latest
         ? {

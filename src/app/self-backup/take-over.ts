@@ -1,11 +1,12 @@
 // The second half of `windlass bootstrap`, which restores a lost controller. It starts a new ledger, checks each node,
 // and takes the fleet over from the lost controller.
 import { INSTALL_RESTIC } from '../../core/archive/restic-help.ts';
-import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
+import { asFault, Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import { describeResticNeed, listAllStores } from '../../operations/archive/restic-needs.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { skipMissedSlots } from '../../operations/jobs/job-schedule.ts';
+import { recordOpenRequests } from '../../operations/requests/record-activity.ts';
 import { recreateNetworks } from '../../operations/runtime/external-networks.ts';
 import {
   abandonRequests,
@@ -26,6 +27,7 @@ import { listInventory } from '../../state/inventory.ts';
 import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import type { Call } from '../call.ts';
 import { findController } from '../system/controller-link.ts';
+import { loadTrust } from '../trust/status.ts';
 import { buildRecoverRequest } from './recover-request.ts';
 import { type FleetReport, reportStacks } from './report.ts';
 
@@ -95,6 +97,9 @@ export async function takeOver(
     selfBackup.put({ ...own, settingsPath, workDir });
     await claimFleet(deps, own.id, warn, signal);
   }
+  // A repeated bootstrap must not advise a request again, even if no controller has seen it yet.
+  const trust = deps.trust?.anchor ? await loadTrust(ctx).catch(ignoreFault) : null;
+  if (trust) recordOpenRequests(deps, trust);
   const stacks = await reportStacks(deps, fleet, archives);
   const lost = stacks.filter(({ state }) => state === 'waits' || state === 'new' || state === 'no-archive');
   // The stacks without data need their networks too, and no request covers them.

@@ -86,8 +86,8 @@ export async function placeBackup(placement: Placement, beforeWriting: () => voi
 
   beforeWriting();
   const warnings = setup.omitted.map(({ path, problem }) => `${path} was not backed up: it ${problem}`);
-  for (const folder of [workDir, dirname(settingsPath), ...(overlay === null ? [] : [overlay])])
-    await placeFolder(folder, setup.folders);
+  for (const folder of [workDir, dirname(settingsPath)]) await placeFolder(folder, setup.folders);
+  if (overlay !== null) await placeFolder(overlay, { ...describeOpenParents(overlay), ...setup.folders });
   const environmentFile = getEnvironmentFile(settingsPath);
   for (const file of setup.files)
     if (!(await placeFile(file, setup.folders)) && file.path !== environmentFile)
@@ -115,6 +115,12 @@ export async function placeBackup(placement: Placement, beforeWriting: () => voi
     fsyncDirectory(stateDir);
   }
   return warnings;
+}
+
+/** The overlay is usually a user's checkout, so the folders above it must let that user pass. */
+function describeOpenParents(path: string): SavedSetup['folders'] {
+  const parent = dirname(path);
+  return parent === path ? {} : { ...describeOpenParents(parent), [parent]: { mode: 0o755, uid: 0, gid: 0 } };
 }
 
 const holdsKey = (base64: string, { ageKey }: RecoveryKit): boolean => Buffer.from(base64, 'base64').includes(ageKey);

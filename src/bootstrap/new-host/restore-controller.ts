@@ -18,21 +18,15 @@ import { UsageError } from '../../core/usage-error.ts';
 import { describeResticNeed } from '../../operations/archive/restic-needs.ts';
 import { assertControllerGone, type FoundBackup, findNewestBackup } from '../../operations/self-backup/find-backup.ts';
 import { isRunningHere } from '../lease-owner.ts';
-import { openApp } from '../open-app.ts';
 import { readConfigFile } from '../settings/config-file.ts';
 import { loadSettings } from '../settings/load.ts';
-import { resolveAddress } from '../settings/source.ts';
 import { withKitStores } from './open-kit-stores.ts';
-import {
-  getEnvironmentFile,
-  isOlderThanKit,
-  mergeSetups,
-  placeBackup,
-  readEnvironmentFile,
-  withState,
-} from './place-backup.ts';
+import { openRestored } from './open-restored.ts';
+import { getEnvironmentFile, isOlderThanKit, mergeSetups, placeBackup, withState } from './place-backup.ts';
 import { claimStateDir, createNotEmptyError } from './state-claim.ts';
 import { getUnfinishedDir } from './unfinished.ts';
+
+export { openRestoredHost } from './restored-host.ts';
 
 interface OpenedKit {
   readonly kit: RecoveryKit;
@@ -132,44 +126,32 @@ export async function restoreController(flags: Flags, input: BootstrapInput, cal
   }
 }
 
-/** Opens the restored controller as its service would: in its folder, and with its variables. */
 async function takeOver(
   flags: Flags,
-  { kit, layout: { settingsPath, workDir, stateDir } }: OpenedKit,
+  { kit, layout }: OpenedKit,
   warnings: readonly string[],
   call: Call,
 ): Promise<BootstrapResult> {
-  const [source, host] = [textFlag(flags, 'source'), textFlag(flags, 'host')];
-  const overrides = { ...(source && { source: resolveAddress(source) }), ...(host && { host }) };
+  const { settingsPath, workDir, stateDir } = layout;
   const environmentFile = getEnvironmentFile(settingsPath);
-  const added = Object.entries(readEnvironmentFile(environmentFile)).filter(([name]) => !process.env[name]);
-  const startDir = process.cwd();
-  Object.assign(process.env, Object.fromEntries(added));
-  process.chdir(workDir);
+  const { app, overrides, settingsFlags, close } = await openRestored(flags, layout, call);
   try {
-    const ownFlags = { ...overrides, ref: flags['ref'], config: settingsPath };
-    const { app, close } = await openApp({ ...ownFlags, state: stateDir }, 'source', true, call.note, true);
-    try {
-      const report = await app.system.takeOver({ recipient: await deriveAgeRecipient(kit.ageKey) }, call);
-      const needed = {
-        ...(settingsPath !== join(workDir, 'windlass.yaml') && { config: settingsPath }),
-        ...((await loadSettings(ownFlags)).stateDir !== stateDir && { state: stateDir }),
-        ...overrides,
-      };
-      return {
-        ...report,
-        warnings: [...warnings, ...report.warnings],
-        settingsPath,
-        workDir,
-        stateDir,
-        environmentFile: existsSync(environmentFile) ? environmentFile : null,
-        flags: Object.entries(needed).flatMap(([name, value]) => [`--${name}`, value]),
-      };
-    } finally {
-      await close();
-    }
+    const report = await app.system.takeOver({ recipient: await deriveAgeRecipient(kit.ageKey) }, call);
+    const needed = {
+      ...(settingsPath !== join(workDir, 'windlass.yaml') && { config: settingsPath }),
+      ...((await loadSettings(settingsFlags)).stateDir !== stateDir && { state: stateDir }),
+      ...overrides,
+    };
+    return {
+      ...report,
+      warnings: [...warnings, ...report.warnings],
+      settingsPath,
+      workDir,
+      stateDir,
+      environmentFile: existsSync(environmentFile) ? environmentFile : null,
+      flags: Object.entries(needed).flatMap(([name, value]) => [`--${name}`, value]),
+    };
   } finally {
-    process.chdir(startDir);
-    for (const [name] of added) delete process.env[name];
+    await close();
   }
 }

@@ -20,7 +20,10 @@ const succeeds = async (...args: string[]): Promise<boolean> => (await runProgra
 const findProgramFolder = (name: string): string | undefined =>
   (process.env['PATH'] ?? '').split(delimiter).find((folder) => isAbsolute(folder) && existsSync(join(folder, name)));
 
-export async function planService({ settingsPath, workDir }: FoundInstallation): Promise<ServicePlan> {
+export async function planService({
+  settingsPath,
+  workDir,
+}: Pick<FoundInstallation, 'settingsPath' | 'workDir'>): Promise<ServicePlan> {
   const { exitCode, stderr } = await runProgram(toSystemctl('show', '--property=Version'));
   if (exitCode !== 0)
     throw new UsageError(

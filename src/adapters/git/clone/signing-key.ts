@@ -3,8 +3,9 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { parseKeyLine } from '../../../core/trust/ssh/allowed-signers.ts';
+import { computeSshFingerprint } from '../../../core/trust/ssh/ssh-key.ts';
 import type { SigningConfig, WantedKeys } from '../../../ports/clone.ts';
-import { explainCrlf, findKeyObstacle } from '../../process/ssh-key.ts';
+import { explainCrlf, extractPublicKey, findKeyObstacle } from '../../process/ssh-key.ts';
 import { buildOperatorEnvironment, type CloneGit, type CloneOptions } from './run-git.ts';
 
 const AGENT_MS = 20_000;
@@ -83,10 +84,10 @@ async function findWantedKey(setting: Setting, system: CloneOptions, { principal
   const files = (await readdir(folder).catch(() => [])).filter((name) => name.endsWith('.pub')).sort();
   const inAgent = await listAgentKeys(system);
   const keys = [setting('windlass.signingkey'), ...files.map((name) => join(folder, name))];
-  const recorded = await readSshFingerprint(setting('windlass.signingkey'), system);
+  const recorded = await identifyKey(setting('windlass.signingkey'), system);
   let locked = null;
   for (const key of [...keys, ...inAgent.map((line) => `key::${line}`)]) {
-    const fingerprint = await readSshFingerprint(key, system);
+    const fingerprint = await identifyKey(key, system);
     const principal = fingerprint === null ? undefined : principals.get(fingerprint);
     // If the user who ran sudo is not the checkout's owner, only the key that `windlass setup` recorded may be used.
     // That user must not come to sign with a colleague's key that was merely found there.
@@ -112,7 +113,7 @@ async function checkSshKey(
   const { path, text } = await readPrivateKey(key, system);
   const obstacle = findKeyObstacle(text);
   if (obstacle === null || setting('gpg.ssh.program') !== '') return {};
-  const fingerprint = await readSshFingerprint(key, system);
+  const fingerprint = await identifyKey(key, system);
   const inAgent = (await listAgentKeys(system)).map(parseFingerprint);
   if (fingerprint === null ? inAgent.length > 0 : inAgent.includes(fingerprint)) return {};
   if (obstacle === 'crlf') {
@@ -161,6 +162,14 @@ async function readSshFingerprint(key: string, system: CloneOptions): Promise<st
     if (found !== null) return found;
   }
   return null;
+}
+
+/** Also identifies a private key that was copied without its `.pub` file, as from a password manager. */
+async function identifyKey(key: string, system: CloneOptions): Promise<string | null> {
+  const fingerprint = await readSshFingerprint(key, system);
+  if (fingerprint !== null) return fingerprint;
+  const blob = extractPublicKey((await readPrivateKey(key, system)).text);
+  return blob && computeSshFingerprint(blob);
 }
 
 function parseFingerprint(line: string): string | null {
