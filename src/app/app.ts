@@ -41,6 +41,7 @@ import type { checkRequest } from './requests/check.ts';
 import { countRequests } from './requests/count.ts';
 import { followRequest } from './requests/follow.ts';
 import { listRequests } from './requests/list.ts';
+import type { describeParts, listParts } from './requests/parts.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
 import { followRecovery } from './self-backup/follow-recovery.ts';
@@ -193,6 +194,12 @@ export class App {
       count: expose(ctx, countRequests),
       receipt: expose(ctx, getReceipt),
       follow: expose(ctx, followRequest),
+      listParts: expose(ctx, async (...args: Parameters<typeof listParts>) =>
+        (await import('./requests/parts.ts')).listParts(...args),
+      ),
+      describeParts: expose(ctx, async (...args: Parameters<typeof describeParts>) =>
+        (await import('./requests/parts.ts')).describeParts(...args),
+      ),
       check: expose(ctx, async (...args: Parameters<typeof checkRequest>) =>
         (await import('./requests/check.ts')).checkRequest(...args),
       ),

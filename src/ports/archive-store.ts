@@ -29,6 +29,8 @@ export type ArchiveStoreEntry =
       readonly partial?: true;
       /** What a restore cannot bring back by itself. Absent if there is nothing. */
       readonly caveats?: readonly RestoreCaveat[];
+      /** Set for the safety archive of a partial restore, which holds only these volumes and folders. */
+      readonly only?: readonly string[];
     }
   | {
       readonly kind: 'group';

@@ -6,12 +6,12 @@ import type { State } from './state.ts';
 export const findLastRestore = (state: State, stack: string): RestoreRecord | undefined =>
   listLastRestores(state).get(stack);
 
-/** Returns each stack's last successful restore. A database upgrade keeps the stack's data, so it does not count. */
+/** Returns each stack's last successful restore. An upgrade or a partial restore keeps newer data, so neither counts. */
 export const listLastRestores = (state: State): ReadonlyMap<string, RestoreRecord> =>
   new Map(
     state.request.restores
       .list()
-      .filter(({ plan, phase }) => phase === 'done' && !plan.upgrade)
+      .filter(({ plan, phase }) => phase === 'done' && !plan.upgrade && !plan.only)
       .toSorted((a, b) => a.endedAtMs - b.endedAtMs)
       .map((record) => [record.plan.target, record]),
   );

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { expect, it, type TestContext } from 'vitest';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
-import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+import { ensurePostgresImages, POSTGRES, POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
 import { performStep } from '../integration/guides/perform-step.ts';
 import { readSteps } from '../integration/guides/steps.ts';
 import { Terminal } from '../integration/guides/terminal.ts';
@@ -67,6 +67,25 @@ it.concurrent('Catch a bad update', PATIENTLY, async (context) => {
   const curl = 'curl -fsS --retry 60 --retry-delay 2 --retry-all-errors';
   await run(`${curl} --data '${form}' 127.0.0.1:3000; ${curl} 127.0.0.1:3000/api/v1/version`);
   await follow(`${page}#Push a bad update`);
+  await follow(`${page}#Check the result`);
+});
+
+it.concurrent('Restore a part of a stack', PATIENTLY, async (context) => {
+  await Promise.all([GITEA_IMAGE, POSTGRES_15_IMAGE].map(ensureImage));
+  const { terminal, follow, run } = await startTrial(context);
+  terminal.substitute('forge', `${terminal.prefix}forge`);
+  terminal.substitute('gitea/gitea:1.25-rootless', GITEA_IMAGE.tag);
+  const page = 'guides/restore-a-part.md';
+  await follow(`${page}#Deploy Gitea`);
+  await follow('guides/restore.md#Create a policy');
+  await follow('guides/restore.md#Give the controller the anchor');
+  await follow(`${page}#Restore only the database`);
+  await follow(`${page}#Undo it`);
+  const readServerStart = () => run(`docker inspect -f '{{.State.StartedAt}}' forge-db-1`);
+  const started = await readServerStart();
+  await follow(`${page}#Restore only the files`);
+  await follow(`${page}#Undo it`);
+  expect(await readServerStart()).toBe(started);
   await follow(`${page}#Check the result`);
 });
 

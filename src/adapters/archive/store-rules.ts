@@ -92,6 +92,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
     blobs: blobs.length,
     ...markPartial(parsed.manifest),
     ...markCaveats(parsed.manifest),
+    ...(parsed.manifest.only && { only: parsed.manifest.only }),
   };
 }
 

@@ -15,6 +15,8 @@ export type ReadableArchive = Exclude<PublishedArchive, { kind: 'damaged' }>;
 export interface ControllerInventory {
   /** Where the lists come from, such as `the status document`. */
   readonly origin: string;
+  /** Set if it was read from this machine's state directory, which can answer further questions. */
+  readonly isLocal?: true;
   readonly stacks: readonly string[];
   readonly sharedData?: readonly SharedPlace[] | undefined;
   /** Null if the archives could not be listed. */

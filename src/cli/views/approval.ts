@@ -48,7 +48,9 @@ function describeOperation(request: Request): readonly string[] {
       ];
     case 'Restore':
       return [
-        `The data of ${getRequestTarget(request)} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
+        request.only
+          ? `Only the data of ${escapeInvisible(request.only.join(', '))} in ${request.stack} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`
+          : `The data of ${getRequestTarget(request)} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
         request.safety === 'none'
           ? 'The live data is not backed up first (safety: none) and is permanently lost.'
           : 'The live data is backed up first, so it can be restored.',

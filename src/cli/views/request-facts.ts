@@ -1,6 +1,7 @@
 // Formats what the controller knows about a request and its archive, for the people who sign it.
 
 import { describeKnownCaveats, listArchiveStacks, type ReadableArchive } from '../../app/clone/known-archives.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import type { StatusReading } from '../../core/published/document.ts';
 import { formatDiscard } from '../../core/request/discard.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
@@ -13,6 +14,8 @@ import { formatStatusReading } from './published-status.ts';
 const formatTime = (atMs: number, nowMs: number): string =>
   `${formatInstant(Math.floor(atMs / 1000) * 1000)} (${formatAge(Math.max(0, nowMs - atMs))} ago)`;
 
+const describeOnly = (only: readonly string[]): string => oneLine(`only ${only.join(', ')}`);
+
 /** One line of the list from which a requester chooses. */
 export const formatArchiveChoice = (archive: ReadableArchive, nowMs: number): string =>
   [
@@ -20,6 +23,7 @@ export const formatArchiveChoice = (archive: ReadableArchive, nowMs: number): st
     formatTime(archive.madeAtMs, nowMs),
     archive.kind === 'group' ? `group ${archive.group}` : `${formatSize(archive.sizeBytes)}  ${archive.purpose}`,
     ...(archive.partial ? ['partial'] : []),
+    ...(archive.kind === 'archive' && archive.only ? [describeOnly(archive.only)] : []),
     archive.verifiedAtMs === null ? 'never drilled' : 'drilled',
   ].join('  ');
 
@@ -33,6 +37,7 @@ export function toArchiveFacts(archive: ReadableArchive): ArchiveFacts {
     madeAtMs: archive.madeAtMs,
     sizeBytes: archive.kind === 'archive' ? archive.sizeBytes : null,
     uncovered: archive.partial && uncovered.length === 0 ? ["some of the stack's data"] : uncovered,
+    ...(archive.kind === 'archive' && archive.only && { only: archive.only }),
     drilledAtMs: archive.verifiedAtMs,
     isDamaged: archive.damagedAtMs !== null,
   };
@@ -42,7 +47,8 @@ export function formatArchiveFacts(archive: ArchiveFacts, nowMs: number): readon
   const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, isDamaged } = archive;
   const facts = [`made ${formatTime(madeAtMs, nowMs)}`];
   if (sizeBytes !== null) facts.push(formatSize(sizeBytes));
-  if (uncovered.length === 0) facts.push('complete');
+  if (archive.only) facts.push(describeOnly(archive.only));
+  else if (uncovered.length === 0) facts.push('complete');
   facts.push(drilledAtMs === null ? 'never drilled' : `drilled ${formatAge(Math.max(0, nowMs - drilledAtMs))} ago`);
   const headline = `archive ${id.slice(0, 12)} of ${stacks.join(', ')}${isDamaged ? ', which is DAMAGED' : ''}: ${facts.join(', ')}`;
   if (uncovered.length === 0) return [headline];

@@ -50,10 +50,11 @@ export function formatSummary(io: Painter, summary: RequestSummary, nowMs: numbe
 
 function listArchiveRows(archive: RequestedArchive, nowMs: number): readonly Row[] {
   const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs } = archive;
+  const scope = archive.only ? `only ${archive.only.join(', ')}` : 'complete';
   const created = `${formatUtcMinute(madeAtMs)} UTC (${formatAge(nowMs - madeAtMs)} ago)`;
   return [
     ['archive', `${id.slice(0, 12)} of ${stacks.join(', ')}, ${created}, ${formatSize(sizeBytes)}`],
-    ['coverage', uncovered.length === 0 ? 'complete' : `partial: ${uncovered.join('; ')}`],
+    ['coverage', uncovered.length === 0 ? scope : `partial: ${uncovered.join('; ')}`],
     ['drill', drilledAtMs === null ? 'never passed' : `passed ${formatAge(nowMs - drilledAtMs)} ago`],
   ];
 }

@@ -21,7 +21,7 @@ const GROUP_FORMAT = 'windlass-group';
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`. Version 9
- * adds `caveats`, and 10 adds `unfinishedDeploy`.
+ * adds `caveats`, and 10 adds `unfinishedDeploy` and `only`.
  */
 export const MANIFEST_VERSION = 10;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
@@ -273,6 +273,8 @@ const optionalFields = {
   unfinishedDeploy: Type.Optional(
     Type.Object({ revision: Line, oneShots: Type.Array(Service, { maxItems: 10_000 }) }, strict),
   ),
+  /** Set in the safety archive of a partial restore, which holds only the volumes and folders with these names. */
+  only: Type.Optional(Type.Array(Path, { maxItems: 10_000 })),
   databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
   /**
    * The services that a restore starts, with their dependencies, in order to replay the dumps. If this is set, that
@@ -426,9 +428,9 @@ const needsVersion8 = ({ format, restic, heldStill, keptChanging }: PayloadRecor
 export function chooseManifestVersion(
   payloads: readonly PayloadRecord[],
   hasReplay: boolean,
-  { hasCaveats = false, hasUnfinishedDeploy = false } = {},
+  { hasCaveats = false, hasUnfinishedDeploy = false, isOfParts = false } = {},
 ): number {
-  if (hasUnfinishedDeploy) return 10;
+  if (hasUnfinishedDeploy || isOfParts) return 10;
   if (hasCaveats) return 9;
   if (payloads.some(needsVersion8)) return 8;
   return hasReplay || payloads.some(({ ownerBase }) => ownerBase) ? 7 : 6;
@@ -578,6 +580,8 @@ function findArchiveError(manifest: Manifest): string | null {
   if (manifest.version < 9 && manifest.caveats) return 'has caveats, which its version does not support';
   if (manifest.version < 10 && manifest.unfinishedDeploy)
     return 'names an unfinished deploy, which its version does not support';
+  if (manifest.only && (manifest.version < 10 || manifest.purpose !== 'safety'))
+    return 'holds only a part of its stack, which its version or purpose does not allow';
   const names = new Set<string>();
   for (const payload of manifest.payloads) {
     const { kind, name, format, blob, plainDigest, plainBytes, restic } = payload;

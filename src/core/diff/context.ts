@@ -26,6 +26,8 @@ export interface DiffInput {
   readonly isReverting?: boolean;
   /** The one-shots that failed in a rollback without stopping it. They are not started again. */
   readonly failedOneShots?: readonly string[] | undefined;
+  /** The completed one-shots that run again if they have no container. */
+  readonly dueOneShots?: readonly string[] | undefined;
   /** All services of the Compose files, including those whose profile is not enabled. */
   readonly declaredServices?: readonly string[] | undefined;
   /** Reads a service's `x-windlass.stopForOneShots`, which is not part of the desired state. */

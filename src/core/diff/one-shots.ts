@@ -83,7 +83,8 @@ export function staysCompleted(
   containers: readonly ObservedContainer[],
 ): boolean {
   if (!hasCompleted(context, service, containers)) return false;
-  if (containers.length < service.replicas && hasLostData(context)) return false;
+  if (containers.length < service.replicas && (context.dueOneShots?.includes(service.name) || hasLostData(context)))
+    return false;
   // While an unfinished deploy is undone, its version of the one-shot may have run last. The one-shot must then run
   // again to replace those results.
   if (context.isReverting && containers.length > 0 && !isExcused(context, service, containers)) return false;

@@ -131,12 +131,13 @@ function listRows(view: RequestView): readonly (readonly string[])[] {
 
 function listArchiveRows(archive: RequestedArchive, nowMs: number | null): (readonly [string, string])[] {
   const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs } = archive;
+  const scope = archive.only ? text(`only ${archive.only.join(', ')}`) : 'complete';
   const age = nowMs === null ? '' : ` (${formatRoughAge(nowMs - madeAtMs)} old)`;
   return [
     ['Archive', `${code(id)} of ${stacks.map(code).join(', ')}`],
     ['Created', `${formatUtcMinute(madeAtMs)} UTC${age}`],
     ['Size', formatSize(sizeBytes)],
-    ['Coverage', uncovered.length === 0 ? 'complete' : `**partial:** ${text(uncovered.join('; '))}`],
+    ['Coverage', uncovered.length === 0 ? scope : `**partial:** ${text(uncovered.join('; '))}`],
     ['Last drill', drilledAtMs === null ? 'never passed one' : `passed ${formatUtcMinute(drilledAtMs)} UTC`],
   ];
 }

@@ -37,6 +37,8 @@ export type PublishedArchive = ArchiveFacts &
         readonly blobs: number;
         readonly uncovered?: readonly string[];
         readonly caveats?: readonly RestoreCaveat[];
+        /** Set for the safety archive of a partial restore, which holds only these volumes and folders. */
+        readonly only?: readonly string[];
       }
     | {
         readonly kind: 'group';

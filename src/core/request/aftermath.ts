@@ -1,4 +1,5 @@
 // Says what a request leaves for people to do once it has run. Signers read this before they sign, and in the outcome.
+
 import {
   getRecoverAftermath,
   getRequestTarget,
@@ -7,6 +8,7 @@ import {
   type Request,
 } from '../spec/kinds/request.ts';
 import { getNodeName, getProjectName } from '../state/stack-id.ts';
+import { MISMATCH_WARNING } from './partial-restore.ts';
 
 const describeHold = (stack: string): string =>
   `${stack} is then held at the restored state until a commit changes it, or \`windlass resume ${stack}\` is run on the controller's host.`;
@@ -21,6 +23,8 @@ export const describeAftermath = (request: Request): readonly string[] => [
 ];
 
 function describeStacks(request: Request): readonly string[] {
+  if (request.kind === 'Restore' && request.only)
+    return [`${request.stack} keeps its deployed version, and is not held.`, MISMATCH_WARNING];
   switch (request.kind) {
     case 'Purge':
       return [];

@@ -13,6 +13,8 @@ export interface RequestedArchive {
   readonly sizeBytes: number;
   /** The data that the archive leaves out. Empty if it covers everything. */
   readonly uncovered: readonly string[];
+  /** Set for the safety archive of a partial restore, which holds only these volumes and folders. */
+  readonly only?: readonly string[];
   /** When this archive last passed a drill, or null if it never has. */
   readonly drilledAtMs: number | null;
   readonly isDamaged: boolean;
@@ -46,7 +48,7 @@ export interface RequestSummary {
   readonly archive: RequestedArchive | null;
   /** The live data that is lost; for a claimed request, as of the claim. Null if this is unknown. */
   readonly discards: readonly Discard[] | null;
-  /** What a pending move or clone will do with each mount. Absent for other requests, and if it cannot be checked. */
+  /** What a pending move, clone or partial restore will do with each mount. Absent if it cannot be checked. */
   readonly storage?: readonly string[];
   /** What an approver should doubt, such as a missing archive or an unknown stack. Empty once the request is claimed. */
   readonly warnings: readonly string[];

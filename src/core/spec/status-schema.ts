@@ -34,6 +34,7 @@ const Archive = Type.Union([
     sizeBytes: Amount,
     blobs: Count,
     uncovered: Type.Optional(Texts),
+    only: Type.Optional(Texts),
     caveats: Type.Optional(Type.Array(Type.Object({ service: Text, kind: Text, message: Text, cure: Text }))),
   }),
   Type.Object({
@@ -69,6 +70,7 @@ const Request = Type.Object({
       madeAtMs: Time,
       sizeBytes: Amount,
       uncovered: Texts,
+      only: Type.Optional(Texts),
       drilledAtMs: nullable(Time),
       isDamaged: Type.Boolean(),
     }),

@@ -111,6 +111,8 @@ export interface Attempt {
   };
   /** How often a one-shot service, the pre phase or a start-first update has failed at this revision and digest. */
   readonly oneShotFailures?: number;
+  /** The completed one-shots whose containers a partial restore has removed, so that they run again. */
+  readonly dueOneShots?: readonly string[];
   /** The one-shots whose failure this rollback has got past. */
   readonly failedOneShots?: readonly string[];
   /** Set if `lastFault` is a failure of the kind that `oneShotFailures` counts, which is retried only a few times. */

@@ -1,4 +1,5 @@
 // What the caller of a backup can ask for.
+import type { ChosenPart } from '../../state/records/restore-plan.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import type { TurnOptions } from './backup-turn.ts';
 
@@ -15,4 +16,9 @@ export interface BackupOptions extends TurnOptions {
   readonly untilMs?: number | undefined;
   /** The volume names and paths that the move does not take along. */
   readonly skipped?: readonly string[];
+  /**
+   * Limits a safety archive to the data that a partial restore replaces. Such a backup is cold, because dump jobs and
+   * `quiesce` settings would reach other data and other services.
+   */
+  readonly only?: readonly ChosenPart[] | undefined;
 }

@@ -102,7 +102,8 @@ async function runBackup(
   await waits.waitFor(probeMainStore(ctx.deps));
   if (!options.isNested) await waits.waitFor(probeRepository(ctx, subject.stack, signal));
   const restartFaults: Fault[] = [];
-  const work = async (isCold = options.move !== undefined): Promise<BackupResult> => {
+  const mustBeCold = options.move !== undefined || options.only !== undefined;
+  const work = async (isCold = mustBeCold): Promise<BackupResult> => {
     const written = await writeArchive(
       ctx,
       { subject, isCold, options, turn },
@@ -120,13 +121,11 @@ async function runBackup(
     );
   if (runsHooks(subject, options)) await keepScaledFromHeals('pre_backup');
   const result = !runsHooks(subject, options)
-    ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, run.addHook))).catch(
-        (error: unknown) => {
-          if (!(error instanceof Fault && error.code === 'DUMP_FAILED')) throw error;
-          options.note?.(describeColdBackup(error));
-          return work(true);
-        },
-      )
+    ? await work(mustBeCold || !(await refreshDumps(ctx, subject, options, run.addHook))).catch((error: unknown) => {
+        if (!(error instanceof Fault && error.code === 'DUMP_FAILED')) throw error;
+        options.note?.(describeColdBackup(error));
+        return work(true);
+      })
     : await withHooks(
         ctx,
         { ...subject, runningRevision: 'this' },

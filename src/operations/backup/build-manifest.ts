@@ -98,6 +98,7 @@ export async function prepareManifest(
     version: chooseManifestVersion(records, hasReplay, {
       hasCaveats: caveats.length > 0,
       hasUnfinishedDeploy: Boolean(unfinishedDeploy),
+      isOfParts: capture.only !== undefined,
     }),
     madeAtMs,
     stack: stack.name,
@@ -124,6 +125,7 @@ export async function prepareManifest(
     volumes: listVolumes(records),
     ...(applied?.failedOneShots && { failedOneShots: [...applied.failedOneShots] }),
     ...(unfinishedDeploy && { unfinishedDeploy }),
+    ...(capture.only && { only: capture.only.map(({ name }) => name) }),
     mounts: [...capture.mounts],
     ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),

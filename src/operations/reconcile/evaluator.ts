@@ -381,6 +381,7 @@ export class StackEvaluator {
       attempted: attempt !== null,
       isReverting,
       failedOneShots,
+      dueOneShots: attempt?.dueOneShots,
       declaredServices: stack.declaredServices,
       stopsForOneShots: (service) => renderDeclaration(stack, snapshot).extensions[service]?.stopForOneShots,
       edited: await this.listEditedFiles({ stack, snapshot, resolved, index }),

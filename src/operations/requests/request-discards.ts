@@ -7,6 +7,7 @@ import type { DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listChosenData, reviewParts, toReplacingManifest } from '../restore/partial/review-parts.ts';
 import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
 import { isKeptWhole, type RestoredArchive, reviewSharing } from '../restore/plan/other-owners.ts';
 import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
@@ -32,11 +33,13 @@ export async function listRequestDiscards(
     }));
     return measureDiscards(ctx, request.stack, volumes, null, signal);
   }
-  const members = await readRestoredArchives(deps, request);
-  const measureReplaced = async ({ target, manifest }: RestoredArchive): Promise<readonly Discard[]> => {
+  const members = await readRestoredArchives(ctx, request, signal);
+  const measureReplaced = async ({ target, manifest, chosen }: RequestedRestore): Promise<readonly Discard[]> => {
     const applied = deps.store.applied(target);
     const { kept } = await reviewSharing(ctx, { target, manifest }, members, signal);
-    const replaced = listDataReplacedByArchive(deps, applied, manifest).filter((data) => !isKeptWhole(kept, data));
+    const replaced = (chosen ?? listDataReplacedByArchive(deps, applied, manifest)).filter(
+      (data) => !isKeptWhole(kept, data),
+    );
     const located = applied?.desired.swarm ? await locateVolumes(ctx.forStack(target), applied.desired, signal) : null;
     const withNode = (data: ReplacedData): ReplacedData => {
       const location = located?.volumes.get(data.name);
@@ -58,7 +61,7 @@ export async function describeRequestSharing(
   request: Request,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const members = await readRestoredArchives(ctx.deps, request);
+  const members = await readRestoredArchives(ctx, request, signal);
   const lines: string[] = [];
   for (const member of members)
     for (const line of (await reviewSharing(ctx, member, members, signal)).lines)
@@ -66,9 +69,22 @@ export async function describeRequestSharing(
   return lines;
 }
 
-async function readRestoredArchives(deps: Dependencies, request: Request): Promise<readonly RestoredArchive[]> {
+interface RequestedRestore extends RestoredArchive {
+  /** The live data that a partial restore replaces. */
+  readonly chosen?: readonly ReplacedData[];
+}
+
+async function readRestoredArchives(
+  ctx: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<readonly RequestedRestore[]> {
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
-  const { archives } = requireArchiveTools(deps);
+  if (request.kind === 'Restore' && request.only) {
+    const review = await reviewParts(ctx, request, request.only, signal);
+    return [{ target: request.stack, manifest: toReplacingManifest(review), chosen: listChosenData(review) }];
+  }
+  const { archives } = requireArchiveTools(ctx.deps);
   const requested =
     request.kind === 'Restore'
       ? [{ target: getRequestTarget(request), archive: request.archive }]

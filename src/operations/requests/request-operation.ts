@@ -14,6 +14,7 @@ import { runClone } from '../restore/clone/clone.ts';
 import { findNameConflict } from '../restore/clone/clone-obstacles.ts';
 import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
 import { describeLostMetadata } from '../restore/lost-metadata.ts';
+import { planPartialRestore } from '../restore/partial/plan-partial.ts';
 import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
 import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, planRecover } from '../restore/recover/plan-recover.ts';
@@ -57,7 +58,10 @@ export async function planRequestOperation(
             kind: 'wait',
             why: `the name ${target} is already used by ${owner}; to replace it, create a request with --target ${target}`,
           };
-        const planned = await planTransfer(ctx, { ...request, target }, signal);
+        const { only } = request;
+        const planned = only
+          ? await planPartialRestore(ctx, { ...request, only }, signal)
+          : await planTransfer(ctx, { ...request, target }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }
       case 'Upgrade':
@@ -231,7 +235,8 @@ async function runOperation(
     );
   const skipped = Object.values(record.replayOutput ?? {}).flat().length;
   const remark = skipped > 0 ? `; the replay ${describeSkipped(skipped, id)}` : '';
-  return `restored ${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}`;
+  const part = work.plan.only ? `${work.plan.only.chosen.map(({ name }) => name).join(', ')} of ` : '';
+  return `restored ${part}${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}`;
 }
 
 export const buildRestoreOptions = (
@@ -240,6 +245,6 @@ export const buildRestoreOptions = (
   trigger: string,
 ): Omit<RestoreOptions, 'id'> => ({
   ...options,
-  backup: async (stack, purpose) =>
-    (await backup(ctx, stack, { ...options, purpose, trigger, isNested: true })).archive,
+  backup: async (stack, purpose, only) =>
+    (await backup(ctx, stack, { ...options, purpose, only, trigger, isNested: true })).archive,
 });

@@ -1,10 +1,14 @@
-// Tells approvers what a move or clone will do with each mount, from the same check that decides whether it runs.
+// Tells approvers what a move, a clone or a partial restore will do with each mount, from the same check that decides
+// whether it runs.
+
+import { describePartialRestore } from '../../core/request/partial-restore.ts';
 import { getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { toArchivedData } from '../restore/clone/plan-clone.ts';
 import { checkTransfer, type TransferStorage } from '../restore/clone/transfer-storage.ts';
+import { reviewParts } from '../restore/partial/review-parts.ts';
 import { findRequestOutage } from './request-nodes.ts';
 
 /** Returns null for another kind of request, and for one whose planning refuses it before it looks at the storage. */
@@ -12,7 +16,11 @@ export async function checkRequestStorage(
   ctx: OperationContext,
   request: Request,
   signal: AbortSignal,
-): Promise<TransferStorage | null> {
+): Promise<Pick<TransferStorage, 'lines' | 'obstacles'> | null> {
+  if (request.kind === 'Restore' && request.only) {
+    const { facts } = await reviewParts(ctx, request, request.only, signal);
+    return { lines: describePartialRestore(facts), obstacles: [] };
+  }
   if (request.kind !== 'Move' && request.kind !== 'Clone') return null;
   const applied = ctx.deps.store.applied(request.stack);
   const target = getRequestTarget(request);

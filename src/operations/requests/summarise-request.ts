@@ -137,6 +137,7 @@ async function describeArchive(
         : (group?.madeAtMs ?? manifests[0]?.madeAtMs ?? 0),
     sizeBytes: sizes.reduce((sum, size) => sum + size, 0),
     uncovered,
+    ...(manifests[0]?.only && { only: manifests[0].only }),
     drilledAtMs: isDrilled ? Math.min(...drills) : null,
     isDamaged: [id, ...ids].some((member) => deps.state.archive.damagedAtMs.get(member) !== null),
   };

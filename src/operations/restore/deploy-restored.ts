@@ -9,6 +9,7 @@ import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { listExcusableOneShots } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { deploy } from '../deploy/deploy.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
@@ -77,6 +78,29 @@ export async function evaluateWithImages(
   );
 }
 
+/** Returns the stored attempt if it is of the same version and operation, and otherwise a new one. */
+export function createAttempt(
+  { store, clock }: Dependencies,
+  evaluated: EvaluatedStack,
+  operation: 'restore' | 'heal',
+): Attempt {
+  const { digest } = evaluated.resolved.desired;
+  const previous = store.attempt(evaluated.name);
+  if (previous?.digest === digest && previous.operation === operation) return previous;
+  return {
+    stack: evaluated.name,
+    digest,
+    revision: evaluated.snapshot.revision.commit,
+    ...(hasImageUpdates(evaluated.images) ? { imageUpdates: evaluated.images.updates } : {}),
+    count: 0,
+    startedAtMs: clock.nowMs(),
+    operation,
+    completedPhases: [],
+    converged: false,
+    lastFault: null,
+  };
+}
+
 /** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
 export async function deployForRestore(
   parent: OperationContext,
@@ -85,24 +109,8 @@ export async function deployForRestore(
   signal: AbortSignal,
 ): Promise<EvaluatedStack> {
   const ctx = parent.forStack(evaluated.name);
-  const { store, clock } = ctx.deps;
-  const { digest } = evaluated.resolved.desired;
-  const previous = store.attempt(evaluated.name);
-  const attempt: Attempt =
-    previous?.digest === digest && previous.operation === operation
-      ? previous
-      : {
-          stack: evaluated.name,
-          digest,
-          revision: evaluated.snapshot.revision.commit,
-          ...(hasImageUpdates(evaluated.images) ? { imageUpdates: evaluated.images.updates } : {}),
-          count: 0,
-          startedAtMs: clock.nowMs(),
-          operation,
-          completedPhases: [],
-          converged: false,
-          lastFault: null,
-        };
+  const { store } = ctx.deps;
+  const attempt = createAttempt(ctx.deps, evaluated, operation);
   store.putAttempt(attempt);
   const outcome = await deploy({
     ctx,

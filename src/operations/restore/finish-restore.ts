@@ -16,6 +16,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import { isInOverlay } from './plan/discards.ts';
 import { isKeptWhole } from './plan/other-owners.ts';
 import type { RestoreJournal } from './restore-journal.ts';
+import { reinstateStack } from './restore-record.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
 import { listFolderHosts } from './swarm/folder-nodes.ts';
 import { findVolumeNode } from './swarm/restore-context.ts';
@@ -28,27 +29,36 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   const { target } = plan;
   const nowMs = clock.nowMs();
   await endSwitch(journal, signal);
+  // The restore has started the stack, so an earlier manual stop no longer applies.
+  store.deleteHold(target, 'stopped', '');
+  if (plan.only) reinstateStack(journal.ctx.deps, journal.record);
+  else await adoptRestoredVersion(journal, nowMs);
+  deleteUnusedCommits(journal);
+  const part = plan.only ? `only ${plan.only.chosen.map(({ name }) => name).join(', ')} ` : '';
+  publishEvent(journal.ctx.deps, {
+    stack: target,
+    level: 'info',
+    reason: 'Restored',
+    message: `${part}from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
+    revision: plan.commit,
+  });
+  journal.save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
+}
+
+async function adoptRestoredVersion(journal: RestoreJournal, nowMs: number): Promise<void> {
+  const { store } = journal.ctx.deps;
+  const { plan } = journal;
+  const { target } = plan;
   recordOverlayFiles(journal.ctx.deps, plan);
   const live = await readCurrentFleet(journal.ctx).catch(() => null);
   const declared = live?.fleet.stacks.get(target)?.sourceDigest;
   recordRestoredVersion(journal.ctx.deps, target);
-  // The restore has started the stack, so an earlier manual stop no longer applies.
-  store.deleteHold(target, 'stopped', '');
   if (plan.followGit) store.deleteHold(target, 'held', '');
   else
     store.putHold(target, {
       ...createRestoredHold(plan.archive, nowMs),
       ...(declared === undefined ? {} : { whileDeclared: declared }),
     });
-  deleteUnusedCommits(journal);
-  publishEvent(journal.ctx.deps, {
-    stack: target,
-    level: 'info',
-    reason: 'Restored',
-    message: `from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
-    revision: plan.commit,
-  });
-  journal.save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
 }
 
 export async function endSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {

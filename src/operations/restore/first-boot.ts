@@ -1,6 +1,7 @@
 // Runs the "first boot" of a restore: an isolated, temporary copy of the stack that rebuilds the restored volumes from
 // dumps before they go live.
 
+import { type DatabaseRecord, MANIFEST_VERSION } from '../../core/archive/manifest.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
@@ -20,7 +21,8 @@ import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
 import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
 import { getTreeDir } from '../stack-paths.ts';
-import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { deployForRestore, evaluateForRestore, evaluateWithImages } from './deploy-restored.ts';
+import { listDeployedImages } from './partial/compare-versions.ts';
 import { recordBootFailure } from './record-replay.ts';
 import { assertStagedDirectory, type ReplayOptions, replayDatabases } from './replay-databases.ts';
 import { createPrivateFolders, listFolderHosts } from './swarm/folder-nodes.ts';
@@ -94,8 +96,10 @@ export async function runFirstBoot(
   await protectSealed(deps, synthetic);
   const commit = putSyntheticCommit(state, synthetic);
   note(`first boot as ${name}`);
-  const { manifest } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
-  const planned = await evaluateForRestore(ctx, name, commit);
+  const { manifest: whole } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
+  const isReplayed = ({ service }: DatabaseRecord): boolean => plan.bootOnly?.unchecked.includes(service) ?? true;
+  const manifest = { ...whole, databases: (whole.databases ?? []).filter(isReplayed) };
+  const planned = await evaluateBoot(ctx, plan, commit);
   for (const database of manifest.databases ?? []) await assertStagedDirectory(ctx, plan, planned.resolved, database);
   await createPrivateFolders(deps, plan, planned.resolved.desired);
   const recordFailure = (error: unknown): never => {
@@ -120,6 +124,15 @@ export async function runFirstBoot(
   note(`stopping ${name}`);
   const { desired } = evaluated.resolved;
   await (plan.volumeNodes ? stopStackServices(ctx, desired.project, signal) : stopCleanly(ctx, desired, signal));
+}
+
+/** The first boot runs the images that will get its data: the archived ones, or in a partial restore the deployed ones. */
+function evaluateBoot(ctx: OperationContext, { target, only }: RestorePlan, commit: string): Promise<EvaluatedStack> {
+  const name = toFirstBootName(target);
+  const applied = ctx.deps.store.applied(target);
+  if (!only || !applied) return evaluateForRestore(ctx, name, commit);
+  const images = listDeployedImages(applied);
+  return evaluateWithImages(ctx, name, commit, { images, version: MANIFEST_VERSION, hasOtherVars: false });
 }
 
 /** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */

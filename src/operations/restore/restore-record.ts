@@ -20,6 +20,10 @@ export const createRestoreRecord = (
     generation: state.stack.generations.get(plan.target),
     hold: store.holds(plan.target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null,
     volumes,
+    ...(plan.only && {
+      attempt: store.attempt(plan.target),
+      overlayFiles: state.stack.overlayFiles.get(plan.target)?.written ?? {},
+    }),
   },
   safetyArchive: null,
   vaultBefore: null,
@@ -28,6 +32,13 @@ export const createRestoreRecord = (
   fault: null,
   items: {},
 });
+
+/** Gives the stack the hold and the unfinished deploy that it had before the restore. */
+export function reinstateStack({ store }: Dependencies, { plan, before: { hold, attempt } }: RestoreRecord): void {
+  if (attempt && attempt.operation !== 'heal') store.putAttempt(attempt);
+  if (hold) store.putHold(plan.target, hold);
+  else store.deleteHold(plan.target, 'held', '');
+}
 
 /**
  * Lists the target's volumes, so that a rollback can tell which ones the restore has created. It lists none for a Swarm

@@ -24,6 +24,8 @@ import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
 import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
+import { openCommitContext } from './partial/deployed-commit.ts';
+import { prepareRestart, recordBrokenServices, restartDeployed } from './partial/restart-deployed.ts';
 import { pinOverlayPaths } from './plan/overlay-data.ts';
 import { createReplayReport } from './replay-report.ts';
 import { rescueWrites } from './rescue-writes.ts';
@@ -62,7 +64,7 @@ export const isRestoreRunning = ({ state }: Pick<Dependencies, 'state'>, id: str
 export async function restore(parent: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
   const ctx = openRestoreContext(parent, plan);
   const { store, state, clock } = ctx.deps;
-  if (!plan.upgrade && computeSyntheticId(plan.made) !== plan.commit)
+  if (!plan.upgrade && !plan.only && computeSyntheticId(plan.made) !== plan.commit)
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
   if ((store.applied(plan.target)?.desired.digest ?? null) !== plan.live)
     throw new Fault('PLAN_STALE', `stack ${plan.target} has changed since the plan was created`);
@@ -182,13 +184,14 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   const { store, state } = journal.ctx.deps;
   const { signal } = options;
   const { note } = journal;
-  const { target, commit } = journal.plan;
+  const { target, commit, only } = journal.plan;
   const isResumedDeploy = journal.record.phase === 'switched';
   prepare(journal);
   if (journal.record.phase === 'begun') {
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
     await unquiesceStack(journal.ctx, target, signal);
-    openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
+    if (only) await recordBrokenServices(journal, only);
+    else openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
     await takeSafetyArchive(journal, options, 'archived');
   }
   signal.throwIfAborted();
@@ -205,24 +208,14 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     const { generation } = await switchData(journal, signal);
     await pinOverlayPaths(journal.ctx.deps, journal.plan);
     putGeneration(state, target, generation);
+    if (only) await prepareRestart(journal, only, signal);
     journal.report('reference', 'switched to the restored data', { phase: 'switched' });
   }
   if (journal.record.phase === 'switched') {
     await releaseProviders(journal, commit, signal);
-    const evaluated = await evaluateForRestore(journal.ctx, target, commit);
-    await assertRestoredPins(journal.ctx, journal.plan, evaluated.resolved.desired, signal);
-    await createPrivateFolders(journal.ctx.deps, journal.plan, evaluated.resolved.desired);
-    const applied = store.applied(target);
-    // An earlier restore of the same archive leaves the same applied state, but the switch has removed its containers.
-    const isDeployed =
-      isResumedDeploy &&
-      evaluated.diff.changes.every(({ repair }) => repair !== 'create') &&
-      applied?.revision === commit &&
-      applied.desired.digest === evaluated.resolved.desired.digest &&
-      applied.atMs >= journal.record.startedAtMs &&
-      store.attempt(target) === null;
-    const { deploy = deployForRestore } = options;
-    const after = isDeployed ? evaluated : await deploy(journal.ctx, evaluated, 'restore', signal);
+    const after = only
+      ? await restartDeployed(journal, only, signal)
+      : await deployArchivedVersion(journal, options, isResumedDeploy);
     await dropDeployedUsers(journal);
     updateStackStatus(journal.ctx.deps, target, {
       evaluated: after,
@@ -232,16 +225,42 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       failures: 0,
     });
     await nameDroppedData(journal, after);
-    journal.report('beside its archive', await compareWithArchive(journal, after, signal));
+    if (!only) journal.report('beside its archive', await compareWithArchive(journal, after, signal));
     for (const service of store.applied(target)?.failedOneShots ?? [])
       journal.report(
         `one-shot ${service}`,
         `failed, and the stack runs without its work; see \`windlass logs ${target} ${service}\``,
       );
-    journal.report(target, 'deployed and healthy', { phase: 'deployed' });
+    journal.report(target, journal.record.brokenServices?.length ? 'deployed' : 'deployed and healthy', {
+      phase: 'deployed',
+    });
   }
   forgetPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
   await finishRestore(journal, signal);
+}
+
+async function deployArchivedVersion(
+  journal: RestoreJournal,
+  options: RestoreOptions,
+  isResumedDeploy: boolean,
+): Promise<EvaluatedStack> {
+  const { store } = journal.ctx.deps;
+  const { signal } = options;
+  const { target, commit } = journal.plan;
+  const evaluated = await evaluateForRestore(journal.ctx, target, commit);
+  await assertRestoredPins(journal.ctx, journal.plan, evaluated.resolved.desired, signal);
+  await createPrivateFolders(journal.ctx.deps, journal.plan, evaluated.resolved.desired);
+  const applied = store.applied(target);
+  // An earlier restore of the same archive leaves the same applied state, but the switch has removed its containers.
+  const isDeployed =
+    isResumedDeploy &&
+    evaluated.diff.changes.every(({ repair }) => repair !== 'create') &&
+    applied?.revision === commit &&
+    applied.desired.digest === evaluated.resolved.desired.digest &&
+    applied.atMs >= journal.record.startedAtMs &&
+    store.attempt(target) === null;
+  const { deploy = deployForRestore } = options;
+  return isDeployed ? evaluated : await deploy(journal.ctx, evaluated, 'restore', signal);
 }
 
 function prepare(journal: RestoreJournal): void {
@@ -254,6 +273,8 @@ function prepare(journal: RestoreJournal): void {
     untilMs: 0,
     service: '',
   });
+  // A partial restore deploys nothing from the archive, so the stack does not need the archive afterwards.
+  if (plan.only) return;
   // An isolated copy does not pin its archive against pruning, since its own record keeps the archive. An archive has
   // only one pin, but can have several copies at a time.
   if (!plan.made.enclosed)
@@ -272,7 +293,8 @@ async function bootStagedData(journal: RestoreJournal, signal: AbortSignal): Pro
   }
   if (journal.plan.boot.kind === 'double') {
     journal.save({ isBooting: true });
-    await runFirstBoot(journal.ctx, journal.plan, { signal, note, report: createReplayReport(journal) });
+    const bootCtx = await openCommitContext(journal.ctx, journal.plan, signal);
+    await runFirstBoot(bootCtx, journal.plan, { signal, note, report: createReplayReport(journal) });
     await removeFirstBoot(journal.ctx, journal.plan, signal);
     journal.report('first boot', 'completed and cleaned up');
   }

@@ -21,9 +21,10 @@ import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { deleteUnusedCommits } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
+import { resetOverlayRecords } from './partial/tracked-files.ts';
 import { unpinOverlayPaths } from './plan/overlay-data.ts';
 import type { RestoreJournal } from './restore-journal.ts';
-import { listProjectVolumes } from './restore-record.ts';
+import { listProjectVolumes, reinstateStack } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
@@ -58,6 +59,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     if (plan.live === null && !journal.record.switch?.undo) remarks.push(...(await endHooks()));
     await undoSwitch(journal, signal);
     unpinOverlayPaths(journal.ctx.deps, plan);
+    resetOverlayRecords(journal.ctx.deps, journal.record);
     putGeneration(state, target, before.generation);
     await rollBackSecrets(journal);
     if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);
@@ -87,7 +89,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     await removeStagedData(journal, signal);
     for (const { name } of plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
     remarks.push(...retainUndoneData(journal));
-    reinstateHold(journal);
+    reinstateStack(journal.ctx.deps, journal.record);
     deleteUnusedCommits(journal);
   } catch (error) {
     const fault = asFault(error, 'RESTORE_FAILED');
@@ -175,11 +177,4 @@ async function removeJobContainers(journal: RestoreJournal, signal: AbortSignal)
       container.mounts.some((mount) => names.has(mount.name))
     )
       await journal.ctx.deps.engine.remove(container.id, signal);
-}
-
-function reinstateHold(journal: RestoreJournal): void {
-  const { store } = journal.ctx.deps;
-  const { hold } = journal.record.before;
-  if (hold) store.putHold(journal.plan.target, hold);
-  else store.deleteHold(journal.plan.target, 'held', '');
 }

@@ -7,6 +7,7 @@ import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { openCommitContext } from './partial/deployed-commit.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
 import { removeEscapingLinks, stagePath } from './stage-paths.ts';
@@ -53,6 +54,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
   const tree = getTreeDir(settings.stateDir, target);
   for (const host of new Set([journal.ctx.deps, ...listFolderHosts(journal.ctx.deps, journal.plan)]))
     await protectSealed(host, journal.plan.made);
+  const { source } = (await openCommitContext(journal.ctx, journal.plan, signal)).deps;
   // A folder comes before the folders inside it, which staging it would remove.
   for (const folder of journal.plan.folders.toSorted((a, b) => a.to.length - b.to.length)) {
     const path = `${tree}/${folder.to}`;
@@ -69,7 +71,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
         signal,
       );
     await stagePath(journal, folder, expected, extract, signal);
-    if (!folder.isFile) await restoreSealedIn(host, journal.plan.made, folder.path, path);
+    if (!folder.isFile) await restoreSealedIn({ ...host, source }, journal.plan.made, folder.path, path);
     markStaged(path, folder.isFile ? 'file' : 'folder');
   }
   await removeEscapingLinks(journal, signal);

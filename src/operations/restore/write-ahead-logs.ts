@@ -35,6 +35,7 @@ export async function advanceRestoredLogs(journal: RestoreJournal, signal: Abort
   const resolved = await ctx.resolver.resolve(stack, snapshot, signal, { generation: { volumes: {}, folders: {} } });
   const project = await resolved.project(signal);
   for (const { service } of servers) {
+    if (plan.only && !plan.only.writers.includes(service)) continue;
     const mounts = await listStagedMounts(journal, project, service);
     if (!mounts[0]) continue;
     const node = findVolumeNode(plan, getLocationName(mounts[0].data))?.node ?? ctx.node.name;

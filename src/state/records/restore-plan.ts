@@ -106,6 +106,34 @@ export interface KeptData extends KeptPart {
   readonly name: string;
 }
 
+/** Data that a partial restore unpacks from the archive, but whose live contents stay. */
+export type StayingData = Pick<KeptData, 'kind' | 'payload' | 'path' | 'except'>;
+
+/** A volume or folder that a partial restore replaces. */
+export interface ChosenPart {
+  /** The name that selects the part in a request. */
+  readonly name: string;
+  /** The volume's name on the engine, or the absolute path that is mounted. */
+  readonly source: string;
+}
+
+/**
+ * A partial restore keeps the deployed version. The `commit` of its plan is the deployed one, and `made` declares the
+ * same version for the first boot.
+ */
+export interface PartialRestore {
+  readonly chosen: readonly ChosenPart[];
+  readonly staying: readonly StayingData[];
+  /** The services that write the chosen data. */
+  readonly writers: readonly string[];
+  /** The services that use the chosen data, or depend on one that does. */
+  readonly stopped: readonly string[];
+  /** The one-shots that run again, because the data is of another version. */
+  readonly oneShots: readonly string[];
+  /** The record that each file from git in a chosen folder gets, or null if the archived version lacks the file. */
+  readonly files: Readonly<Record<string, string | null>>;
+}
+
 /** The node that gets a volume or host folder of a Swarm stack. */
 export interface VolumeNode {
   /** For a host folder, its absolute path. */
@@ -152,13 +180,15 @@ export interface RestorePlan {
   readonly kept?: readonly KeptData[];
   /** The volumes that other stacks of the same recovery restore too, and may have created by then. */
   readonly jointVolumes?: readonly string[];
-  /** The data that is restored only in part. Present only for the temporary stack of a drill or rehearsal. */
+  /** The payloads that are unpacked only in part, for a drill, a rehearsal or a partial restore. */
   readonly parts?: readonly PartialPayload[];
   /** The vault keys to restore, with the stack's scope mapped to the target. */
   readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
   /** The secrets that keep their current values. Absent unless a secret was rotated after the backup. */
   readonly currentSecrets?: CurrentSecrets;
   readonly upgrade?: DatabaseUpgrade;
+  /** Present if only a part of the stack's data is restored. */
+  readonly only?: PartialRestore;
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
   /** What the restore or upgrade cannot bring back by itself. Absent if there is nothing. */

@@ -1,6 +1,6 @@
 // The stored progress of a restore.
 import type { Generation } from '../../core/render/variant.ts';
-import type { Hold } from '../../core/state/applied.ts';
+import type { Attempt, Hold } from '../../core/state/applied.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
 import type { DataMove, DataSwitch } from './data-switch.ts';
@@ -32,7 +32,13 @@ export interface RestoreRecord {
     readonly hold: Hold | null;
     /** The Docker volumes that the target's project already had. */
     readonly volumes: readonly string[];
+    /** The unfinished deploy that a partial restore sets aside, so that its hooks and retry limits still apply later. */
+    readonly attempt?: Attempt | null;
+    /** The records of git's files in the overlay, which a partial restore changes before its deploy. */
+    readonly overlayFiles?: Readonly<Record<string, string>>;
   };
+  /** The services that did not work before a partial restore, and that it leaves alone. They do not make it fail. */
+  readonly brokenServices?: readonly string[];
   readonly safetyArchive: string | null;
   /**
    * The data to archive again once the restore is done. Null when the safety archive holds it as it was at the switch.

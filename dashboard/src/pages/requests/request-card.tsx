@@ -112,7 +112,15 @@ function PullRequestLink({ number, url }: NonNullable<RequestReview['pullRequest
   );
 }
 
-function listArchiveFacts({ id, madeAtMs, sizeBytes, uncovered, drilledAtMs }: RequestedArchive): readonly Fact[] {
+function listArchiveFacts({
+  id,
+  madeAtMs,
+  sizeBytes,
+  uncovered,
+  only,
+  drilledAtMs,
+}: RequestedArchive): readonly Fact[] {
+  const scope = only ? `Only ${only.join(', ')}` : 'Complete';
   return [
     [
       'Archive',
@@ -124,7 +132,7 @@ function listArchiveFacts({ id, madeAtMs, sizeBytes, uncovered, drilledAtMs }: R
       </span>,
     ],
     ['Backed up', <Moment key="created" ms={madeAtMs} />],
-    ['Coverage', uncovered.length === 0 ? 'Complete' : <strong key="partial">Partial: {uncovered.join('; ')}</strong>],
+    ['Coverage', uncovered.length === 0 ? scope : <strong key="partial">Partial: {uncovered.join('; ')}</strong>],
     ['Drill', drilledAtMs === null ? 'Never passed one' : `Passed ${formatMoment(drilledAtMs)}`],
   ];
 }

@@ -169,6 +169,7 @@ export const show: Command = {
         `archive    ${read.id}`,
         `stack      ${manifest.stack}${manifest.app ? ` (app ${manifest.app.name} ${manifest.app.version})` : ''}`,
         `created    ${new Date(manifest.madeAtMs).toISOString()} by Windlass ${manifest.windlass}, ${manifest.purpose}`,
+        ...(manifest.only ? [`only       ${manifest.only.join(', ')}`] : []),
         `revision   ${manifest.revision?.commit ?? 'none'}`,
         `signed by  ${signedBy}`,
         `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,

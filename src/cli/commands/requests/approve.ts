@@ -138,7 +138,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       formatDetailRow('fleet', authority.hint.fleet),
       ...published.facts,
       'what would be lost:',
-      ...[...describeDataLoss(request), ...published.losses].map((line) => `  ${line}`),
+      ...[...new Set([...describeDataLoss(request), ...published.losses])].map((line) => `  ${line}`),
       ...signing,
       ...formatApprovals(before),
       ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),

@@ -24,6 +24,17 @@ const splitCommas = (text: string): readonly string[] =>
     .map((item) => item.trim())
     .filter((item) => item !== '');
 
+/** Splits comma-separated lists into their distinct names. */
+export const splitNames = (lists: readonly string[]): readonly string[] => [...new Set(lists.flatMap(splitCommas))];
+
+/** An empty value, as from an unset shell variable, must not turn a partial restore into a whole one. */
+function readOnly(flags: Flags): readonly string[] | undefined {
+  if (flags['only'] === undefined) return undefined;
+  const names = splitNames(listFlag(flags, 'only'));
+  if (names.length === 0) throw new UsageError('--only names nothing\n  example  --only db,./uploads');
+  return names;
+}
+
 function readPairs(flags: Flags, name: string): readonly (readonly [string, string])[] {
   return listFlag(flags, name).map((text) => {
     const [, key = '', value = ''] = /^([^=]+)=([\s\S]*)$/.exec(text) ?? [];
@@ -106,6 +117,7 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     target: textFlag(flags, 'target'),
     node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
+    only: readOnly(flags),
     ...readOverrides(flags),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });

@@ -66,7 +66,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   };
 
   const completed = await completeUpgrade(context, service, fleet ? getFetchedRef(fleet) : 'HEAD', given);
-  const { document, facts, warnings } = await pinArchive(context, service, authority.commit, completed);
+  const { document, facts, parts, warnings } = await pinArchive(context, service, authority.commit, completed);
   const pending =
     fleet &&
     (await findPendingRequest(fleet, reason === undefined ? document : { ...document, reason }, {
@@ -93,7 +93,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const approves =
     flags['approve'] === true || ((fleet !== null || route.isWatched) && !flags['no-approve'] && isAlone);
 
-  const review = { draft, signer, facts, warnings, checks: route.checks, isSufficient: approves && isAlone };
+  const review = { draft, signer, facts, parts, warnings, checks: route.checks, isSufficient: approves && isAlone };
   if (!(await reviewRequest(context, service, authority, review))) return EXIT.refused;
   if (pending) io.log(`resuming ${id}, which an earlier run signed`);
   const operation = getRequestOperation(request);

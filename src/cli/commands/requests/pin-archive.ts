@@ -28,6 +28,7 @@ import { namesStateDirectory } from '../../published.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
 import type { RequestDocument } from './build-document.ts';
+import { type ChosenParts, chooseParts } from './choose-parts.ts';
 import { warnOfSharedData } from './shared-data.ts';
 
 const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
@@ -43,11 +44,12 @@ export async function pinArchive(
   service: CloneService,
   commit: string,
   typed: RequestDocument,
-): Promise<PinnedRequest> {
+): Promise<PinnedRequest & ChosenParts> {
   const inventory = await readInventory(context, service, commit, typed['archive']);
   const pinned = await pinWithInventory(context, service, commit, typed, inventory);
   const caveats = describeKnownCaveats(pinned.document as Request, inventory?.archives ?? []);
-  return { ...pinned, warnings: [...pinned.warnings, ...caveats.map(oneLine)] };
+  const chosen = await chooseParts(context, pinned.document, inventory);
+  return { ...pinned, ...chosen, warnings: [...pinned.warnings, ...caveats.map(oneLine)] };
 }
 
 async function pinWithInventory(
@@ -207,7 +209,14 @@ async function readLocalInventory(
     // A trial on a laptop deploys the same commits, but it has no trust anchor.
     const isComplete = isOfFleet && (namesStateDirectory(context) || (await app.system.inspectHost()).fleet !== null);
     const sharedData = await app.backups.sharedData();
-    return { origin: 'the state directory', stacks: stacks.map(({ name }) => name), archives, sharedData, isComplete };
+    return {
+      origin: 'the state directory',
+      isLocal: true,
+      stacks: stacks.map(({ name }) => name),
+      archives,
+      sharedData,
+      isComplete,
+    };
   } catch (error) {
     // Signing needs no controller, so an unusable state directory must not prevent it.
     if (!(error instanceof Fault || error instanceof UsageError)) throw error;

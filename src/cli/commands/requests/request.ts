@@ -124,12 +124,18 @@ export const restore: Command = {
   path: ['request', 'restore'],
   summary: 'restore a stack from an archive, by a signed request',
   details:
-    "On a terminal on the controller's host, it offers the archives, asks once, and then signs, pushes and follows the restore to its end. Elsewhere, or with --yes, it creates a signed commit and tag, which --pr, --push or --wait publishes. The controller restores the stack once the request is approved.",
-  usage: 'STACK [--archive ID|latest] [--pr|--push|--wait]',
+    "On a terminal on the controller's host, it offers the archives and their parts, asks once, and then signs, pushes and follows the restore to its end. Elsewhere, or with --yes, it creates a signed commit and tag, which --pr, --push or --wait publishes. The controller restores the stack once the request is approved.",
+  usage: 'STACK [--archive ID|latest] [--only NAME,…] [--pr|--push|--wait]',
   example: 'windlass request restore shop --archive latest --reason "undo the broken import" --pr',
   arity: [1, 1],
   flags: {
     archive,
+    only: {
+      type: 'string',
+      multiple: true,
+      value: 'NAME,…',
+      help: "restore only these volumes, folders, or services' data; the rest and the deployed version stay",
+    },
     target,
     node,
     ...overrideFlags,

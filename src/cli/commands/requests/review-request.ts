@@ -18,6 +18,8 @@ export interface RequestReview {
   readonly signer: Signer;
   /** What the controller knows about the request's archive. */
   readonly facts: readonly string[];
+  /** What a partial restore takes back, and what it leaves. */
+  readonly parts: readonly string[];
   readonly warnings: readonly string[];
   /** Whether to ask this host's controller if the request could run. */
   readonly checks: boolean;
@@ -30,7 +32,7 @@ export async function reviewRequest(
   context: CommandContext,
   service: CloneService,
   authority: CloneAuthority,
-  { draft: { file, bytes, rules }, signer, facts, warnings, checks, isSufficient }: RequestReview,
+  { draft: { file, bytes, rules }, signer, facts, parts, warnings, checks, isSufficient }: RequestReview,
 ): Promise<boolean> {
   const { io, flags } = context;
   const warn = (line: string): string => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`;
@@ -48,7 +50,7 @@ export async function reviewRequest(
       ...content,
       ...facts,
       'what would be lost:',
-      ...describeDataLoss(request).map((line) => `  ${line}`),
+      ...[...new Set([...describeDataLoss(request), ...parts])].map((line) => `  ${line}`),
       ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
       ...signing,
       ...warnings.map(warn),

@@ -100,6 +100,21 @@ export const Restore = Type.Object(
     target: Type.Optional(StackId),
     node: Type.Optional(Name),
     archive: Archive,
+    only: Type.Optional(
+      Type.Array(
+        Type.String({
+          pattern: '^[^\\u0000-\\u001f]{1,1000}$',
+          description: 'a volume, a mounted folder such as ./data, or a service',
+        }),
+        {
+          minItems: 1,
+          maxItems: 200,
+          uniqueItems: true,
+          description:
+            'the volumes, mounted folders or services whose data is restored; all other data and the deployed version stay',
+        },
+      ),
+    ),
     ...overrides,
     replay,
     safety,
@@ -110,6 +125,18 @@ export const Restore = Type.Object(
   { ...strict, title: 'Windlass Restore', description: 'Requests the restore of a stack from an archive.' },
 );
 export type Restore = Static<typeof Restore>;
+
+/** The keys that choose a version or a destination. A partial restore keeps both, so it takes none of them. */
+export const WHOLE_RESTORE_KEYS = [
+  'target',
+  'node',
+  'vars',
+  'ports',
+  'integrate',
+  'skipIntegration',
+  'images',
+  'then',
+] as const;
 
 export const Recover = Type.Object(
   {

@@ -9,6 +9,7 @@ import {
   REQUEST_KINDS,
   type Request,
   type RequestKind,
+  WHOLE_RESTORE_KEYS,
 } from '../../spec/kinds/request.ts';
 import { didYouMean, formatNameList } from '../../spec/suggest.ts';
 import { checkText } from '../../spec/validate/check-document.ts';
@@ -164,6 +165,14 @@ function checkTargets(request: Request, addError: AddError): void {
       return;
     }
     case 'Restore':
+      for (const key of WHOLE_RESTORE_KEYS)
+        if (request.only && request[key] !== undefined)
+          addError(
+            [key],
+            `\`${key}\` cannot be combined with \`only\``,
+            'a partial restore keeps the deployed stack and its version; remove one of the two',
+          );
+      return;
     case 'Purge':
     case 'Upgrade':
       return;

@@ -20,6 +20,8 @@ export interface CaptureInput {
    * and a failed first deploy may not have created it.
    */
   readonly skipsMissing: boolean;
+  /** False for a volume name or path that the safety archive of a partial restore leaves out. */
+  readonly isChosen: (source: string) => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -52,6 +54,9 @@ export interface DataLocation {
 export const CAPTURED: Verdict = { status: 'captured', reason: 'archived', detail: 'in the archive' };
 
 export const excluded = (reason: string, detail: string): Verdict => ({ status: 'excluded', reason, detail });
+
+export const unchosen = (location: BackupDataSource): Verdict =>
+  excluded('stays', `the restore does not replace ${formatSourceGlob(location)}`);
 
 /**
  * Builds the verdict for data that the backup misses. Its help tells the user to include the data, as `inclusion`

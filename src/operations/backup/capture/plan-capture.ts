@@ -12,6 +12,7 @@ import { type BackupConfig, hasDumpJobs } from '../../../core/spec/kinds/backup.
 import { listStackServices } from '../../../core/swarm/stack-objects.ts';
 import type { Payloads } from '../../../ports/payloads.ts';
 import { findInInventory } from '../../../state/inventory.ts';
+import type { ChosenPart } from '../../../state/records/restore-plan.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import { findUnrecordedUpgrade } from '../../databases/version-change.ts';
@@ -23,7 +24,14 @@ import { getStacksDir } from '../../stack-paths.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import { loadBackupSubject } from '../recorded-subject.ts';
 import { openSwarmBackup } from '../swarm/backup-context.ts';
-import { type BackupSource, type CaptureInput, type DataLocation, excluded, leaveUncovered } from './data-location.ts';
+import {
+  type BackupSource,
+  type CaptureInput,
+  type DataLocation,
+  excluded,
+  leaveUncovered,
+  unchosen,
+} from './data-location.ts';
 import { type LiveMount, listLiveMounts, listWriters } from './live-mounts.ts';
 import { type RebuiltFolder, withRebuiltFolders } from './rebuilt-folders.ts';
 import { selectPaths } from './select-paths.ts';
@@ -39,6 +47,8 @@ export interface CapturePlan {
   readonly notCaptured: readonly string[];
   /** Everything that is mounted, whether it is captured or not. */
   readonly locations: readonly DataLocation[];
+  /** For the safety archive of a partial restore, the chosen parts that exist and can be read. */
+  readonly only: readonly ChosenPart[] | undefined;
   /** Null without `dump` and `restore` jobs. */
   readonly jobs: DumpJobPlan<DataLocation> | null;
   /**
@@ -54,8 +64,7 @@ export async function planCapture(
   settings: BackupConfig,
   purpose: 'backup' | 'safety',
   signal: AbortSignal,
-  /** The volume names and paths that a move does not take along. */
-  skipped: readonly string[] = [],
+  { skipped = [], only }: Pick<NextBackupOptions, 'skipped' | 'only'> = {},
 ): Promise<CapturePlan> {
   const { desired } = subject.resolved;
   const model = await subject.resolved.project(signal);
@@ -72,11 +81,16 @@ export async function planCapture(
     purpose === 'safety' ||
     ctx.deps.store.applied(subject.stack.name) === null ||
     findUnrecordedUpgrade(ctx.deps, subject.stack.name) !== null;
-  const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, skipsMissing, signal };
+  const isChosen = (source: string): boolean => only?.some((part) => part.source === source) ?? true;
+  const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, skipsMissing, isChosen, signal };
   const inTasks = desired.swarm ? await listStackTaskData(ctx, desired.project, signal) : [];
   const select = async (from: CaptureInput) => {
     const { locations: inVolumes, volumes } = await selectVolumes(from);
-    const selected = [...inVolumes, ...inTasks.map((use) => selectTaskVolume(from, use)), ...(await selectPaths(from))];
+    const ofVolumes = [...inVolumes, ...inTasks.map((use) => selectTaskVolume(from, use))];
+    const selected = [
+      ...ofVolumes.map((data) => (isChosen(data.source) ? data : leaveUnchosen(data))),
+      ...(await selectPaths(from)),
+    ];
     return { volumes, locations: selected.map((data) => (skipped.includes(data.source) ? leaveInPlace(data) : data)) };
   };
   const first = await select(input);
@@ -115,6 +129,9 @@ export async function planCapture(
       notCaptured: [...new Set(notCaptured)],
       locations: all,
       jobs,
+      only: only?.filter(({ source }) =>
+        all.some((data) => data.source === source && data.verdict?.status === 'captured'),
+      ),
       withRebuilt: (folders) => describe(withRebuiltFolders(all, folders)),
     };
   };
@@ -149,13 +166,21 @@ async function listStackTaskData(ctx: OperationContext, project: string, signal:
   return listTaskData(ctx, swarm, project, listStackServices(swarm, project), signal);
 }
 
+const leaveUnchosen = ({ capture: _capture, ...data }: DataLocation): DataLocation => ({
+  ...data,
+  verdict: data.verdict && unchosen(data.location),
+});
+
 const leaveInPlace = ({ capture: _capture, ...data }: DataLocation): DataLocation =>
   data.verdict?.status === 'captured' ? { ...data, verdict: excluded('stays', `${data.source} is not moved`) } : data;
 
 export interface NextBackupOptions {
   readonly purpose: 'backup' | 'safety';
   readonly isCold?: boolean;
+  /** The volume names and paths that a move does not take along. */
   readonly skipped?: readonly string[] | undefined;
+  /** Limits the backup to the data that a partial restore replaces. */
+  readonly only?: readonly ChosenPart[] | undefined;
   /** Backup settings to plan with in place of those in git. */
   readonly proposed?: BackupConfig;
 }
@@ -175,7 +200,7 @@ export interface NextBackup {
 export async function planNextBackup(
   parent: OperationContext,
   stack: string,
-  { purpose, isCold, skipped, proposed }: NextBackupOptions,
+  { purpose, isCold, skipped, only, proposed }: NextBackupOptions,
   signal: AbortSignal,
 ): Promise<NextBackup> {
   const ctx = parent.forStack(stack);
@@ -185,7 +210,7 @@ export async function planNextBackup(
   const { desired } = subject.resolved;
   const dataCtx = desired.swarm ? (await openSwarmBackup(ctx, desired, signal)).ctx : ctx;
   const settings = proposed ? { volumes: {}, ...proposed } : await resolveBackupSettings(ctx, subject.stack, isCold);
-  const capture = await planCapture(dataCtx, subject, settings, purpose, signal, skipped);
+  const capture = await planCapture(dataCtx, subject, settings, purpose, signal, { skipped, only });
   return { capture, settings, payloads: dataCtx.deps.payloads ?? null, subject, dataCtx };
 }
 

@@ -26,6 +26,7 @@ import {
   escapeTarGlob,
   excluded,
   leaveUncovered,
+  unchosen,
 } from './data-location.ts';
 import { findHostPathObstacle, getNodePaths, resolveRealPath } from './host-roots.ts';
 import { cleanPath, type LiveMount, listLiveMounts, listServices, listWriters } from './live-mounts.ts';
@@ -144,6 +145,7 @@ async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPat
   const { deps } = input;
   const { hostPath, location } = mounted;
   if ((await (await getNodePaths(deps)).stat(hostPath).catch(() => null))?.kind === 'other') return { verdict: null };
+  if (!input.isChosen(hostPath)) return { verdict: unchosen(location) };
   // A cold backup, which uses no dumps, ignores `volumes.exclude` for the stack's own data, but not for host paths.
   const optOuts = location.kind === 'host' ? input.optOuts : (input.settings.volumes?.exclude ?? []);
   if (matchesAnyGlob(optOuts, location))
@@ -206,7 +208,7 @@ async function inspectPath(input: CaptureInput, mounted: MountedPath): Promise<P
 
 /** Returns why the backup does not read the path, or null if it does. */
 function findOmission(
-  { subject, settings, optOuts, skipsMissing }: CaptureInput,
+  { subject, settings, optOuts, skipsMissing, isChosen }: CaptureInput,
   { hostPath, path, location, mounts }: MountedPath,
   { exists, isFile, isOnHost, isListed, tracked }: PathFacts,
 ): Decision | null {
@@ -214,6 +216,7 @@ function findOmission(
     tracked?.isSealed === true || (!isOnHost && subject.resolved.hostFiles.some((file) => file.path === hostPath));
   if (isSealed) return { verdict: { status: 'captured', reason: 'encrypted', detail: 'in the archive, encrypted' } };
   if (tracked && !mounts.some((mount) => mount.isWritable)) return { verdict: null };
+  if (!isChosen(hostPath)) return { verdict: unchosen(location) };
   const isExcluded =
     isOnHost || location.kind === 'host' ? matchesAnyGlob(optOuts, location) : !isIncludedInBackup(settings, location);
   if (isExcluded) return { verdict: excluded('excluded', `${location.kind} ${location.name} is excluded`) };

@@ -48,7 +48,7 @@ export async function planArchive(
   waits: StoreWaits,
 ): Promise<ArchivePlan> {
   const { subject, isCold } = order;
-  const { signal, skipped, purpose = 'backup', note = () => {} } = order.options;
+  const { signal, purpose = 'backup', note = () => {} } = order.options;
   const { stack } = subject;
   const { desired } = subject.resolved;
   const swarm = desired.swarm ? await openSwarmBackup(nodeCtx, desired, signal) : null;
@@ -58,7 +58,7 @@ export async function planArchive(
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   recordRetention(ctx.deps, stack.name, settings);
   const hostFiles = await waits.waitFor(sealOrRecallHostFiles(ctx.deps, subject, signal));
-  const capture = await planCapture(ctx, subject, settings, purpose, signal, skipped);
+  const capture = await planCapture(ctx, subject, settings, purpose, signal, order.options);
   const hasOwnJobs = !isCold && hasDumpJobs(stack.backup);
   if (capture.jobs?.problem) {
     const message = `${capture.jobs.problem.summary}: ${capture.jobs.problem.help}`;

@@ -1,8 +1,10 @@
 // Dumps the declared databases, and works out which files are left to read.
+
 import type { Database } from '../../../core/databases/recipe.ts';
 import type { SealedFile } from '../../archive/sealed-files.ts';
 import type { BackupSource } from '../capture/data-location.ts';
 import { excludeSealedFiles } from '../capture/exclude-sealed.ts';
+import { listWriters } from '../capture/live-mounts.ts';
 import type { CapturePlan } from '../capture/plan-capture.ts';
 import { type Dumps, dumpDatabases } from '../dump-databases.ts';
 import { BackupProofs } from '../dump-proofs.ts';
@@ -29,9 +31,14 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
   const { move, isNested = false, untilMs, onTransfer } = plan.options;
   const { signal } = plan.waits;
   const { services } = subject.resolved.desired;
+  const isInScope = (service: string): boolean =>
+    !plan.options.only ||
+    plan.capture.locations.some(
+      ({ verdict, mounts }) => verdict?.status === 'captured' && listWriters(mounts).includes(service),
+    );
   // A move needs no dumps: it stops the servers, so their files are consistent.
   const databases = settings.databases.filter(
-    ({ service }) => move === undefined && services.some(({ name }) => name === service),
+    ({ service }) => move === undefined && services.some(({ name }) => name === service) && isInScope(service),
   );
   const proofs = new BackupProofs(ctx, subject.resolved, { signal, note, onStep, isNested, untilMs });
   const dumps = await dumpDatabases(ctx, databases, {

@@ -7,6 +7,7 @@ import { isSameDefinition } from '../../../core/render/desired-digest.ts';
 import type { Health, HealthProblem } from '../../../core/status/health.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
+import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { formatHealthCheck } from '../../runtime/health-check-output.ts';
@@ -48,6 +49,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const runtime = run.ctx.runtimeFor(planned.stack);
       const assessHealth = runtime.watchHealth(listUntouchedFailures(run, payload.stack));
+      const { brokenServices = [] } = findUnfinishedRestore(run.deps, payload.stack) ?? {};
       const timeoutMs =
         getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
       let deadline = clock.nowMs() + timeoutMs;
@@ -66,7 +68,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         isCurrent = false;
         confirmStorage(run.deps, evaluated);
         if (await runtime.continueRollout?.(evaluated, ctx)) continue;
-        const health = assessHealth(evaluated);
+        const health = ignoreServices(assessHealth(evaluated), brokenServices);
         const now = clock.nowMs();
         if (health.state === 'failed' && (await excuseFailedOneShots(run.ctx, evaluated, health.problems, ctx)))
           continue;
@@ -95,6 +97,13 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
     },
     verify: () => {},
   };
+}
+
+/** The failure may be that of an ignored service, so the other services get until the timeout to become healthy. */
+function ignoreServices(health: Health, ignored: readonly string[]): Health {
+  const problems = health.problems.filter(({ service }) => !ignored.includes(service));
+  if (problems.length === health.problems.length) return health;
+  return { ...health, problems, state: problems.length === 0 ? 'healthy' : 'waiting' };
 }
 
 /**

@@ -25,7 +25,7 @@ export const isPathPayload = ({ kind, file }: PayloadRecord): boolean =>
   kind === 'bind' || kind === 'host' || (kind === 'file' && file !== undefined);
 
 /** Returns the path that represents the payload within the stack's tree, its folder of files in the state directory. */
-export const toTreePath = ({ kind, name }: PayloadRecord): string =>
+export const toTreePath = ({ kind, name }: Pick<PayloadRecord, 'kind' | 'name'>): string =>
   kind === 'host' ? archivedHostPath(name) : stripGenerationPrefix(name);
 
 export function findFolderPayload({ payloads }: Manifest, { kind, payload }: StagedFolder): PayloadRecord {

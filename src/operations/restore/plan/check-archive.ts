@@ -1,6 +1,6 @@
 // Checks that an archive is intact, and that it can be restored into its target.
 
-import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
@@ -8,6 +8,7 @@ import type { RestorePlan, RestoreRequest } from '../../../state/records/restore
 import { assertRestorableEntries } from '../../archive/check-entries.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { findDamage, markAffectedArchives } from '../../archive/verification-records.ts';
+import { verifyForRestore } from '../../archive/verify-for-restore.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -27,17 +28,34 @@ export function assertMatchingArchive({ store }: Dependencies, request: RestoreR
     );
 }
 
+/** The safety archive of a partial restore would bring a stack up with most of its data missing. */
+export function assertWholeArchive({ id, manifest: { stack, only } }: ParsedArchive): void {
+  if (only === undefined) return;
+  const help =
+    only.length === 0
+      ? 'choose another archive'
+      : `restore it in place with --only ${only.join(',')}, or read it with \`windlass backups extract\``;
+  throw new Fault(
+    'USAGE',
+    `archive ${id.slice(0, 12)} holds only what a partial restore of ${stack} replaced: ${help}`,
+    { data: { archive: id } },
+  );
+}
+
 /** Returns whether every digest was verified. Throws ARCHIVE_DAMAGED, and records which archives share the damage. */
-export async function verifyBlobs(deps: Dependencies, id: string, signal: AbortSignal): Promise<boolean> {
-  const { state } = deps;
+export async function verifyBlobs(deps: Dependencies, archive: ParsedArchive, signal: AbortSignal): Promise<boolean> {
+  const { state, clock } = deps;
+  const { id } = archive;
   const { archives } = requireArchiveTools(deps);
   const isDamaged = findDamage(state, id) !== null;
   const readsData = !deps.settings.plansQuickly || isDamaged;
-  const verified = readsData ? await archives.store.verify(id, signal, isDamaged ? 'full' : 'quick') : null;
+  const verified = readsData
+    ? await verifyForRestore(clock, archives.store, archive, isDamaged ? 'full' : 'quick', signal)
+    : null;
   if (verified && verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
     // Report the damage even if the other affected archives cannot be marked.
-    const markingError = await markAffectedArchives(state, primary, id, verified.wrong, deps.clock.nowMs()).then(
+    const markingError = await markAffectedArchives(state, primary, id, verified.wrong, clock.nowMs()).then(
       () => '',
       (error: unknown) =>
         `; could not check which other archives are affected: ${asFault(error, 'ARCHIVE_FAILED').message}`,

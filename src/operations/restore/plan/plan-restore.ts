@@ -34,6 +34,7 @@ import {
   assertArchivedLayout,
   assertMatchingArchive,
   assertStageable,
+  assertWholeArchive,
   rejectUnlistedVolumes,
   verifyBlobs,
 } from './check-archive.ts';
@@ -130,6 +131,7 @@ async function checkArchive(
   const archive = await readArchive(requireArchiveTools(nodeCtx.deps).archives, request.archive);
   const { manifest } = archive;
   assertMatchingArchive(nodeCtx.deps, request, manifest);
+  assertWholeArchive(archive);
   const placement = manifest.runtime === 'swarm' ? await planRestorePlacement(nodeCtx, manifest, target, signal) : null;
   const placed = { target, ...(placement && { volumeNodes: placement.volumeNodes }) };
   const ctx = openRestoreContext(nodeCtx, placed);
@@ -152,7 +154,7 @@ async function checkArchive(
   const backup = safety ? await checkBackup(nodeCtx, target, { purpose: 'safety', earlier: manifest }, signal) : null;
   const earlyNeeds = [...stagingNeeds, ...(backup?.needs ?? [])];
   assertSpace(earlyNeeds);
-  const isVerified = await verifyBlobs(deps, archive.id, signal);
+  const isVerified = await verifyBlobs(deps, archive, signal);
   await assertStageable(nodeCtx, manifest, placed, signal);
   return { request, archive, signal, nodeCtx, ctx, placement, placed, parts, backup, earlyNeeds, isVerified };
 }

@@ -156,8 +156,15 @@ function resolveIntegrations(
   return edges;
 }
 
-async function collectStackFiles(
-  { manifest, derived, live, archives, signal, ctx }: SyntheticStackInput,
+export async function collectStackFiles(
+  {
+    manifest,
+    derived,
+    live,
+    archives,
+    signal,
+    ctx,
+  }: Pick<SyntheticStackInput, 'manifest' | 'derived' | 'live' | 'archives' | 'signal' | 'ctx'>,
   declared: LoadedStack | null,
   isApp: boolean,
 ): Promise<readonly SyntheticFile[]> {

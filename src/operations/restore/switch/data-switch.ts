@@ -17,6 +17,7 @@ import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { reportLostMetadata } from '../lost-metadata.ts';
+import { selectFileRecords } from '../partial/tracked-files.ts';
 import { assertSpace } from '../plan/free-space.ts';
 import { explainKeptData } from '../plan/other-owners.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
@@ -63,17 +64,21 @@ export async function switchData(journal: RestoreJournal, signal: AbortSignal): 
   await runMoves(journal, 'moves', signal);
   await assertUnused(journal, signal);
   const { ctx, plan } = journal;
-  const archive = plan.upgrade ? null : await readArchive(requireArchiveTools(ctx.deps).archives, plan.archive);
-  putFileRecords(
-    journal,
-    archive
-      ? await listDeletedFiles(ctx.deps, plan, archive.manifest, (path) => isSwitched(journal, targets, path))
-      : {},
-  );
+  putFileRecords(journal, await listRestoredRecords(journal));
   resetPins(ctx.deps, plan, targets);
   await removeOwnUsers(journal, signal);
   limitLock(journal, () => true);
   return getSwitch(journal);
+}
+
+/** Returns the records that the tracked files in the switched folders get. */
+async function listRestoredRecords(journal: RestoreJournal): Promise<Written> {
+  const { ctx, plan } = journal;
+  const isReplaced = (path: string): boolean => isSwitched(journal, getSwitch(journal).targets, path);
+  if (plan.upgrade) return {};
+  if (plan.only) return selectFileRecords(plan.only, isReplaced);
+  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, plan.archive);
+  return listDeletedFiles(ctx.deps, plan, manifest, isReplaced);
 }
 
 async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
@@ -285,8 +290,14 @@ export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal
     .filter(({ project, desired }) => projects.has(project) || declaresData(reach, desired))
     .map(({ stack }) => stack);
   await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents, locations }, signal);
+  // A partial restore also stops the clients of a restored server, which may cache its data or migrate it as they start.
+  const isClient = (container: ObservedContainer): boolean =>
+    container.project === getProjectName(plan.target) &&
+    plan.only?.stopped.includes(container.service) === true &&
+    !container.oneOff &&
+    isActiveContainer(container);
   for (let round = 1; ; round++) {
-    const users = await listDataUsers(ctx, reach);
+    const users = await listDataUsers(ctx, reach, isClient);
     const known = getSwitch(journal).users;
     // A rollback must not start the containers of the restored version on the previous data.
     const isRestoredVersion = ({ project }: DataUser): boolean =>

@@ -75,11 +75,17 @@ export const declaresData = (reach: DataReach, { services }: Desired): boolean =
   );
 
 /** Lists the containers that use the data, in creation order, which puts each after those that it depends on. */
-export async function listDataUsers(ctx: OperationContext, reach: DataReach): Promise<readonly ObservedContainer[]> {
+export async function listDataUsers(
+  ctx: OperationContext,
+  reach: DataReach,
+  usesIndirectly: (container: ObservedContainer) => boolean = () => false,
+): Promise<readonly ObservedContainer[]> {
   const { stateDir } = ctx.deps.settings;
   const { containers } = (await ctx.observer.observe('all')).observed;
   const users = new Set(
-    containers.filter((container) => mountsData(reach, container) && !isController(stateDir, container)),
+    containers.filter(
+      (container) => (mountsData(reach, container) || usesIndirectly(container)) && !isController(stateDir, container),
+    ),
   );
   // A container that joined a user's namespace must restart with it. The loop also visits the entries that it adds.
   for (const user of users)

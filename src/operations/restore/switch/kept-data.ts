@@ -1,8 +1,8 @@
 // Selects the parts of a volume or folder that keep their live contents in a restore, because they are another stack's
-// data.
+// data, or because a partial restore has not chosen them.
 import { Fault } from '../../../core/fault.ts';
 import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
-import type { KeptData, RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { KeptData, RestorePlan, StayingData } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getFolderHost } from '../swarm/folder-nodes.ts';
@@ -32,6 +32,10 @@ export async function listKeptData(
   }
   return kept;
 }
+
+/** Lists the parts of a volume or folder that a partial restore has not chosen. They stay even if they are empty. */
+export const listUnchosenData = ({ only }: RestorePlan, kind: string, name: string): readonly StayingData[] =>
+  only?.staying.filter((part) => part.kind === kind && part.payload === name) ?? [];
 
 export async function mayHoldData(deps: Dependencies, location: DataLocation, signal: AbortSignal): Promise<boolean> {
   const { payloads } = requireArchiveTools(deps);

@@ -14,7 +14,13 @@ import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts
 import type { NewVolume } from '../../../ports/payloads.ts';
 import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
 import type { SparedData, SwitchTarget } from '../../../state/records/data-switch.ts';
-import type { KeptData, RestorePlan, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
+import type {
+  KeptData,
+  RestorePlan,
+  StagedFolder,
+  StagedVolume,
+  StayingData,
+} from '../../../state/records/restore-plan.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { escapeTarGlob } from '../../backup/capture/data-location.ts';
@@ -25,7 +31,7 @@ import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
 import { getFolderHost } from '../swarm/folder-nodes.ts';
 import { isExcludedPath, listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
-import { listKeptData, toInnerLocation } from './kept-data.ts';
+import { listKeptData, listUnchosenData, toInnerLocation } from './kept-data.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
 export interface SwitchPlan {
@@ -77,7 +83,7 @@ export async function listSwitchTargets(
   const stack = snapshot.fleet.stacks.get(plan.target);
   if (!stack) throw new Error(`the commit of the restore does not declare ${plan.target}`);
   const resolved = await ctx.resolver.resolve(stack, snapshot, signal, {
-    generation: { volumes: {}, folders: staged.folders },
+    generation: { volumes: {}, folders: plan.only ? { ...before?.folders } : staged.folders },
   });
   const model = await resolved.project(signal);
   const targets: SwitchTarget[] = [];
@@ -98,7 +104,8 @@ export async function listSwitchTargets(
     } as const;
     const foreign = await listKeptData(deps, plan, { kind: 'volume', name: volume.payload }, live, signal);
     kept.push(...foreign);
-    if (foreign.some(({ path }) => path === '')) {
+    const unchosen = listUnchosenData(plan, volume.anonymous ? 'anonymous' : 'volume', volume.payload ?? volume.key);
+    if ([...foreign, ...unchosen].some(({ path }) => path === '')) {
       spared.push({ live, staged: { kind: 'volume', name: volume.name } });
       resetEntry(volumes, volume.key, before?.volumes);
       resetEntry(declared, volume.key, before?.declared);
@@ -142,10 +149,19 @@ export async function listSwitchTargets(
     const foreign = await listKeptData(deps, plan, { kind: folder.kind ?? 'bind', name: folder.payload }, live, signal);
     kept.push(...foreign);
     const globs = listFolderExclusions(exclusions, folder);
-    if (foreign.some(({ path }) => path === '')) {
+    const unchosen = listUnchosenData(plan, folder.kind ?? 'bind', folder.payload);
+    const staying = [...foreign, ...unchosen];
+    if (unchosen.some(({ path, except }) => path !== '' || except.length > 0))
+      await assertDivisible(
+        deps,
+        live,
+        mounts.some((mount) => before?.folders[mount] !== undefined),
+        signal,
+      );
+    if (staying.some(({ path }) => path === '')) {
       spared.push({ live, staged: copy });
       for (const mount of mounts) resetEntry(folders, mount, before?.folders);
-      targets.push(...(await listOwnParts(deps, plan, folder, { live, staged: copy }, foreign, globs)));
+      targets.push(...(await listOwnParts(deps, plan, folder, { live, staged: copy }, staying, globs)));
       continue;
     }
     const relocated = before?.folders[folder.path];
@@ -159,7 +175,7 @@ export async function listSwitchTargets(
     }
     for (const mount of mounts) delete folders[mount];
     // A mount inside the folder that has no payload, such as an excluded media library, keeps its current data.
-    const keeps: { path: string }[] = [...foreign];
+    const keeps: { path: string }[] = [...staying];
     for (const { path, isReadOnly } of otherMounts) {
       if (!isStrictlyWithin(path, folder.path) || Object.hasOwn(folder.inner ?? {}, path)) continue;
       const inner = path.slice(folder.path.length + 1);
@@ -193,13 +209,28 @@ function resetEntry<T>(entries: Record<string, T>, key: string, before: Readonly
   else delete entries[key];
 }
 
-/** Lists the mounts that only the restored stack writes, inside a folder that is otherwise another stack's. */
+/** Only a folder that is switched in its declared place can get some of its mounts back and keep the others. */
+async function assertDivisible(
+  deps: Dependencies,
+  live: Exclude<DataLocation, { kind: 'volume' }>,
+  isRelocated: boolean,
+  signal: AbortSignal,
+): Promise<void> {
+  const obstacle = isRelocated ? 'an earlier restore has moved it' : await findFolderObstacle(deps, live, signal);
+  if (obstacle !== null)
+    throw new Fault(
+      'PAYLOAD_NO_WAY',
+      `cannot restore only a part of ${live.path}: ${obstacle}; name that folder and all mounts inside it`,
+    );
+}
+
+/** Lists the mounts that are restored inside a folder that otherwise stays. */
 async function listOwnParts(
   deps: Dependencies,
   plan: RestorePlan,
   folder: StagedFolder,
   { live, staged }: SparedData,
-  foreign: readonly KeptData[],
+  staying: readonly StayingData[],
   globs: readonly string[],
 ): Promise<readonly SwitchTarget[]> {
   const [liveFolder, stagedFolder] = [getLocationName(live), getLocationName(staged)];
@@ -207,18 +238,23 @@ async function listOwnParts(
   const own = [...new Set(Object.values(folder.inner ?? {}))].filter(
     (path) =>
       !isExcludedPath(globs, path) &&
-      foreign.every((part) => (part.path !== '' && !isWithin(path, part.path)) || part.except.includes(path)),
+      staying.every((part) => (part.path !== '' && !isWithin(path, part.path)) || part.except.includes(path)),
   );
+  // The operator's own env and secret files stay as they are.
+  const hostFiles = plan.made.files
+    .filter(({ path, sealed }) => plan.only && sealed && isStrictlyWithin(path, folder.path))
+    .map(({ path }) => ({ path: path.slice(folder.path.length + 1) }));
   const targets: SwitchTarget[] = [];
   for (const { path } of listOutermost(own.map((path) => ({ path })))) {
     const kind = (await paths.stat(`${liveFolder}/${path}`))?.kind === 'file' ? 'file' : 'folder';
+    const inner = listOutermost([...staying, ...hostFiles].filter((part) => isStrictlyWithin(part.path, path)));
     const prefix = `${escapeTarGlob(path)}/`;
     const excluded = globs.flatMap((glob) => (glob.startsWith(prefix) ? glob.slice(prefix.length) : []));
     targets.push({
       live: toInnerLocation(liveFolder, path, kind),
       staged: toInnerLocation(stagedFolder, path, kind),
       retained: retainedPath(deps, plan, `${folder.to}/${path}`, kind),
-      keeps: foreign.flatMap((part) => (isStrictlyWithin(part.path, path) ? part.path.slice(path.length + 1) : [])),
+      keeps: [...new Set(inner.map((part) => part.path.slice(path.length + 1)))],
       ...(excluded.length > 0 && { excluded }),
     });
   }
