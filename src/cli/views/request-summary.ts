@@ -38,6 +38,7 @@ export function formatSummary(io: Painter, summary: RequestSummary, nowMs: numbe
     ['approved', summary.approvedBy.join(', ')],
     ['missing', missing > 0 ? `${missing}, of ${mayStillSign.join(', ')}` : ''],
     ...listDiscardRows(summary),
+    ...(summary.storage ?? []).map((line): Row => ['storage', line]),
     ...summary.warnings.map((warning): Row => ['warning', warning]),
     ...summary.items.map(({ item, state }): Row => ['item', `${formatItemName(item)}: ${state}`]),
     ...(summary.snapshot?.history ?? []).map(

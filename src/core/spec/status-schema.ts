@@ -80,6 +80,7 @@ const Request = Type.Object({
       Type.Object({ kind: Text, name: Text, stack: Text, sizeBytesAtMost: nullable(Amount), sinceMs: nullable(Time) }),
     ),
   ),
+  storage: Type.Optional(Texts),
   warnings: Texts,
   items: Type.Array(Type.Object({ item: Text, state: Text })),
   snapshot: nullable(
