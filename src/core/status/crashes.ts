@@ -5,12 +5,12 @@ export interface Crash {
   /** The container's ID, or the slot of a Swarm service. */
   readonly instance: string;
   readonly atMs: number;
-  /** Null if a Swarm task failed before it had a container. */
+  /** Null if a Swarm task failed before it had a container, or if nobody saw the exit. */
   readonly exitCode: number | null;
   readonly oomKilled?: true;
 }
 
-const LOOP_CRASHES = 3;
+export const LOOP_CRASHES = 3;
 export const LOOP_WINDOW_MS = 15 * 60_000;
 const MIN_QUIET_MS = 30_000;
 /** How long a crash is remembered. This is longer than the time for which its heal counts towards persistent drift. */

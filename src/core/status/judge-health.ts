@@ -1,6 +1,7 @@
 // Compares what runs with the last deployed version, and decides whether the stack has an outage. Newer commits in git
 // play no part.
 
+import { listProjectContainers } from '../diff/containers.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import type { Applied } from '../state/applied.ts';
 import type { Reason } from './condition.ts';
@@ -9,6 +10,7 @@ import type { HealthSummary } from './outcome.ts';
 import { findProbationEnd } from './probation.ts';
 import { listServiceProblems, type ServiceProblem } from './service-problems.ts';
 import { isStoppedDeliberately } from './stop-grace.ts';
+import { listUnwatchedCrashes, type Restarts, trackRestarts } from './unwatched-crashes.ts';
 
 /**
  * The stored history of a stack's health, which one look at the engine cannot tell. A stack that has been well since
@@ -17,6 +19,7 @@ import { isStoppedDeliberately } from './stop-grace.ts';
 export interface HealthRecord {
   /** The recent crashes of its containers, oldest first. */
   readonly crashes?: readonly Crash[] | undefined;
+  readonly restarts?: Restarts | undefined;
   /** The services that an unfinished deploy has changed, until they have been well for a while after it failed. */
   readonly unproven?: Readonly<Record<string, Unproven>> | undefined;
   /** The replica counts that an unfinished deploy or `stack scale` has lowered. */
@@ -64,6 +67,8 @@ export interface HealthFacts {
   readonly index: ObservedIndex;
   readonly record: HealthRecord;
   readonly nowMs: number;
+  /** Since when a controller has been counting crashes. It is infinite if none runs. */
+  readonly readWatchStart: () => number;
   /** How long a service may take to start. */
   readonly timeoutMs: number;
   readonly isDeploying: boolean;
@@ -85,7 +90,9 @@ const FAILURE_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotFa
 export function judgeHealth(facts: HealthFacts): Verdict {
   const { index, record, nowMs, isDeploying } = facts;
   const applied = withReplicas(facts.applied, record.replicas);
-  const problems = listServiceProblems(applied, index, record.crashes ?? [], nowMs);
+  const restarts = trackRestarts(applied, index, record.restarts);
+  const estimated = restarts ? listUnwatchedCrashes(applied, restarts, facts.readWatchStart()) : [];
+  const problems = listServiceProblems(applied, index, record.crashes ?? [], nowMs, estimated);
   const intended = selectWithDependents(applied, problems, facts.isIntended);
   const unintended = problems.filter((problem) => !intended.includes(problem));
   // Problems that an unfinished deploy has caused are no outage, because the deploy reports them itself.
@@ -113,12 +120,14 @@ export function judgeHealth(facts: HealthFacts): Verdict {
       return { state: 'failed', reason: isCrashLoop ? 'CrashLoop' : failure, detail: describe(failed) };
     if (intended.some(isDown))
       return { state: 'failed', reason: 'Stopped', detail: `stopped on purpose: ${describe(intended)}` };
-    return { state: problems.length > 0 ? 'waiting' : 'healthy', detail: describe(problems) };
+    if (problems.length > 0) return { state: 'waiting', detail: describe(problems) };
+    return judgeUnproven(facts, new Map(unproven));
   };
   return {
     health: summarize(),
     record: {
       ...record,
+      restarts,
       unproven: unproven.length > 0 ? Object.fromEntries(unproven) : undefined,
       startingSinceMs,
       isOnProbation: isOnProbation || undefined,
@@ -131,6 +140,20 @@ export function judgeHealth(facts: HealthFacts): Verdict {
       unproven.some(([, { wellSinceMs }]) => wellSinceMs !== undefined) ||
       problems.some(({ state }) => state === 'starting' || state === 'looping'),
   };
+}
+
+/** Judges a stack whose services are all up. One that has crashed in an unfinished deploy may be between two crashes. */
+function judgeUnproven(
+  { applied, index, failure, isDeploying }: HealthFacts,
+  unproven: ReadonlyMap<string, Unproven>,
+): HealthSummary {
+  const crashed = listProjectContainers(index, applied.project).find(({ service, detail }) => {
+    const sinceMs = unproven.get(service)?.sinceMs;
+    return sinceMs !== undefined && detail?.restartCount && Date.parse(detail.startedAt) >= sinceMs;
+  });
+  if (!crashed || !(isDeploying || failure === 'CrashLoop')) return { state: 'healthy', detail: '' };
+  const detail = `service ${crashed.service} has crashed, and has not stayed up for long since`;
+  return isDeploying ? { state: 'waiting', detail } : { state: 'failed', reason: 'CrashLoop', detail };
 }
 
 const isDown = ({ state }: ServiceProblem): boolean => state === 'down' || state === 'looping';

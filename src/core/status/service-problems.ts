@@ -27,17 +27,18 @@ export interface ServiceProblem {
   readonly container?: ObservedContainer;
 }
 
-/** `crashes` are those of the stack's containers. Swarm keeps its own history of tasks. */
+/** `crashes` are those of the stack's containers, and `estimated` those that nobody saw. Swarm keeps its own history of tasks. */
 export function listServiceProblems(
   applied: Applied,
   index: ObservedIndex,
   crashes: readonly Crash[],
   nowMs: number,
+  estimated: readonly Crash[] = [],
 ): readonly ServiceProblem[] {
   const { swarm } = index.observed;
   return applied.runtime === 'swarm' && swarm
     ? listSwarmProblems(applied, index, swarm, nowMs)
-    : listComposeProblems(applied, index, crashes, nowMs);
+    : listComposeProblems(applied, index, crashes, nowMs, estimated);
 }
 
 /** Unless it has ports or a healthcheck, a service that exits with 0 and is restarted is a periodic job. */
@@ -51,6 +52,7 @@ function listComposeProblems(
   index: ObservedIndex,
   crashes: readonly Crash[],
   nowMs: number,
+  estimated: readonly Crash[],
 ): readonly ServiceProblem[] {
   const { desired } = applied;
   const containers = listProjectContainers(index, applied.project);
@@ -68,8 +70,9 @@ function listComposeProblems(
   });
   const loops = containers.flatMap((container): ServiceProblem[] => {
     const { id, service } = container;
-    const own = applied.roles[service] === 'running' ? crashes.filter(({ instance }) => instance === id) : [];
-    const loop = describeCrashLoop(own, nowMs);
+    if (applied.roles[service] !== 'running') return [];
+    const isOwn = ({ instance }: Crash): boolean => instance === id;
+    const loop = describeCrashLoop(crashes.filter(isOwn), nowMs) ?? describeCrashLoop(estimated.filter(isOwn), nowMs);
     return loop ? [{ service, state: 'looping', message: `service ${service} ${loop}`, container }] : [];
   });
   return [...current, ...listUnexplainedExits(health), ...loops];

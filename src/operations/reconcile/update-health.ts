@@ -64,6 +64,13 @@ export function assessRunningStack(
   return health;
 }
 
+function readWatchStart({ state, settings }: Dependencies): number {
+  const controller = state.controller.heartbeat.get();
+  const isRunning =
+    controller !== null && (controller.owner === settings.owner || !settings.hasEnded(controller.owner));
+  return isRunning ? controller.sinceMs : Number.POSITIVE_INFINITY;
+}
+
 function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, record: HealthRecord): Verdict {
   const { stack } = applied;
   const attempt = deps.store.attempt(stack);
@@ -72,6 +79,7 @@ function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, recor
     index,
     record,
     nowMs: deps.clock.nowMs(),
+    readWatchStart: () => readWatchStart(deps),
     timeoutMs: deps.settings.timeoutMs,
     isDeploying: attempt?.lastFault === null && isLocked(deps, stack),
     failure: FAULT_REASONS[attempt?.lastFault?.code as FaultCode],

@@ -132,6 +132,15 @@ function storeWindows({ state }: Dependencies, { name, snapshot }: EvaluatedStac
     state.stack.windows.put(name, windows);
 }
 
+/** Only a deploy that settles shows that a crash loop is over, because its containers look well between two crashes. */
+function judgeFirstDeploy({ store }: Dependencies, { name, health }: EvaluatedStack): HealthSummary {
+  const summary = summarizeHealth(health);
+  const fault = store.attempt(name)?.lastFault;
+  if (summary.state !== 'healthy' || fault === undefined) return summary;
+  if (fault === null) return { state: 'waiting', detail: 'the first deploy has not settled yet' };
+  return fault.code === 'SERVICE_CRASHED' ? { state: 'failed', reason: 'CrashLoop', detail: fault.message } : summary;
+}
+
 function readHealth(
   deps: Dependencies,
   evaluated: EvaluatedStack,
@@ -139,7 +148,7 @@ function readHealth(
   newest: string,
 ): HealthSummary | null {
   const { stack, snapshot, index } = evaluated;
-  if (!applied) return summarizeHealth(evaluated.health);
+  if (!applied) return judgeFirstDeploy(deps, evaluated);
   return assessRunningStack(
     deps,
     applied,

@@ -52,6 +52,8 @@ export interface SimContainer {
   startOrder: number;
   finishedAtMs: number;
   restartCount: number;
+  /** The restarts since the last long run, which set the delay. Such a run does not reset `restartCount`. */
+  quickRestarts: number;
   error: string;
   resources: Resources;
   networks: { name: string; id: string; aliases: readonly string[] }[];
@@ -274,6 +276,7 @@ export class SimEngine {
       startOrder: 0,
       finishedAtMs: 0,
       restartCount: 0,
+      quickRestarts: 0,
       error: '',
       resources: spec.resources,
       networks: spec.networks.map((network) => ({ ...network })),
@@ -315,6 +318,7 @@ export class SimEngine {
     if (behaviour.kind === 'refuse') refuse(new Fault('ENGINE_REFUSED', behaviour.message, { data: { status: 400 } }));
     container.ports = ports;
     container.restartCount = 0;
+    container.quickRestarts = 0;
     this.#run(container);
   }
 
@@ -574,10 +578,11 @@ export class SimEngine {
       if (isAlive(other) && other.spec.shares?.some(({ what, id }) => what === 'pid' && id === container.id))
         this.#exit(other, 137, true, atMs);
     if (!exitedOnItsOwn || !this.#shouldRestart(container, code)) return;
-    if (ranMs >= RESTART_RESET_MS) container.restartCount = 0;
+    if (ranMs >= RESTART_RESET_MS) container.quickRestarts = 0;
     container.state = 'restarting';
-    const restartAtMs = atMs + Math.min(INITIAL_RESTART_DELAY_MS * 2 ** container.restartCount, MAX_RESTART_DELAY_MS);
+    const restartAtMs = atMs + Math.min(INITIAL_RESTART_DELAY_MS * 2 ** container.quickRestarts, MAX_RESTART_DELAY_MS);
     container.restartCount += 1;
+    container.quickRestarts += 1;
     this.#schedule(container, restartAtMs, () => this.#run(container, restartAtMs));
   }
 
