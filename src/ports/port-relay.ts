@@ -1,5 +1,7 @@
 // Carries TCP connections and HTTP requests from this host to a container that publishes no port and has no route to any host.
+
 import type { Duplex } from 'node:stream';
+import type { OpenedSite } from '../core/opened-backup/opened-site.ts';
 
 export interface LoopbackListener {
   /** Such as `127.0.0.1:8080`. */
@@ -11,6 +13,8 @@ export interface LoopbackListener {
 export interface PortRelay {
   /** Listens on the controller's host, whatever the node. With port 0, the system chooses one. Throws PORT_TAKEN. */
   listen(port: number, onConnection: (connection: Duplex) => void): Promise<LoopbackListener>;
+  /** Returns the stream to relay in place of `connection`, so that HTTP answers do not lead to the live site. */
+  guardBrowser(connection: Duplex, site: OpenedSite): Duplex;
   /**
    * Makes a container of this node reachable until the signal aborts or the process ends. The container gets no new way
    * out. Throws NOT_FOUND if it is not running, and HELPER_IMAGE_UNAVAILABLE.

@@ -1,7 +1,9 @@
 // Tests that a rehearsal holds bad updates of MediaWiki with MariaDB, and passes harmless ones. The wiki has no
 // healthcheck, hook or published port, and is behind Traefik. The tests share the stack, and run in order.
+
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { docker } from '../e2e/fleet.ts';
+import { openInBackground } from '../e2e/opened-backup.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
 import { MEDIAWIKI_IMAGE } from '../integration/app-images/mediawiki-image.ts';
@@ -76,6 +78,18 @@ beforeAll(async () => {
   await stack.run(0, 'backup', stack.name);
 }, 1_200_000);
 afterAll(() => stack?.dispose());
+
+it('keeps a browser in an opened backup of the wiki', async () => {
+  const { ports, warnings } = await openInBackground(NAME, '--port', 'web:80', '--state', stack.fleet.state);
+  const browse = (path: string) =>
+    fetch(`http://${ports[0]?.address}${path}`, { redirect: 'manual', headers: { accept: 'text/html' } });
+  const readRedirect = async () => (await browse('/')).headers.get('location');
+  await expect.poll(readRedirect, { timeout: 120_000, interval: 1_000 }).toMatch(/^\/index\.php.*Main_Page$/);
+  const page = await (await browse('/index.php?title=Main_Page')).text();
+  expect(page).toContain('MediaWiki has been installed');
+  expect(page).not.toContain(`href="https://${HOST}`);
+  expect(warnings).toEqual([expect.stringContaining(HOST)]);
+});
 
 it('holds a wrong database password', async () => {
   const rehearsal = await stack.expectHeld({ web: { environment: { DB_PASSWORD: 'wrong' } } });

@@ -11,6 +11,7 @@ const refuse = (): Promise<never> => Promise.reject(new Fault('ENGINE_UNSUPPORTE
 export const openSimPortRelay = (world: SimWorld): PortRelay => ({
   // No connection ever arrives at this address.
   listen: async (port) => ({ address: `127.0.0.1:${port || FREE_PORT}`, close() {} }),
+  guardBrowser: (connection) => connection,
   async open(containerId) {
     const { engine } = world;
     const container = engine.containers.get(containerId);

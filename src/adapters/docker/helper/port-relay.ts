@@ -7,6 +7,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type Duplex, Readable, Writable } from 'node:stream';
 import { Fault, getErrorMessage, ignoreFault } from '../../../core/fault.ts';
 import type { ContainerRelay, LoopbackListener, PortRelay } from '../../../ports/port-relay.ts';
+import { guardBrowser } from '../../http/browser-guard.ts';
 import type { ApiClient } from '../api/client.ts';
 import { createExec } from '../exec.ts';
 import { connectTerminal } from '../jobs/terminal.ts';
@@ -61,6 +62,7 @@ interface Inspected {
  */
 export const createPortRelay = (client: ApiClient, image: HelperImage, owner: string): PortRelay => ({
   listen: listenOnLoopback,
+  guardBrowser,
   open: (containerId, signal) => openRelay({ client, image, owner }, containerId, signal),
 });
 

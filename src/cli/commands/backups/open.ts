@@ -73,6 +73,8 @@ export const openBackup: Command = {
           onItem(opened) {
             for (const warning of opened.warnings) note(`warning: ${warning}`);
             printOpened(context, opened, app.system.nowMs());
+            if (opened.ports.length > 0)
+              note('in a browser, watch the address bar: any other address than these may be the live site');
             note(`open for ${formatDuration(durationMs)}; press Ctrl+C to remove the copy sooner`);
           },
         },

@@ -1,14 +1,17 @@
 // Restores an archive as a drill does, and keeps the copy running beside the live stack until it is closed.
+
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
+import { listAskedServices } from '../../../core/ask/settings.ts';
 import { Fault } from '../../../core/fault.ts';
+import { describePublicName } from '../../../core/opened-backup/opened-site.ts';
 import { assignService, listOtherPorts, type PortRequest } from '../../../core/opened-backup/ports.ts';
-import type { Desired } from '../../../core/state/desired.ts';
 import { formatStackId, getProjectName } from '../../../core/state/stack-id.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { withGate } from '../../guards/with-stack-run.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import {
   archiveStatelessNeighbours,
   assertNamesFree,
@@ -59,7 +62,7 @@ export interface OpenedBackup extends OpenedCopy {
   readonly others: readonly OpenedCopy[];
   readonly ports: readonly OpenedPort[];
   readonly databases: readonly DatabaseClient[];
-  /** What the copy lacks. */
+  /** What the copy lacks, and where it may lead to the live site. */
   readonly warnings: readonly string[];
 }
 
@@ -217,17 +220,19 @@ async function startCopies(
     archive,
     madeAtMs: manifest.madeAtMs,
   });
-  const ports = await forwardPorts(session, evaluated.resolved.desired, warn);
+  const ports = await forwardPorts(session, evaluated, warn);
   return { ...describe(subject), others: running.slice(0, -1).map(describe), ports, databases, warnings };
 }
 
 /** Returns only the ports whose service can be reached. */
 async function forwardPorts(
   { forwarder, ports: requested }: Session,
-  copy: Desired,
+  { stack, resolved: { desired: copy } }: EvaluatedStack,
   warn: (line: string) => void,
 ): Promise<readonly OpenedPort[]> {
-  forwarder.start(copy);
+  const publicNames = new Map(Object.entries(copy.sandbox?.hosts ?? {}));
+  for (const { name, host } of listAskedServices(stack, copy)) if (host !== null) publicNames.set(name, host);
+  forwarder.start(copy, publicNames);
   const published = listOtherPorts(copy.sandbox?.ports ?? {}, requested);
   if (published.length > MAX_PUBLISHED_PORTS)
     warn(`only ${MAX_PUBLISHED_PORTS} of ${published.length} published ports get an address; name others with --port`);
@@ -242,5 +247,7 @@ async function forwardPorts(
   const ports = requested.filter(isReachable);
   for (const port of published.filter(isReachable).slice(0, MAX_PUBLISHED_PORTS))
     ports.push(await forwarder.listen(port));
+  for (const [service, name] of publicNames)
+    if (ports.some((port) => port.service === service)) warn(describePublicName(service, name));
   return ports;
 }

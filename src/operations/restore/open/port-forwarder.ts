@@ -1,6 +1,8 @@
 // Gives ports of an opened backup an address on loopback, and follows their containers through restarts.
+
 import type { Duplex } from 'node:stream';
 import { asFault, Fault } from '../../../core/fault.ts';
+import { OpenedSite } from '../../../core/opened-backup/opened-site.ts';
 import type { ForwardedPort } from '../../../core/opened-backup/ports.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { ContainerRelay, LoopbackListener } from '../../../ports/port-relay.ts';
@@ -23,6 +25,7 @@ export class PortForwarder {
   readonly #listeners: LoopbackListener[] = [];
   /** The relay into each service's container, by service name. */
   readonly #relays = new Map<string, Promise<ContainerRelay>>();
+  #publicNames: ReadonlyMap<string, string | null> = new Map();
 
   constructor(ctx: OperationContext, note: (line: string) => void) {
     this.#ctx = ctx;
@@ -32,8 +35,13 @@ export class PortForwarder {
   /** Listens on loopback. Incoming connections wait until `start` is called. Throws PORT_TAKEN. */
   async listen({ service, port, localPort }: ForwardedPort): Promise<OpenedPort> {
     let lastProblem: string | null = null;
+    let site: OpenedSite | undefined;
     const listener = await this.#ctx.deps.relay.listen(localPort, async (connection) => {
-      const problem = await this.#forward(service, port, connection);
+      await this.#copy.promise;
+      site ??= new OpenedSite(service, this.#publicNames.get(service) ?? null, (line) =>
+        this.#note(`warning: ${line}`),
+      );
+      const problem = await this.#forward(service, port, this.#ctx.deps.relay.guardBrowser(connection, site));
       // A browser retries many times, and once is enough to say why it fails.
       if (problem !== null && problem !== lastProblem && !this.#closed.signal.aborted)
         this.#note(`cannot reach ${service}:${port}: ${problem}`);
@@ -43,7 +51,9 @@ export class PortForwarder {
     return { service, port, address: listener.address };
   }
 
-  start(copy: Desired): void {
+  /** `publicNames` has the name under which each service of the live stack is reached, where that is known. */
+  start(copy: Desired, publicNames: ReadonlyMap<string, string | null>): void {
+    this.#publicNames = publicNames;
     this.#copy.resolve(copy);
   }
 
