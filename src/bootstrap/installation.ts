@@ -23,6 +23,7 @@ import { findDefaultSopsKeyFile, selectVariables } from '../core/self-backup/var
 import type { BackupPlace, Installation } from '../ports/installation.ts';
 import { openBackupPlaces } from './backup-places.ts';
 import type { DependencyOptions } from './options.ts';
+import { readInstalledAtMs } from './package-files.ts';
 import { parseConfigText } from './settings/config-file.ts';
 import { createRecord, getRecordPath, listChangedSettings, tryReadRecord } from './settings/record.ts';
 
@@ -85,6 +86,7 @@ export function openInstallation(
       if (record?.owner !== owner) return null;
       return { settingsPath: record.settingsPath, changed: listChangedSettings(record, settingsFile) };
     },
+    readInstalledAtMs,
     readVariables: (config) => selectVariables(config, process.env),
     async readKeys() {
       getSigningKey();

@@ -10,6 +10,9 @@ export function readVersion(): string {
   return (JSON.parse(text) as { readonly version: string }).version;
 }
 
+/** A package's files may carry a fixed modification time, so only the change time tells when they were installed. */
+export const readInstalledAtMs = (): number => statSync(join(findPackageRoot(), 'package.json')).ctimeMs;
+
 /** Reads the app catalog that ships with Windlass: the small text files below `apps/`. */
 export function readBundledApps(): Readonly<Record<string, string>> {
   const root = join(findPackageRoot(), 'apps');

@@ -56,6 +56,8 @@ export interface Installation {
   compareWithController(
     owner: string,
   ): { readonly settingsPath: string | null; readonly changed: readonly string[] } | null;
+  /** When the files of this program were put on the disk. */
+  readInstalledAtMs(): number;
   /** Returns the environment variables of this process that a backup of the controller must include. */
   readVariables(config: Controller | null): Variables;
   /** Returns the controller's age key and signing key, and creates them if needed. */

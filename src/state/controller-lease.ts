@@ -7,7 +7,7 @@ import type { State } from './state.ts';
 interface ControllerIdentity {
   readonly state: State;
   readonly clock: Clock;
-  readonly settings: { readonly owner: string };
+  readonly settings: { readonly owner: string; readonly version: string };
 }
 
 export class ControllerLease implements LeaseGuard {
@@ -57,6 +57,9 @@ export class ControllerLease implements LeaseGuard {
   #writeHeartbeat(sinceMs: number): void {
     const { state, clock, settings } = this.#deps;
     // An fsync would block the process for as long as a restore keeps the disk busy.
-    state.controller.heartbeat.put({ owner: settings.owner, sinceMs, beatMs: clock.nowMs() }, 'soon');
+    state.controller.heartbeat.put(
+      { owner: settings.owner, sinceMs, beatMs: clock.nowMs(), version: settings.version },
+      'soon',
+    );
   }
 }

@@ -37,7 +37,7 @@ export interface ServicePlan {
 
 export interface ControllerCondition {
   readonly isRunning: boolean;
-  /** Whether the controller has loaded the settings as they are now. */
+  /** Whether the controller runs the installed program, and has loaded the settings as they are now. */
   readonly isCurrent: boolean;
   readonly isKitCurrent: boolean;
 }

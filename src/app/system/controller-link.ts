@@ -9,7 +9,7 @@ const HEARTBEAT_TIMEOUT_MS = 15_000;
 /** The controller that runs on this state directory, if any. */
 export function findController(
   ctx: Pick<OperationContext, 'deps'>,
-): { readonly owner: string; readonly sinceMs: number } | null {
+): { readonly owner: string; readonly sinceMs: number; readonly version?: string } | null {
   const stored = ctx.deps.state.controller.heartbeat.get();
   if (!stored || ctx.deps.settings.hasEnded(stored.owner)) return null;
   // On a full disk, a controller that runs cannot write its heartbeat.

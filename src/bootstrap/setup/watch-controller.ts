@@ -1,7 +1,9 @@
 // Tells `windlass setup` whether the controller and the kit have the current settings.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ControllerCondition } from '../../app/setup/setup-host.ts';
 import { findController } from '../../app/system/controller-link.ts';
+import { describeOutdatedController } from '../../app/system/doctor/program-check.ts';
 import type { Flags } from '../../cli/command.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { canBackUp } from '../../operations/self-backup/collect-setup.ts';
@@ -38,7 +40,7 @@ async function isKitCurrent(deps: Dependencies): Promise<boolean> {
 export const inspectController = (flags: Flags): Promise<ControllerCondition> =>
   withDependencies(flags, async (deps) => ({
     isRunning: findController({ deps }) !== null,
-    isCurrent: isControllerCurrent(deps),
+    isCurrent: isControllerCurrent(deps) && describeOutdatedController(deps) === null,
     isKitCurrent: await isKitCurrent(deps),
   }));
 

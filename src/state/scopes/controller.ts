@@ -12,10 +12,12 @@ import { Repository, SingleValue } from '../repository.ts';
 
 export function defineControllerScope(store: StateStore) {
   return {
-    heartbeat: new SingleValue<{ readonly owner: string; readonly sinceMs: number; readonly beatMs?: number }>(
-      store,
-      'controller',
-    ),
+    heartbeat: new SingleValue<{
+      readonly owner: string;
+      readonly sinceMs: number;
+      readonly beatMs?: number;
+      readonly version?: string;
+    }>(store, 'controller'),
     /** The random salt of the digests that cover secret values. */
     salt: new SingleValue<string>(store, 'salt'),
     /** The overlay in use, so that a later command without `--overlay` sees the same files. */

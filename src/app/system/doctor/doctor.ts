@@ -17,6 +17,7 @@ import { checkEncryption } from './encryption-check.ts';
 import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
+import { checkProgram } from './program-check.ts';
 import { checkRecovery } from './recovery-check.ts';
 import { checkReplicaRetention } from './replica-check.ts';
 import { checkResticOnNodes, checkResticProgram } from './restic-check.ts';
@@ -75,6 +76,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   results.push(...checkReceivers(ctx.deps));
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));
   await check('controller', '', () => doctorChecks.controller(ctx));
+  results.push(...checkProgram(ctx.deps));
   return results;
 }
 
