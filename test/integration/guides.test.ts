@@ -23,6 +23,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/protect-all-stacks.md'],
   [TRIAL, NOTES, 'guides/handle-data-left-behind.md'],
   [TRIAL, ...POLICY, 'guides/when-a-release-goes-wrong.md'],
+  [TRIAL, ...POLICY, 'guides/remove-a-stack.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],
   [TRIAL, 'guides/run-a-migration.md'],

@@ -37,6 +37,7 @@ function describeOperation(request: Request): readonly string[] {
           ? `Every volume of ${request.stack} is permanently deleted, with all its data.`
           : `The volumes ${request.volumes.join(', ')} of ${request.stack} are permanently deleted, with all their data.`,
         'No backup is taken first: data that is not in an existing archive cannot be recovered.',
+        'Folders such as ./data, external volumes and the archives are not deleted.',
       ];
     case 'Upgrade':
       return [

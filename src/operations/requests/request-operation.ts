@@ -24,6 +24,7 @@ import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.
 import { completeSafetyArchives } from '../restore/safety/complete-safety-archives.ts';
 import { computeUpgradeDigest, planUpgrade } from '../restore/upgrade/plan-upgrade.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
+import { describePurgeRemains } from './purge-remains.ts';
 import { findRequestOutage } from './request-nodes.ts';
 import { listAttempts } from './request-progress.ts';
 
@@ -208,8 +209,10 @@ async function runOperation(
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
   if (work.operation === 'purge') {
+    const remains = await describePurgeRemains(ctx, work.plan);
     const removed = await purge(ctx, work.plan, options.signal);
-    return removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
+    const outcome = removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
+    return remains === null ? outcome : `${outcome}; ${remains}`;
   }
   const trigger = formatRequestTrigger(id);
   const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
