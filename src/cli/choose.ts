@@ -3,7 +3,7 @@
 import type { CommandContext } from './command.ts';
 
 /** The first page is short, because the wanted item is mostly among the first. */
-const FIRST_PAGE = 5;
+const FIRST_PAGE = 4;
 const LATER_PAGE = 20;
 
 /** There is no default. Throws DeclinedError for an empty answer or the end of input. */

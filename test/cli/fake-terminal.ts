@@ -17,6 +17,8 @@ export interface TerminalOptions {
   readonly tty?: boolean;
   /** The reply to the first prompt. An empty string closes the input instead. */
   readonly answer?: string;
+  /** The reply to each of several prompts in turn, with a text by which that prompt is recognised. */
+  readonly replies?: readonly (readonly [prompt: string, reply: string])[];
   /** Text to pipe to stdin. */
   readonly input?: string;
   readonly env?: Readonly<Record<string, string>>;
@@ -51,7 +53,14 @@ export async function windlass(
 ): Promise<CliResult> {
   const out = new Sink(options.tty ?? false);
   const err = new Sink(options.tty ?? false);
-  const input = Object.assign(new PassThrough(), { isTTY: options.answer !== undefined });
+  const input = Object.assign(new PassThrough(), { isTTY: (options.answer ?? options.replies) !== undefined });
+  const replies = [...(options.replies ?? [])];
+  err.on('data', (chunk: Buffer) => {
+    const [next] = replies;
+    if (!next || !chunk.includes(next[0])) return;
+    replies.shift();
+    setImmediate(() => input.write(`${next[1]}\n`));
+  });
   if (options.answer !== undefined) {
     if (options.answer === '') input.end();
     else input.write(`${options.answer}\n`);

@@ -17,6 +17,7 @@ import type { Handover } from '../../operations/reconcile/handover.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
+import { findLastChange } from '../../operations/source/last-change.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import { findFollowUpWork } from './follow-up.ts';
 import { makeWayForRemedies } from './make-way.ts';
@@ -211,9 +212,10 @@ async function rollBack(
   });
   const failed = failures.get(planned.name);
   await finishDeploy(ctx, rolledBack, failed ?? null, view.snapshot);
-  note(
-    `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.snapshot.revision.commit.slice(0, 7)}`}`,
-  );
+  if (failed) return note(`${planned.name}: the rollback failed too: ${failed.message}`);
+  const { fleet, revision } = rolledBack.snapshot;
+  const change = await findLastChange(ctx, fleet, planned.name, revision.commit);
+  note(`${planned.name}: rolled back to ${(change?.id ?? revision.commit).slice(0, 7)}`);
 }
 
 /**

@@ -3,11 +3,13 @@
 import { Fault } from '../../core/fault.ts';
 import { formatItemName, isRoutineItem } from '../../core/request/item-name.ts';
 import { isClaimed, isTerminal, type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
+import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listRequestProgress } from '../../operations/requests/request-progress.ts';
 import type { Call } from '../call.ts';
 import { findController, notifyController } from '../system/controller-link.ts';
+import { findRequestActivity } from './activity.ts';
 
 const POLL_MS = 500;
 /**
@@ -70,9 +72,11 @@ export async function followRequest(
   }
 }
 
-function findUndo({ deps }: OperationContext, id: string): FollowedRequest['undo'] {
+function findUndo({ deps, nodeNames }: OperationContext, id: string): FollowedRequest['undo'] {
   const record = deps.state.request.restores.get(id);
-  return record?.safetyArchive ? { stack: record.plan.target, archive: record.safetyArchive } : undefined;
+  if (!record?.safetyArchive) return undefined;
+  const { target } = record.plan;
+  return { stack: nodeNames.length > 1 ? formatStackAddress(target) : target, archive: record.safetyArchive };
 }
 
 /** Returns a function that reports what has changed since its last call. */
@@ -97,7 +101,7 @@ function createReporter(
     const items = listRequestProgress(deps, id);
     for (const { item, state, transfer } of items)
       if (!transfer) show(item, `  ${formatItemName(item)}: ${state}`, isRoutine(item));
-    onTransfer?.(items.find(({ transfer }) => transfer)?.transfer ?? null);
+    onTransfer?.(findRequestActivity(deps, id)?.transfer ?? null);
   };
 }
 

@@ -11,7 +11,7 @@ import { requireStack } from './lookup.ts';
 import { type WaitGoal, WaitJudge, type WaitResult } from './wait-judge.ts';
 
 const POLL_MS = 100;
-/** How often `wait` reports what it is waiting for. */
+/** After how long `wait` says what it is waiting for. */
 const WAIT_PROGRESS_MS = 10_000;
 const MAX_REPORTED_STACKS = 10;
 
@@ -55,28 +55,37 @@ export async function waitForCondition(
   { stop, note }: Call,
 ): Promise<readonly WaitResult[]> {
   const { clock } = ctx.deps;
-  let lastReportMs = clock.nowMs();
+  const reportAtMs = clock.nowMs() + WAIT_PROGRESS_MS;
+  // A deploy that is retried repeats its steps and its error, which tells the reader nothing new.
+  const said = new Set<string>();
+  const sayOnce = (stack: string, text: string, line = `${stack}: ${text}`): void => {
+    if (!said.has(`${stack} ${text}`)) note(line);
+    said.add(`${stack} ${text}`);
+  };
   const deadlineMs = clock.nowMs() + timeoutMs;
   const judge = new WaitJudge(ctx, goal);
   const listNewSteps = followSteps(ctx.deps, stacks);
   const results = new Map<string, WaitResult>();
   for (let open = [...new Set(stacks)]; ; await clock.sleep(POLL_MS, stop)) {
     const judged = await judge.judge(open);
-    for (const { stack, line } of listNewSteps()) note(`${stack}: ${line}`);
+    for (const { stack, line } of listNewSteps()) sayOnce(stack, line);
     for (const result of judged) {
       const { stack, outcome, condition } = result;
       const isNew = results.has(stack) && results.get(stack)?.condition?.message !== condition?.message;
       if (isNew && outcome === 'waiting' && condition?.status === 'False' && condition.message)
-        note(`${stack}: ${condition.message}`);
+        sayOnce(stack, condition.message);
       results.set(stack, result);
     }
     const waiting = judged.filter(({ outcome }) => outcome === 'waiting');
     const givesUp = goal.failFast && judged.some(({ outcome }) => outcome === 'failed');
     if (waiting.length === 0 || givesUp || clock.nowMs() >= deadlineMs) return [...results.values()];
     open = waiting.map(({ stack }) => stack);
-    if (clock.nowMs() - lastReportMs < WAIT_PROGRESS_MS) continue;
-    lastReportMs = clock.nowMs();
+    if (clock.nowMs() < reportAtMs) continue;
     for (const { stack, condition } of waiting.slice(0, MAX_REPORTED_STACKS))
-      note([`still waiting for ${stack}`, condition?.reason, condition?.message].filter(Boolean).join(': '));
+      sayOnce(
+        stack,
+        condition?.message || (condition?.reason ?? ''),
+        [`still waiting for ${stack}`, condition?.reason, condition?.message].filter(Boolean).join(': '),
+      );
   }
 }

@@ -25,6 +25,7 @@ export const formatArchiveChoice = (archive: ReadableArchive, nowMs: number): st
     ...(archive.partial ? ['partial'] : []),
     ...(archive.kind === 'archive' && archive.only ? [describeOnly(archive.only)] : []),
     archive.verifiedAtMs === null ? 'never drilled' : 'drilled',
+    ...(archive.store ? [`only in ${archive.store}`] : []),
   ].join('  ');
 
 type ArchiveFacts = Omit<RequestedArchive, 'sizeBytes' | 'group'> & { readonly sizeBytes: number | null };

@@ -1,4 +1,5 @@
 // `windlass setup --no-service` on a real checkout, git server and receiver. test/release covers the prompts and systemd.
+
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { createServer } from 'node:http';
@@ -8,10 +9,12 @@ import { parse } from 'yaml';
 import { deriveAgeRecipient, generateAgeIdentity } from '../../../src/adapters/vault/age.ts';
 import { openApp } from '../../../src/bootstrap/open-app.ts';
 import { openSetupHost } from '../../../src/bootstrap/setup/open-host.ts';
+import { SftpDouble, USER } from '../../adapters/archive/sftp/sftp-double.ts';
 import { type GitServer, serve } from '../../adapters/git/fixture.ts';
 import { PROGRAM } from '../../program.ts';
 import { findServerProgram, freePort, MINIO_KEYS, startMinio } from '../../servers.ts';
 import { IS_FULL_SWEEP } from '../../sweep.ts';
+import type { TerminalOptions } from '../fake-terminal.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 
 const TOKEN = 'a-token-for-the-git-server';
@@ -21,9 +24,12 @@ let server: GitServer;
 // Setup starts its own program for `trust init`.
 process.argv[1] = PROGRAM;
 
-function setUp(...args: string[]) {
+const setUp = (...args: string[]) => setUpOn({}, '--yes', ...args);
+
+function setUpOn(terminal: TerminalOptions, ...args: string[]) {
   const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
-  return people.windlass(['setup', '--yes', '--no-service', '--kit=none', '--dashboard=none', ...places, ...args], {
+  return people.windlass(['setup', '--no-service', '--kit=none', '--dashboard=none', ...places, ...args], {
+    ...terminal,
     installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}), setupHost: openSetupHost },
   });
 }
@@ -159,6 +165,45 @@ it('trusts a policy from the repository only if the user identifies it', async (
   const { policy } = parse(people.read('trust/anchor.yaml'));
   expect((await setUp(`--policy=${policy}`)).code).toBe(0);
   expect(readSettings().trust.anchor.policy).toBe(policy);
+});
+
+it('keeps the YAML for --verbose, and ends with a line that agrees with its warnings', async () => {
+  const { out, err } = await setUp();
+  expect(out).not.toContain('+ ');
+  expect(err).toMatch(/Nobody gets alerts.*\nSetup is complete, but read the warnings above\.\n$/s);
+  expect((await setUp('--verbose', `--offsite=${people.file('offsite')}`)).out).toMatch(
+    /yaml: archives\n.*\+ archives:/s,
+  );
+});
+
+it("accepts an unknown SFTP server's key only from a person or by its fingerprint, and never a changed one", async () => {
+  const store = await SftpDouble.start();
+  onTestFinished(() => store.stop());
+  const flags = [
+    `--offsite=sftp://${USER}@127.0.0.1:${store.port}/archives`,
+    `--offsite-credentials-file=${save('key', store.clientKey)}`,
+  ];
+  const unasked = await setUp(...flags);
+  expect(unasked.code).toBe(3);
+  expect(unasked.err).toContain(`--offsite-host-key ${store.fingerprint}`);
+  const host = `[127.0.0.1]:${store.port}`;
+  for (const line of [
+    `${host} ${read('anna.pub')}`,
+    `@revoked ${host} ssh-ed25519 ${store.hostKey.toString('base64')}`,
+  ])
+    expect((await setUp(...flags, `--known-hosts-file=${save('hosts', line)}`)).err).toContain('ARCHIVE_DENIED');
+  expect(store.calls).toEqual([]);
+  expect((await setUp(...flags, `--offsite-host-key=${store.fingerprint}`, '--dry-run')).code).toBe(0);
+
+  const replies = [
+    [store.fingerprint, 'y'],
+    ['Make these changes?', 'y'],
+  ] as const;
+  const accepted = await setUpOn({ tty: true, replies }, ...flags, '--notify=none', '--approver=none');
+  expect(accepted.code, accepted.err).toBe(0);
+  expect((await setUp(...flags)).out).toBe('Nothing to change.\n');
+  expect((await setUp(`--offsite-host-key=SHA256:${'A'.repeat(43)}`)).err).toContain('ARCHIVE_DENIED');
+  expect(readSettings().archives.replicas[0].hostKey).toBe(store.fingerprint);
 });
 
 // Only the release suite provides MinIO.

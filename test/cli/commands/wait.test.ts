@@ -136,3 +136,11 @@ it('refuses --fail-fast where it has no meaning', async () => {
   for (const line of ['wait staging --for Stalled --fail-fast', 'reconcile staging --fail-fast'])
     expect((await run(line)).code).toBe(3);
 });
+
+it('says each thing once, however often the deploy is retried', async () => {
+  sim.source.push(release('staging', 'bad'));
+  await run('reconcile staging');
+  const lines = (await run('wait staging --revision head --timeout 45s')).err.split('\n').filter(Boolean);
+  expect(countFailures()).toBeGreaterThan(1);
+  expect(lines).toEqual([...new Set(lines)]);
+});

@@ -51,7 +51,7 @@ export const command: Command = {
           requireConfirmation({ io, flags, stop }, `Roll back ${stack}?`, 'review the preview above, then pass --yes'),
         onPreview(shown) {
           plan = shown;
-          const { from, to, isUndeployed, diff, hooks } = shown;
+          const { from, toChange: to, isUndeployed, diff, hooks } = shown;
           const note = isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : '';
           io.log(`from    ${from.id.slice(0, 12)}  ${oneLine(from.subject)}${note}`);
           io.log(`back to ${to.id.slice(0, 12)}  ${oneLine(to.subject)}`);
@@ -64,7 +64,8 @@ export const command: Command = {
       },
     );
     if (json) io.json(result);
-    const commit = result.to;
+    // The revision that was deployed may be about another stack, so people are told the commit that changed this one.
+    const commit = plan?.toChange.id ?? result.to;
     const imageHint = plan?.replacesImages ? '; the images that it left are skipped until that resume' : '';
     const end = flags['hold'] === true || plan?.staysHeld ? 'only' : 'after its next change in git, or';
     const resumeHint = `it follows git again ${end} after \`windlass resume ${stack}\`${imageHint}`;
@@ -84,7 +85,7 @@ export const command: Command = {
       if (details !== null || plan?.isInPlace) return { outcome: 'succeeded' };
       return flags['no-wait']
         ? { outcome: 'queued' }
-        : app.deployments.awaitRollback({ stack, to: commit, timeoutMs }, call);
+        : app.deployments.awaitRollback({ stack, to: result.to, timeoutMs }, call);
     };
     const ended = await awaitEnd();
     if ('message' in ended) {

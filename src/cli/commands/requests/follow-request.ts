@@ -2,7 +2,6 @@
 
 import type { FollowedRequest } from '../../../app/requests/follow.ts';
 import { oneLine } from '../../../core/escape-text.ts';
-import { formatStackAddress } from '../../../core/state/stack-address.ts';
 import type { CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { withHiddenSteps } from '../../transfer-line.ts';
@@ -34,9 +33,7 @@ export async function followRequest(
   }
   const hasSucceeded = state === 'succeeded';
   if (hasSucceeded && undo)
-    io.log(
-      `to undo it: windlass request restore ${formatStackAddress(undo.stack)} --archive ${undo.archive.slice(0, 12)}`,
-    );
+    io.log(`to undo it: windlass request restore ${undo.stack} --archive ${undo.archive.slice(0, 12)}`);
   if (!hasSucceeded) io.log(`\`windlass requests ${id}\` shows the details`);
   io.log(`${io.stderrPainter.paint(hasSucceeded ? 'green' : 'red', state)}: ${oneLine(detail || reason)}`);
   const hasRun = state === 'failed' || state === 'indeterminate';

@@ -1,6 +1,6 @@
 // `windlass wait`: blocks until a condition of some stacks is true.
 
-import { CONDITION_TYPES } from '../../../core/status/condition.ts';
+import { CONDITION_TYPES, type Condition } from '../../../core/status/condition.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, durationFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -52,10 +52,25 @@ export const command: Command = {
         // The container log is left out of the status, because more people may read the output of a CI job than may
         // read the logs of the containers.
         const { keptLog: _log, ...status } = await app.stacks.get({ stack });
-        io.log(`${stack} is not ${type}${cause === undefined ? '' : `: ${cause}`}`);
-        io.log(formatStatus(io.stderrPainter, status, app.system.nowMs()));
+        const isInStatus = cause === undefined || status.conditions.some(({ message }) => message === cause);
+        io.log(`${stack} is not ${type}${isInStatus ? '' : `: ${cause}`}`);
+        io.log(
+          formatStatus(
+            io.stderrPainter,
+            { ...status, conditions: omitRepeatedMessages(status.conditions) },
+            app.system.nowMs(),
+          ),
+        );
       }
     }
     return unmet.length > 0 ? EXIT.failed : EXIT.done;
   },
 };
+
+/** Ready, Stalled and Healthy often have the same cause. */
+const omitRepeatedMessages = (conditions: readonly Condition[]): readonly Condition[] =>
+  conditions.map((condition) =>
+    conditions.find(({ message }) => message === condition.message) === condition
+      ? condition
+      : { ...condition, message: '' },
+  );

@@ -64,7 +64,7 @@ describe('one apply', () => {
     sim.world.kill('shop-web-1');
     const { err } = await windlass(sim, ['wait', 'shop', '--revision', 'head', '--timeout', '25s']);
     await sim.run(controller.stop());
-    expect(err.match(/still waiting for shop/g)).toHaveLength(2);
+    expect(err.match(/^(?:still waiting for )?shop: .*typo:? .*/gm), err).toHaveLength(1);
     expect(sim.world.container('shop-web-1').state).toBe('running');
     expect(sim.deps.store.conditions('shop').find(({ type }) => type === 'Ready')?.reason).toBe('ImageMissing');
   });
