@@ -72,5 +72,5 @@ export const readData = (world: RestoreWorld) => ({
 export async function observe(world: RestoreWorld, service: string) {
   const { containers } = (await world.sim.run(world.ctx.observer.observe('all'))).observed;
   const { id, state, detail } = containers.find(({ name }) => name === `shop-${service}-1`) ?? {};
-  return { id, state, startedAtMs: detail?.startedAtMs, restart: detail?.resources.restart };
+  return { id, state, startedAtMs: Date.parse(detail!.startedAt), restart: detail?.resources.restart };
 }

@@ -27,7 +27,7 @@ const review = async (world: RestoreWorld, archive: string, ...only: string[]) =
   (await world.sim.run(reviewParts(world.ctx, { stack: 'shop', archive }, only, never))).facts;
 
 it('replaces and reads only the chosen data, under the deployed version and its secrets', async () => {
-  const stack = `${STACK}backup: { quiesce: { "*": stop } }\nhooks: { post_restore: [{ job: load }] }\n`;
+  const stack = `${STACK}backup: { quiesce: { radio: stop } }\nhooks: { post_restore: [{ job: load }] }\n`;
   const { world, archive } = await deployPrograms({ 'stack.yaml': stack, 'load.job.yaml': JOB });
   world.secrets.set('stack/shop PASSWORD', 'rotated');
   await deploy(world, { 'compose.yaml': COMPOSE.replace('one', 'two') });
@@ -97,8 +97,8 @@ it('runs a migration again only on the data of another version', async () => {
   await restoreOnly(world, archive, ['db'], 'r2');
   const second = await observe(world, 'migrate');
   expect(second.state).toBe('exited');
-  expect(second.startedAtMs).toBeGreaterThanOrEqual((await observe(world, 'db')).startedAtMs!);
-  expect((await observe(world, 'web')).startedAtMs).toBeGreaterThan(second.startedAtMs!);
+  expect(second.startedAtMs).toBeGreaterThanOrEqual((await observe(world, 'db')).startedAtMs);
+  expect((await observe(world, 'web')).startedAtMs).toBeGreaterThan(second.startedAtMs);
 });
 
 it.each(sweep(['always', 'no'], ['always']))(
