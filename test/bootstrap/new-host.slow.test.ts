@@ -7,8 +7,10 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { checkRecovery } from '../../src/app/system/doctor/recovery-check.ts';
 import type { ControllerScope } from '../../src/controller/scope.ts';
 import { SelfBackupSchedule } from '../../src/controller/self-backup-schedule.ts';
+import { createRequestSnapshot } from '../../src/core/request/transitions.ts';
 import { BackupStore } from '../../src/operations/self-backup/backup-store.ts';
 import { assertControllerGone, findNewestBackup } from '../../src/operations/self-backup/find-backup.ts';
+import { publishEvent } from '../../src/state/event-bus.ts';
 import { until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
 import { IS_FULL_SWEEP } from '../sweep.ts';
@@ -63,6 +65,34 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
     const script = '. "$0"; printf %s "$WINDLASS_SECRET_MAIL"';
     expect(host.people.sh('sh', '-c', script, join(host.disk, 'etc/environment'))).toBe(`it's "$only-in-the" variable`);
     expect((await host.bootstrap()).code).toBe(0);
+  });
+
+  it('clones the checkout around the files in its old place, but only on a terminal and if the user agrees', async () => {
+    const { people } = host;
+    const checkout = join(host.disk, 'fleet');
+    host.write('fleet/notes/.env', 'lost');
+    appendFileSync(host.config, `overlay: ${checkout}\n`);
+    people.commitFile('notes/index.html', 'from git');
+    people.commitFile('.git.windlass-unfinished/hooks/post-merge', 'must not become a hook');
+    await host.writeKit();
+    host.lose();
+    expect(await host.bootstrap('--checkout', checkout)).toMatchObject(failure(3, 'only on a terminal'));
+    expect((await host.bootstrap()).code).toBe(0);
+    host.write('fleet/README.md', 'edited');
+    host.write('fleet/notes/data/list', 'milk');
+    // A service would lack --source, so none is installed on the machine that runs this test.
+    const lead = (answer: string) =>
+      host.cli(['bootstrap', host.kit, '--identity', host.identity, '--source', people.fleet], { tty: true, answer });
+    expect(await lead('n')).toMatchObject({ code: 0, out: expect.stringContaining('windlass run --source') });
+    expect(existsSync(join(checkout, '.git'))).toBe(false);
+
+    expect(await lead('y')).toMatchObject(failure(0, 'it would lack --source'));
+    expect(host.read('fleet/notes/index.html')).toBe('from git');
+    expect(host.read('fleet/README.md')).toBe('edited');
+    expect(host.read('fleet/notes/data/list')).toBe('milk');
+    expect(existsSync(join(checkout, '.git/hooks/post-merge'))).toBe(false);
+    expect(people.sh('git', '-C', checkout, 'rev-parse', '@{upstream}')).toBe(people.git('rev-parse', 'HEAD'));
+    expect((await lead('')).err).not.toContain('[y/N]');
   });
 
   it('moves the files to other folders, and rewrites the settings', async () => {
@@ -132,7 +162,7 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
     expect(await host.readSecret()).toBe('older');
   });
 
-  it('lets no request count that the lost controller could have run', async () => {
+  it('lets no request count that the lost controller could have run, and keeps the outcomes', async () => {
     const { people } = host;
     await people.initTrust();
     const { fleet, ref, genesis, policy, environment } = (await import('yaml')).parse(people.read('trust/anchor.yaml'));
@@ -148,11 +178,29 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
     await sleep(1_000 - (Date.now() % 1_000));
     await submit('earlier');
     expect(await readState('earlier')).toBe('ready');
+    await host.withDependencies(async (deps) => {
+      deps.trust?.ledger?.inheritOutcome({ ...createRequestSnapshot('in-ledger', null, 1), state: 'failed' });
+      // The backup of an earlier release has only the events.
+      publishEvent(deps, {
+        stack: 'shop',
+        level: 'info',
+        reason: 'Request',
+        message: 'earlier succeeded: done',
+        revision: '',
+      });
+    });
+    await host.setSecret('causes a backup');
     host.lose();
     expect((await host.bootstrap()).code).toBe(0);
     await submit('later');
     expect(await readState('earlier')).not.toBe('ready');
     expect(await readState('later')).toBe('ready');
+    expect(JSON.parse((await host.run('requests', '-o', 'json')).out)).toMatchObject([
+      { id: 'earlier', snapshot: { state: 'succeeded' } },
+      { id: 'in-ledger', snapshot: { state: 'failed' } },
+      { id: 'later', snapshot: null },
+    ]);
+    expect((await host.run('requests', 'earlier')).out).not.toContain('predates-ledger');
   });
 
   it('can be run again after kill -9 at any write, and keeps other commands out until then', {

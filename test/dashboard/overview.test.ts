@@ -5,6 +5,7 @@ import { describeStack } from '../../dashboard/src/status/stack-status.ts';
 import { COMMIT, failing, ready, summarize, unreachable } from './summaries.ts';
 
 const unhealthy = summarize('a', { kind: 'in-sync' }, { health: { state: 'failed', detail: 'web is unhealthy' } });
+const restoring = { id: 'back', isRunning: true, step: 'restoring the data' };
 const overdue = { state: 'overdue', warnings: [{ kind: 'overdue', message: '', help: '', sinceMs: 5 }] } as const;
 
 describe('describeStack', () => {
@@ -23,6 +24,8 @@ describe('describeStack', () => {
       'healthy',
       'drifted',
     ],
+    ['a running request', { ...ready('a'), request: restoring }, 'progressing', 'healthy', 'synced'],
+    ['down during a request', { ...unhealthy, request: restoring }, 'failing', 'unhealthy', 'synced'],
     ['an overdue backup', { ...ready('a'), protection: overdue }, 'warning', 'healthy', 'synced'],
     ['deploying', summarize('a', { kind: 'progressing' }), 'progressing', 'unknown', 'unknown'],
     ['new', { ...ready('a'), conditions: [], revision: null }, 'progressing', 'unknown', 'pending'],

@@ -94,9 +94,11 @@ export function listCandidates(inventory: ControllerInventory | null, need: Arch
 
 /** Safety archives are skipped: each holds the data that an earlier restore was meant to replace. */
 export function findLatestArchive(inventory: ControllerInventory | null, need: ArchiveNeed): ReadableArchive {
-  const latest = listCandidates(inventory, need).find(
+  const backups = listCandidates(inventory, need).filter(
     (archive) => archive.kind === 'group' || archive.purpose !== 'safety',
   );
+  // The main store goes first, because a replica may still have a newer backup that the operator has removed.
+  const latest = backups.find(({ store }) => store === undefined) ?? backups[0];
   if (latest !== undefined) return latest;
   throw new UsageError(`${need.stacks.join(', ')} has only safety archives\n  help     name one with --archive ID`);
 }

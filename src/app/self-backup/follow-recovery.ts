@@ -40,10 +40,10 @@ export async function followRecovery(
       const summaries = summarizeStacks(ctx, stacks);
       for (const { name, request } of summaries) if (request) requestIds.set(name, request.id);
       const progress = summaries.map((summary) => judgeStack(ctx, summary, requestIds.get(summary.name)));
-      for (const { stack, message } of progress) {
-        if (shown.get(stack) !== message) call.note(`${stack}: ${message}`);
-        shown.set(stack, message);
-      }
+      const changed = progress.filter(({ stack, message }) => shown.get(stack) !== message);
+      for (const { stack, message } of changed) shown.set(stack, message);
+      for (const [message, group] of Map.groupBy(changed, ({ message }) => message))
+        call.note(`${group.map(({ stack }) => stack).join(', ')}: ${message}`);
       call.onTransfer?.(summaries.find(({ request }) => request?.transfer)?.request?.transfer ?? null);
 
       const isExecuting = [...requestIds.values()].some((id) => isClaimed(trust?.ledger?.snapshot(id) ?? null));
@@ -85,7 +85,7 @@ function judgeStack({ deps }: OperationContext, summary: StackSummary, requestId
   // A restored stack first runs the archive's version. The deploy from git that follows may still fail.
   const isOfArchive = deps.state.archive.syntheticCommits.get(ready?.revision ?? '') !== null;
   const followsGit = !deps.state.controller.bootstrap.get()?.requestStacks.includes(stack);
-  if (ready?.status === 'True' && !(isOfArchive && followsGit)) return result('runs', 'runs');
+  if (revision !== null && ready?.status === 'True' && !(isOfArchive && followsGit)) return result('runs', 'runs');
   const stalled = findCondition(conditions, 'Stalled');
   if (stalled?.status === 'True') return result('failed', stalled.message);
   return result('pending', ready?.status === 'False' && ready.reason !== 'Held' ? ready.message : 'deploying from git');

@@ -32,7 +32,7 @@ export function withRequest<Status extends HeldStatus>(
 
 /** Returns the next step for a held stack, or null if the usual one applies. */
 export function findHoldHelp({ holds, request }: HeldStatus & { readonly request?: RequestActivity }): string | null {
-  if (request) return `follow the request with \`windlass requests ${request.id}\`; the stack needs no other command`;
+  if (request) return `follow the request with \`windlass requests ${request.id}\``;
   if (!holds.some(isUnrestoredHold)) return null;
   return 'find an archive with `windlass backups list`, and bring the data back with `windlass request recover`';
 }

@@ -12,12 +12,15 @@ import {
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { classifyReadError } from '../../../src/adapters/archive/store-rules.ts';
+import { listTimelines } from '../../../src/app/backups/timeline.ts';
+import { findLatestArchive } from '../../../src/app/clone/known-archives.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { Replication } from '../../../src/controller/replication.ts';
 import { formatRemoteLocation, parseStoreLocation } from '../../../src/core/archive/store-config.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { confirmResticPayloads } from '../../../src/operations/backup/confirm-restic.ts';
+import { collectStatus } from '../../../src/operations/published/collect-status.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { payloadOf } from '../../core/archive/sample.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -77,6 +80,50 @@ async function damage(store: string, id: string) {
   writeFileSync(path, readFileSync(path).reverse());
 }
 
+describe('an archive that only a replica has', () => {
+  it('is listed with its store, without a call to the replica, until it is removed there', async () => {
+    const [older, newer] = [await backUp(), await backUp()];
+    await run('backups', 'replicate');
+    await run('backups', 'remove', older, '--yes');
+    const { store } = sim.deps.archives!.replicas![0]!;
+    const calls = (['manifest', 'list', 'readBlob', 'hasBlob'] as const).map((name) => vi.spyOn(store, name));
+    const expected = [{ id: newer }, { id: older, store: 'offsite', replicas: ['offsite'] }];
+    const listed = await readJson('backups', 'list', 'shop');
+    expect(listed).toMatchObject(expected);
+    expect(listed[0]).not.toHaveProperty('store');
+    expect((await run('backups', 'list')).out).toMatch(new RegExp(`^${older.slice(0, 12)} .* only offsite$`, 'm'));
+    expect((await listTimelines(sim.ctx, {})).stacks).toMatchObject([{ archives: expected }]);
+    const published = await collectStatus(sim.ctx, sim.deps.store.applied('shop')!.revision, signal);
+    expect(published).toMatchObject({ archives: expected, replicaOnly: [older] });
+    for (const call of calls) expect(call).not.toHaveBeenCalled();
+
+    await run('backups', 'remove', older, '--store', 'offsite', '--yes');
+    expect(await readJson('backups', 'list')).toMatchObject([{ id: newer }]);
+  });
+
+  it('is the `latest` of a request only if the main store has no backup', async () => {
+    const [older, newer] = [await backUp(), await backUp()];
+    await run('backups', 'replicate');
+    const findLatest = async () => {
+      const inventory = { origin: '', stacks: [], archives: await readJson('backups', 'list'), isComplete: true };
+      return findLatestArchive(inventory, { stacks: ['shop'], acceptsGroup: false }).id;
+    };
+    await run('backups', 'remove', newer, '--yes');
+    expect(await findLatest()).toBe(older);
+    await run('backups', 'remove', older, '--yes');
+    expect(await findLatest()).toBe(newer);
+  });
+
+  it('does not make the replica look behind', async () => {
+    await backUp();
+    await run('backups', 'replicate');
+    await sim.deps.archives!.store.close();
+    open('new-host');
+    await run('backups', 'replicate');
+    expect((await readJson('get', 'shop')).protection).toEqual({ state: 'ok', warnings: [] });
+  });
+});
+
 describe('a store that held archives', () => {
   it.each(['this', 'an earlier'])('is not created again if %s version wrote it', async (version) => {
     const id = await backUp();
@@ -116,7 +163,7 @@ describe('a store that held archives', () => {
     expect(await run('backups', 'fetch', id, '--from', 'offsite')).toMatchObject(GONE);
     expect(await readJson('backups', 'accept')).toEqual({ store: null, wasGone: true });
     expect(sim.deps.state.stack.lastBackups.get('shop')).toBeNull();
-    expect(await readJson('backups', 'list')).toEqual([]);
+    expect(await readJson('backups', 'list')).toMatchObject([{ id, store: 'offsite' }]);
     await backUp();
     expect(await findCheck('archives')).toMatchObject({ ok: true });
   });

@@ -6,19 +6,25 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { updateBlockedStatuses } from '../../../src/app/deployments/record-status.ts';
+import { findRequestActivity } from '../../../src/app/requests/activity.ts';
+import { followRecovery } from '../../../src/app/self-backup/follow-recovery.ts';
 import { liftHolds } from '../../../src/app/stacks/holds.ts';
+import { getOverview } from '../../../src/app/stacks/overview.ts';
 import { listStacks } from '../../../src/app/stacks/status.ts';
+import { formatStatuses } from '../../../src/cli/views/status.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { encodeGroup } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import { createLostHold } from '../../../src/operations/reconcile/request-holds.ts';
 import { findPendingRestores, recordPendingRestores } from '../../../src/operations/requests/pending-restores.ts';
 import { runRequests } from '../../../src/operations/requests/run-requests.ts';
 import { toFirstBootName } from '../../../src/operations/restore/first-boot.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
+import { withTransferMeter } from '../../../src/operations/transfer-meter.ts';
 import type { Ledger } from '../../../src/ports/ledger.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
 import { acquireLeases } from '../../../src/state/leases.ts';
@@ -80,7 +86,7 @@ async function setUpEmptyHost() {
     reason: 'the machine burned down',
     expires: '2030-01-01T00:00:00Z',
   };
-  const setState = (state: string): void => {
+  const setState = (state: string, signatures: object = {}): void => {
     trustMock.load = () => ({
       requests: [
         {
@@ -96,6 +102,7 @@ async function setUpEmptyHost() {
             requester: null,
             approvals: [],
             nonces: ['n'],
+            ...signatures,
           },
         },
       ],
@@ -475,5 +482,81 @@ describe('an archive that a request refers to', () => {
       isKept: true,
       why: [expect.stringContaining(archive.slice(0, 12))],
     });
+  });
+});
+
+describe('the status of a stack whose host was lost', () => {
+  const SIGNED = { requester: { principal: 'anna' }, missing: 0, mayStillSign: [] };
+  const UNAPPROVED = { ...SIGNED, missing: 1, mayStillSign: ['bert', 'cleo'] };
+
+  async function setUpLostStacks() {
+    const host = await setUpEmptyHost();
+    const { house, world, members } = host;
+    for (const { stack, archive } of members)
+      house.store.putHold(stack, createLostHold(stack, { id: archive, stack }, 1));
+    updateBlockedStatuses(world.ctx, await createPlan(world.ctx, []));
+    const readAdvice = async () =>
+      JSON.stringify([listStacks(world.ctx), await getOverview(world.ctx, { stack: 'one' })]);
+    return { ...host, readAdvice };
+  }
+
+  it('advises the request only while nobody has made it, and never to resume the stack', async () => {
+    const { world, setState, run, readAdvice } = await setUpLostStacks();
+    expect(await readAdvice()).toContain('windlass request recover');
+    expect(await readAdvice()).not.toContain('windlass resume');
+    setState('awaitingApprovals', UNAPPROVED);
+    await run();
+    expect(listStacks(world.ctx)[0]?.request).toEqual({
+      id: 'back',
+      isRunning: false,
+      step: expect.stringContaining('1 of bert, cleo'),
+    });
+    expect(await readAdvice()).not.toMatch(/windlass (request|resume) /);
+    setState('withdrawn', { ...SIGNED, isFinal: true });
+    await run();
+    expect(await readAdvice()).toContain('windlass request recover');
+  });
+
+  it('shows the step, the bytes and the time left of any transfer within the request', async () => {
+    const { world, house, setState, run } = await setUpLostStacks();
+    const seen: { step: string | undefined; screen: string }[] = [];
+    const transferHalf = () =>
+      withTransferMeter(house.clock, {}, async (report) => {
+        report('copying', 0, 4096);
+        await house.clock.sleep(2_000);
+        report('copying', 2048, 4096);
+        const screen = formatStatuses({ width: 80, paint: (_style, text) => text }, listStacks(world.ctx), 0);
+        seen.push({ step: findRequestActivity(house, 'back')?.step, screen });
+      });
+    const [store, payloads] = [house.archives!.store, house.payloads!];
+    const [verify, write] = [store.verify.bind(store), payloads.write.bind(payloads)];
+    vi.spyOn(store, 'verify').mockImplementationOnce((...args) => transferHalf().then(() => verify(...args)));
+    vi.spyOn(payloads, 'write').mockImplementation((...args) => transferHalf().then(() => write(...args)));
+    setState('ready', SIGNED);
+    expect((await run()).ran).toMatchObject([{ state: 'succeeded' }]);
+    expect(seen.map(({ step }) => step)).toEqual([
+      'checking that it can run',
+      'one (1 of 2): restoring the data',
+      'two (2 of 2): restoring the data',
+    ]);
+    for (const { screen } of seen) expect(screen).toContain('copying: 2.0 KiB of 4.0 KiB, 1.0 KiB/s, 2s left');
+    expect(seen[1]?.screen).toContain('two: request back: waiting for its turn');
+    expect(listStacks(world.ctx).map(({ request }) => request)).toEqual([undefined, undefined]);
+    expect(house.state.request.transfers.ids()).toEqual([]);
+  });
+
+  it('is followed through the approval to its own result', async () => {
+    const { world, house, setState, run } = await setUpLostStacks();
+    vi.spyOn(house.payloads!, 'write').mockRejectedValueOnce(new Fault('ARCHIVE_DAMAGED', 'a blob is damaged'));
+    setState('awaitingApprovals', UNAPPROVED);
+    await run();
+    const note = vi.fn();
+    const follow = () =>
+      followRecovery(world.ctx, { stacks: ['one', 'two'] }, { signal: never, stop: never, trigger: 'cli', note });
+    const following = follow();
+    setState('ready', SIGNED);
+    await run();
+    expect(await world.sim.run(following)).toMatchObject([{ state: 'failed' }, { state: 'runs' }]);
+    expect(note).toHaveBeenCalledWith(expect.stringContaining('1 of bert, cleo'));
   });
 });
