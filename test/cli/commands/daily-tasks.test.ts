@@ -121,5 +121,5 @@ it.each([
   deps.state.controller.heartbeat.put({ owner: 'other', sinceMs: nowMs - 1, ...running });
   const settings = { ...deps.settings, version: '0.10.0', hasEnded: () => false };
   const installation = { readInstalledAtMs: () => nowMs + installedMs };
-  expect(checkProgram({ ...deps, settings, installation } as Dependencies)).toHaveLength(count);
+  expect(checkProgram({ ...deps, settings, installation } as unknown as Dependencies)).toHaveLength(count);
 });

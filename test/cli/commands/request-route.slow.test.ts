@@ -53,6 +53,7 @@ function restore(
     backups: { list: async () => A_YEAR.map((archive) => ({ ...archive, ...facts })), sharedData: async () => [] },
     requests: {
       check: async () => obstacle,
+      listParts: async () => [],
       async follow(_input: unknown, { note, onStep = note }: Call) {
         note('the controller is running the request');
         onStep('first boot');

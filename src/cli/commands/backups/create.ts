@@ -15,7 +15,7 @@ export const backup: Command = {
   path: ['backup'],
   summary: 'back up a deployed stack, a group or all stacks',
   details: "The archive contains the stack's data and the files it was deployed from.",
-  usage: 'STACK | --group GROUP | --all',
+  usage: 'STACK | --group GROUP|--all',
   example: 'windlass backup shop',
   arity: [0, 1],
   remote: true,
