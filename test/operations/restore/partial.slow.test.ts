@@ -11,8 +11,10 @@ import {
   COMPOSE,
   deploy,
   deployPrograms,
+  execute,
   observe,
   plan,
+  planWork,
   readData,
   restoreOnly,
   STACK,
@@ -152,4 +154,17 @@ it('rebuilds a volume with the restore jobs, and keeps the live volume that the 
   world.sim.source.push({ 'stacks/shop/job.job.yaml': null });
   await deploy(world, { 'compose.yaml': COMPOSE });
   expect(await plan(world, { archive, only: ['rows'] })).toMatchObject({ kind: 'wait', code: 'USAGE' });
+});
+
+it('brings back a deleted volume of a stack that a whole restore holds, and keeps that hold', async () => {
+  const { world, archive } = await deployPrograms();
+  await execute(world, await planWork(world, { archive, safety: 'none' }), 'whole');
+  const holds = world.sim.deps.store.holds('shop');
+  expect(holds).toHaveLength(1);
+  world.data.set('shop_rows', 'later rows');
+  world.sim.world.remove('shop-web-1');
+  await world.payloads().removeVolume('shop_uploads', never);
+  await restoreOnly(world, archive, ['web']);
+  expect(readData(world)).toMatchObject({ rows: 'later rows', uploads: 'old uploads' });
+  expect(world.sim.deps.store.holds('shop')).toEqual(holds);
 });
