@@ -28,8 +28,9 @@ export async function readHidden(
     chunks.push(bytes);
   };
   if (isTerminal) {
-    print(question);
+    // The echo goes off first, or a secret that is pasted as soon as the question appears would be shown.
     input.setRawMode?.(true);
+    print(question);
   }
   try {
     await new Promise<void>((resolve, reject) => {

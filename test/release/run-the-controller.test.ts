@@ -189,6 +189,7 @@ it('restores a deleted repository with one command', async () => {
   await callGitea(host, 'DELETE', 'repos/anna/recipes');
   await follow({ command: 'sudo windlass request restore gitea', exitCode: 0, shown: '' }, [
     ['Which archive?', '1'],
+    ['Which parts', ''],
     ['Reason', 'the repository was deleted'],
     ['[y/N]', 'y'],
   ]);

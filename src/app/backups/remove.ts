@@ -7,7 +7,7 @@ import { ArchiveCatalog, type ArchiveRemoval } from '../../operations/archive/ca
 import type { OperationContext } from '../../operations/context.ts';
 import type { Detailed, StackInput, StreamCall } from '../call.ts';
 import { fetchFleet } from '../source.ts';
-import type { ArchiveFilter, StoreInput } from './list.ts';
+import { type ArchiveFilter, listArchives, type StoreInput } from './list.ts';
 
 interface RemovalInput extends StoreInput {
   /** If false, nothing is removed and the result is a preview. */
@@ -45,6 +45,11 @@ export async function removeArchives(
     // A stack's name and `latest` mean another archive after each backup, and also after each removal.
     if (confirmed && !(isArchiveIdPrefix(name) && id.startsWith(name)))
       throw new Fault('USAGE', `${name} now means archive ${id.slice(0, 12)}; to remove that one, name it by its ID`);
+    const replica = store === undefined && (await listArchives(ctx, {})).find((archive) => archive.id === id)?.store;
+    if (replica)
+      throw new Fault('ARCHIVE_MISSING', `archive ${id.slice(0, 12)} is not in the main store`, {
+        data: { archive: id, cure: `to remove it from its replica, add --store ${replica}` },
+      });
     onItem(await catalog.removeArchive(snapshot, id, confirmed));
   }
 }

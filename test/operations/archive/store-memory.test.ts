@@ -97,6 +97,7 @@ describe('an archive that only a replica has', () => {
     expect(published).toMatchObject({ archives: expected, replicaOnly: [older] });
     for (const call of calls) expect(call).not.toHaveBeenCalled();
 
+    expect((await run('backups', 'remove', older, '--yes')).err).toContain('--store offsite');
     await run('backups', 'remove', older, '--store', 'offsite', '--yes');
     expect(await readJson('backups', 'list')).toMatchObject([{ id: newer }]);
   });
