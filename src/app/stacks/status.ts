@@ -81,7 +81,11 @@ export function listStackIds(ctx: OperationContext, node?: string): readonly str
   const withConditions = [...store.allConditions()].filter(([, list]) => list.length > 0).map(([name]) => name);
   // Some holds stay after their stack has left git: those for a missed restore, and for a stack that another has
   // replaced. Such a hold alone does not list the stack. If git declares the stack, its conditions list it.
-  const held = [...store.allHolds()].filter(([, list]) => !list.every(outlastsDeclaration)).map(([name]) => name);
+  // A request lists it too, because a new controller may begin with that request before it has set any condition.
+  const requests = listStackRequests(ctx.deps);
+  const held = [...store.allHolds()]
+    .filter(([name, list]) => requests.has(name) || !list.every(outlastsDeclaration))
+    .map(([name]) => name);
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
   const selected = [...names].filter(
     (name) => node === undefined || (getNodeName(name) === node && !isPseudoStack(name)),

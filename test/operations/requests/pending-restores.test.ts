@@ -494,19 +494,23 @@ describe('the status of a stack whose host was lost', () => {
     const { house, world, members } = host;
     for (const { stack, archive } of members)
       house.store.putHold(stack, createLostHold(stack, { id: archive, stack }, 1));
-    updateBlockedStatuses(world.ctx, await createPlan(world.ctx, []));
     const readAdvice = async () =>
       JSON.stringify([listStacks(world.ctx), await getOverview(world.ctx, { stack: 'one' })]);
     return { ...host, readAdvice };
   }
 
   it('advises the request only while nobody has made it, and never to resume the stack', async () => {
-    const { world, setState, run, readAdvice } = await setUpLostStacks();
+    const { world, house, setState, run, readAdvice } = await setUpLostStacks();
+    setState('awaitingApprovals');
+    const controller = new Controller({ deps: house, pollMs: 1_000, intervalMs: 1_000, log: () => {} });
+    await world.sim.run(controller.start());
+    await world.sim.run(world.sim.clock.sleep(3_000));
+    await world.sim.run(controller.stop());
     expect(await readAdvice()).toContain('windlass request recover');
     expect(await readAdvice()).not.toContain('windlass resume');
     setState('awaitingApprovals', UNAPPROVED);
     await run();
-    expect(listStacks(world.ctx)[0]?.request).toEqual({
+    expect(listStacks(world.ctx).at(-1)?.request).toEqual({
       id: 'back',
       isRunning: false,
       step: expect.stringContaining('1 of bert, cleo'),
