@@ -1,5 +1,5 @@
 // Tests that the last line of `windlass setup` and its exit code agree with what it has printed before.
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { CommandContext } from '../../../src/cli/command.ts';
 import type { SetupPlan } from '../../../src/cli/commands/setup/plan-steps.ts';
 import { reportResult } from '../../../src/cli/commands/setup/report-result.ts';
@@ -21,10 +21,14 @@ it.each([
   const lines: string[] = [];
   const print = (line: string): void => void lines.push(line);
   const app = { system: { doctor: async () => [{ check: 'kit', says: '', help: '', ...check }] } };
+  const open = vi.fn(async () => ({ app }));
   const context = {
     io: { print, log: print, paint: () => '' },
-    open: async () => ({ app }),
+    flags: { source: '.' },
+    open,
   } as unknown as CommandContext;
   expect(await reportResult(context, PLAN, { failures: [], hasWarned: false, ...outcome })).toBe(exitCode);
   expect(lines.at(-1)).toMatch(lastLine);
+  // The checks see the written settings, and not a path that was relative to the checkout.
+  expect(open).toHaveBeenCalledWith('source', expect.objectContaining({ source: undefined }));
 });

@@ -1,5 +1,6 @@
 // The last step of `windlass setup`: takes, drills and replicates the backups of the stacks that have none yet.
 
+import type { App } from '../../../app/app.ts';
 import type { FirstBackup, FirstBackups } from '../../../app/protect/first-backups.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -26,14 +27,21 @@ const readsCheckout = (plan: SetupPlan): boolean => hasController(plan) && plan.
  * `takeFirstBackups` asks for those itself.
  */
 export async function planFirstBackups(context: CommandContext, plan: SetupPlan): Promise<readonly FirstBackup[]> {
-  const { isUsed, text, movedFrom } = plan.host.found;
+  const { isUsed, text, movedFrom, settingsPath, stateDir } = plan.host.found;
   if (context.flags['no-backup'] || !isUsed || text === undefined || movedFrom !== null) return [];
-  return (await list(context, plan, readsCheckout(plan))).due;
+  // The flags are not in the settings yet, so they still count here.
+  const opening = context.open('source', { config: settingsPath, state: stateDir }).then(({ app }) => app);
+  return (await list(context, plan, readsCheckout(plan), opening)).due;
 }
 
-async function list(context: CommandContext, plan: SetupPlan, usesCheckout: boolean): Promise<FirstBackups> {
+async function list(
+  context: CommandContext,
+  plan: SetupPlan,
+  usesCheckout: boolean,
+  opening: Promise<App> = openApp(context, plan),
+): Promise<FirstBackups> {
   try {
-    const app = await openApp(context, plan);
+    const app = await opening;
     const checkout = usesCheckout ? (await openRootCheckout(context)).checkout : undefined;
     return await app.backups.listFirst({ checkout }, context.call);
   } catch (error) {

@@ -11,8 +11,14 @@ import { formatFault } from '../../views/fault.ts';
 import { formatNewArchive, prefixNotes } from '../backups/create.ts';
 import type { SetupPlan } from './plan-steps.ts';
 
-export const openInstallation = (context: CommandContext, { host }: SetupPlan): Promise<OpenedApp> =>
-  context.open('source', { config: host.found.settingsPath, state: host.found.stateDir });
+/**
+ * Opens the installation by its written settings alone, as the service does. A flag such as `--source .` would now mean
+ * another place, because setup has moved to the service's folder.
+ */
+export function openInstallation({ open, flags }: CommandContext, { host }: SetupPlan): Promise<OpenedApp> {
+  const cleared = Object.fromEntries(Object.keys(flags).map((name) => [name, undefined]));
+  return open('source', { ...cleared, config: host.found.settingsPath, state: host.found.stateDir });
+}
 
 export const openApp = async (context: CommandContext, plan: SetupPlan): Promise<App> =>
   (await openInstallation(context, plan)).app;
