@@ -1,5 +1,4 @@
-// Wraps a replica so that the state remembers its archives. Lists can then show the archives that only a replica has
-// without contacting it, which may be slow, cost money or wake a disk.
+// Wraps a replica so that the state's list of its archives follows each copy and removal between two replications.
 import { summarizeManifest } from '../adapters/archive/store-rules.ts';
 import { readManifest } from '../core/archive/manifest.ts';
 import type { ArchiveStore } from '../ports/archive-store.ts';
@@ -12,19 +11,6 @@ export function withRecordedListing(store: ArchiveStore, state: State, replica: 
   const { replicaEntries } = state.archive;
   return {
     ...store,
-    async list() {
-      // The records are read first, so that an archive which is copied during the listing is not taken for gone.
-      const unseen = new Set(replicaEntries.ids().filter((id) => id.startsWith(toCopyId(replica, ''))));
-      const listed = await store.list();
-      tryToRecord(() => {
-        for (const entry of listed.filter(({ kind }) => kind !== 'damaged')) {
-          const id = toCopyId(replica, entry.id);
-          if (!unseen.delete(id)) replicaEntries.put(id, entry, 'soon');
-        }
-        for (const id of unseen) replicaEntries.delete(id);
-      });
-      return listed;
-    },
     async putManifest(bytes, signature) {
       const id = await store.putManifest(bytes, signature);
       tryToRecord(() => replicaEntries.put(toCopyId(replica, id), summarizeManifest(readManifest(bytes)), 'soon'));
@@ -42,6 +28,6 @@ function tryToRecord(write: () => void): void {
   try {
     write();
   } catch {
-    // A full state disk must not make the replica unusable. The next listing corrects the records.
+    // A full state disk must not make the replica unusable. The next replication corrects the records.
   }
 }

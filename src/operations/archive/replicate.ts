@@ -9,6 +9,7 @@ import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
+import { recordReplicaEntries } from '../../state/replica-entries.ts';
 import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -106,6 +107,7 @@ export async function replicate(
   const replicaIds = new Set(copies.flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])));
   await replica.encryption?.shareKeys();
   const primaryIds = new Set(listed.map((entry) => entry.id));
+  recordReplicaEntries(state, replica.name, copies);
   state.archive.replicaOnlyIds.put(
     replica.name,
     [...replicaIds].filter((id) => !primaryIds.has(id)),

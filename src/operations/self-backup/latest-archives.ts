@@ -6,6 +6,7 @@ import type { Manifest } from '../../core/archive/manifest.ts';
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { listLastRestores, toDataOrigin } from '../../state/last-restore.ts';
+import { recordReplicaEntries } from '../../state/replica-entries.ts';
 import { forgetStore, toCopyId } from '../../state/store-memory.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -47,6 +48,7 @@ export async function findLatestArchives(
   for (const { replica, store, isFolder } of stores)
     try {
       const listed = await (isFolder ? listFolder(deps, store, replica, warn) : store.list());
+      if (replica !== undefined) recordReplicaEntries(state, replica, listed);
       const ids = listed.map(({ id }) => id);
       // Record the archives that only a replica has, so that the published status tells git clones that they exist.
       if (replica === undefined) mainIds = ids;

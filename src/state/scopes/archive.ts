@@ -48,7 +48,7 @@ export function defineArchiveScope(store: StateStore) {
 
     /** When replication last succeeded, by replica name. */
     replicatedAtMs: new Repository<number>(store, 'replica-last/'),
-    /** The readable archives that the replica had when it was last used. The ID is `REPLICA/ARCHIVE`. */
+    /** The readable archives that the replica is known to have. The ID is `REPLICA/ARCHIVE`. */
     replicaEntries: new Repository<ArchiveStoreEntry>(store, 'replica-entry/'),
     /** The archives that only the replica had at the last replication, by replica name. */
     replicaOnlyIds: new Repository<readonly string[]>(store, 'replica-only/'),

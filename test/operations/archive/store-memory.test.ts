@@ -115,12 +115,15 @@ describe('an archive that only a replica has', () => {
     expect(await findLatest()).toBe(newer);
   });
 
-  it('does not make the replica look behind', async () => {
+  it('is found by a replication, and does not make the replica look behind', async () => {
     await backUp();
     await run('backups', 'replicate');
     await sim.deps.archives!.store.close();
     open('new-host');
+    const { replicaEntries } = sim.deps.state.archive;
+    for (const id of replicaEntries.ids()) replicaEntries.delete(id);
     await run('backups', 'replicate');
+    expect(await readJson('backups', 'list')).toMatchObject([{ store: 'offsite' }]);
     expect((await readJson('get', 'shop')).protection).toEqual({ state: 'ok', warnings: [] });
   });
 });

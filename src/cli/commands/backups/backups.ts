@@ -27,7 +27,7 @@ export const list: Command = {
   path: ['backups', 'list'],
   summary: 'list archives, newest first',
   details:
-    'Also lists the archives that only a replica had when it was last used. In a clone on another machine, reads the status document that the controller publishes.',
+    'Also lists the archives that only a replica had at its last replication. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
