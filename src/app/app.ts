@@ -7,7 +7,7 @@ import { createRehearseAction } from '../operations/rehearse/gate.ts';
 import { acceptArchiveStore } from './backups/accept.ts';
 import { checkArchiveStores } from './backups/check.ts';
 import { listCoverage } from './backups/coverage.ts';
-import { backUpGroup, backUpStack } from './backups/create.ts';
+import { backUpGroup, backUpStack, selectAllStacks } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
 import { extractArchivedFiles, listArchivedFiles } from './backups/files.ts';
 import { listArchives, showArchive } from './backups/list.ts';
@@ -42,8 +42,10 @@ import type { checkRequest } from './requests/check.ts';
 import { countRequests } from './requests/count.ts';
 import { followRequest } from './requests/follow.ts';
 import { listRequests } from './requests/list.ts';
+import type { describeParts, listParts } from './requests/parts.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
+import { followRecovery } from './self-backup/follow-recovery.ts';
 import { takeOver } from './self-backup/take-over.ts';
 import { writeKit } from './self-backup/write-kit.ts';
 import { useLastFetch } from './serving/fetched-source.ts';
@@ -164,6 +166,7 @@ export class App {
     this.jobs = { run: expose(ctx, runJobByHand), log: expose(ctx, getJobLog), exec: expose(ctx, execInService) };
     this.backups = {
       create: expose(ctx, thenPublish(backUpStack)),
+      selectAll: expose(ctx, selectAllStacks),
       createGroup: expose(ctx, thenPublish(backUpGroup, { force: true })),
       list: expose(ctx, listArchives),
       timeline: expose(ctx, listTimelines),
@@ -193,6 +196,12 @@ export class App {
       count: expose(ctx, countRequests),
       receipt: expose(ctx, getReceipt),
       follow: expose(ctx, followRequest),
+      listParts: expose(ctx, async (...args: Parameters<typeof listParts>) =>
+        (await import('./requests/parts.ts')).listParts(...args),
+      ),
+      describeParts: expose(ctx, async (...args: Parameters<typeof describeParts>) =>
+        (await import('./requests/parts.ts')).describeParts(...args),
+      ),
       check: expose(ctx, async (...args: Parameters<typeof checkRequest>) =>
         (await import('./requests/check.ts')).checkRequest(...args),
       ),
@@ -238,6 +247,7 @@ export class App {
       warnIfVolatile: expose(ctx, warnIfVolatile),
       writeKit: expose(ctx, writeKit),
       takeOver: expose(ctx, thenPublish(takeOver, { force: true })),
+      followRecovery: expose(ctx, followRecovery),
       testReceivers: expose(ctx, testReceivers),
     };
   }

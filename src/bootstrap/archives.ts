@@ -30,6 +30,7 @@ import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
 import { locateResticRecords, type OpenStore, openArchiveStore } from './archive-store.ts';
 import type { ArchiveOptions } from './options.ts';
+import { withRecordedListing } from './replica-listing.ts';
 
 /** The signing key is read, or created, on first use. */
 export function openArchiveBackend(
@@ -90,7 +91,7 @@ export function openArchiveBackend(
       uploadLimit: uploadBytesPerSecond === undefined ? undefined : new UploadLimit(uploadBytesPerSecond),
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
-      wrap: (store) => withMemory(store, memory, { location, replica }),
+      wrap: (store) => withRecordedListing(withMemory(store, memory, { location, replica }), state, replica),
     });
     return { ...opened, parts: { ...opened.parts, memory } };
   };

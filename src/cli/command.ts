@@ -6,6 +6,7 @@ import type { Clone } from '../app/clone/clone-service.ts';
 import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { BootstrapInput, BootstrapResult, KitCheck } from '../app/self-backup/report.ts';
+import type { RestoredHost } from '../app/self-backup/restored-host.ts';
 import type { SetupHost } from '../app/setup/setup-host.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import type { EngineSurvey } from '../core/init/engine-projects.ts';
@@ -79,6 +80,7 @@ export interface ServerOptions {
 export interface NewHost {
   checkKit(flags: Flags, input: BootstrapInput, call: Call): Promise<KitCheck>;
   restoreController(flags: Flags, input: BootstrapInput, call: Call): Promise<BootstrapResult>;
+  openRestoredHost(flags: Flags, restored: BootstrapResult, call: Call): Promise<RestoredHost>;
 }
 
 export interface CommandContext {
@@ -96,6 +98,8 @@ export interface CommandContext {
   readonly commands: readonly Command[];
   /** Opens the state directory and source once; `runCli` closes them. `overrides` replace the user's flags. */
   open(needs?: RequiredResources, overrides?: Flags): Promise<OpenedApp>;
+  /** Closes what `open` has opened, so that its next call reads the settings again. */
+  close(): Promise<void>;
   /** Like `open`, but returns only the app. */
   openApp(needs?: RequiredResources): Promise<App>;
   /** Like `openApp`, but with `--server` it returns the services of that controller and opens nothing here. */
@@ -188,3 +192,6 @@ export function countFlag(flags: Flags, name: string, fallback: number): number 
   if (!/^\d{1,6}$/.test(text)) throw new UsageError(`--${name} takes a whole number, not ${text}`);
   return Number(text);
 }
+
+/** Declares `--verbose`. `details` names what the command leaves out without it. */
+export const verboseFlag = (details: string): Flag => ({ type: 'boolean', short: 'v', help: `also print ${details}` });

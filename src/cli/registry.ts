@@ -5,6 +5,8 @@ import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
 import { checkStores } from './commands/backups/check.ts';
 import { coverage } from './commands/backups/coverage.ts';
+import { backup } from './commands/backups/create.ts';
+import { drill } from './commands/backups/drill.ts';
 import { extractFiles, listFiles } from './commands/backups/files.ts';
 import { openBackup } from './commands/backups/open.ts';
 import { protect } from './commands/backups/protect.ts';
@@ -107,7 +109,7 @@ export const COMMANDS: readonly Command[] = [
   job.run,
   job.log,
   protect,
-  backups.backup,
+  backup,
   backups.list,
   backups.show,
   listFiles,
@@ -115,7 +117,7 @@ export const COMMANDS: readonly Command[] = [
   openBackup,
   coverage,
   verifyBackups,
-  backups.drill,
+  drill,
   backupsRemove.prune,
   backupsRemove.remove,
   backupsTransfer.exportArchive,

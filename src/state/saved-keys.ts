@@ -8,7 +8,15 @@ const toKeys = (values: readonly ({ readonly key: string } | { readonly prefix: 
  * Lists the state keys that the controller's backup leaves out. They describe this host's processes and deliveries, or
  * belong with the ledger.
  */
-export const listUnsavedKeys = ({ controller, source, archive, notify, stack, activity }: State): readonly string[] =>
+export const listUnsavedKeys = ({
+  controller,
+  source,
+  archive,
+  notify,
+  stack,
+  activity,
+  request,
+}: State): readonly string[] =>
   toKeys([
     controller.heartbeat,
     controller.pendingTriggers,
@@ -24,6 +32,10 @@ export const listUnsavedKeys = ({ controller, source, archive, notify, stack, ac
     archive.storeChecks,
     archive.storeSamples,
     archive.unfreedSpace,
+    // A bootstrap lists the replicas anew.
+    archive.replicaEntries,
+    request.open,
+    request.transfers,
     stack.jobLogs,
     stack.jobWaiters,
     ...Object.values(activity),

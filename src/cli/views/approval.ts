@@ -37,6 +37,7 @@ function describeOperation(request: Request): readonly string[] {
           ? `Every volume of ${request.stack} is permanently deleted, with all its data.`
           : `The volumes ${request.volumes.join(', ')} of ${request.stack} are permanently deleted, with all their data.`,
         'No backup is taken first: data that is not in an existing archive cannot be recovered.',
+        'Folders such as ./data, external volumes and the archives are not deleted.',
       ];
     case 'Upgrade':
       return [
@@ -48,7 +49,9 @@ function describeOperation(request: Request): readonly string[] {
       ];
     case 'Restore':
       return [
-        `The data of ${getRequestTarget(request)} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
+        request.only
+          ? `Only the data of ${escapeInvisible(request.only.join(', '))} in ${request.stack} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`
+          : `The data of ${getRequestTarget(request)} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
         request.safety === 'none'
           ? 'The live data is not backed up first (safety: none) and is permanently lost.'
           : 'The live data is backed up first, so it can be restored.',
@@ -92,26 +95,35 @@ function describeOperation(request: Request): readonly string[] {
 }
 
 export function formatApprovalRules(
-  { hint, hintChangedBy, policy, drift }: Pick<CloneAuthority, 'hint' | 'hintChangedBy' | 'policy' | 'drift'>,
+  authority: Pick<CloneAuthority, 'hint' | 'hintChangedBy' | 'policy' | 'drift'>,
   rules: RequestRules,
 ): readonly string[] {
+  const { hint, policy } = authority;
   return [
     formatDetailRow('for', `environment ${hint.environment}, fleet ${hint.fleet}, ${hint.ref}`),
-    ...(hintChangedBy === null
-      ? []
-      : [
-          formatDetailRow(
-            '',
-            `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}; compare it with the controller's trust.anchor`,
-          ),
-        ]),
     formatDetailRow('policy', `version ${policy.version}, sha256:${policy.sha256}`),
-    ...(drift === null
-      ? []
-      : [formatDetailRow('', `version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd())]),
-    ...rules.matching.map(({ index, rule }) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule))),
+    ...formatPolicyDoubts(authority),
+    ...formatRuleRows(rules),
   ];
 }
+
+/** Lists the signs that the controller may follow another policy than the signer expects. */
+export function formatPolicyDoubts({
+  hintChangedBy,
+  drift,
+}: Pick<CloneAuthority, 'hintChangedBy' | 'drift'>): readonly string[] {
+  const doubts: string[] = [];
+  if (hintChangedBy !== null)
+    doubts.push(
+      `trust/anchor.yaml was changed by ${hintChangedBy.slice(0, 12)}; compare it with the controller's trust.anchor`,
+    );
+  if (drift !== null)
+    doubts.push(`policy version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd());
+  return doubts.map((doubt) => formatDetailRow('', doubt));
+}
+
+export const formatRuleRows = ({ matching }: RequestRules): readonly string[] =>
+  matching.map(({ index, rule }) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule)));
 
 /** Formats the requester and the approvals that this clone can see. */
 export function formatApprovals(evaluation: RequestEvaluation): readonly string[] {

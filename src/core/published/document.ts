@@ -19,6 +19,8 @@ interface ArchiveFacts {
   readonly damagedAtMs: number | null;
   readonly durationMs: number | null;
   readonly replicas: readonly string[];
+  /** The replica to read the archive from. Present only if the main store lacks the archive. */
+  readonly store?: string;
   readonly wasOf: string | null;
 }
 
@@ -36,6 +38,8 @@ export type PublishedArchive = ArchiveFacts &
         readonly blobs: number;
         readonly uncovered?: readonly string[];
         readonly caveats?: readonly RestoreCaveat[];
+        /** Set for the safety archive of a partial restore, which holds only these volumes and folders. */
+        readonly only?: readonly string[];
       }
     | {
         readonly kind: 'group';

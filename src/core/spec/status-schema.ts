@@ -19,6 +19,7 @@ const archiveFacts = {
   damagedAtMs: nullable(Time),
   durationMs: nullable(Type.Number()),
   replicas: Texts,
+  store: Type.Optional(Text),
   wasOf: nullable(Text),
 };
 
@@ -34,6 +35,7 @@ const Archive = Type.Union([
     sizeBytes: Amount,
     blobs: Count,
     uncovered: Type.Optional(Texts),
+    only: Type.Optional(Texts),
     caveats: Type.Optional(Type.Array(Type.Object({ service: Text, kind: Text, message: Text, cure: Text }))),
   }),
   Type.Object({
@@ -70,6 +72,7 @@ const Request = Type.Object({
       madeAtMs: Time,
       sizeBytes: Amount,
       uncovered: Texts,
+      only: Type.Optional(Texts),
       drilledAtMs: nullable(Time),
       isDamaged: Type.Boolean(),
     }),
@@ -79,6 +82,7 @@ const Request = Type.Object({
       Type.Object({ kind: Text, name: Text, stack: Text, sizeBytesAtMost: nullable(Amount), sinceMs: nullable(Time) }),
     ),
   ),
+  storage: Type.Optional(Texts),
   warnings: Texts,
   items: Type.Array(Type.Object({ item: Text, state: Text })),
   snapshot: nullable(

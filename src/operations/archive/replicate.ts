@@ -6,6 +6,7 @@ import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
+import { recordReplicaEntries } from '../../state/replica-entries.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
@@ -50,6 +51,7 @@ export async function replicate(
   const replicaIds = new Set(copies.flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])));
   await replica.encryption?.shareKeys();
   const primaryIds = new Set(listed.map((entry) => entry.id));
+  recordReplicaEntries(state, replica.name, copies);
   state.archive.replicaOnlyIds.put(
     replica.name,
     [...replicaIds].filter((id) => !primaryIds.has(id)),

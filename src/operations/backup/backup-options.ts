@@ -1,8 +1,11 @@
 // What the caller of a backup can ask for.
+import type { ChosenPart } from '../../state/records/restore-plan.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import type { TurnOptions } from './backup-turn.ts';
 
 export interface BackupOptions extends TurnOptions {
+  /** Receives the routine steps in place of `note`. */
+  readonly onStep?: ((line: string) => void) | undefined;
   readonly onTransfer?: TransferListeners['onTransfer'];
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;
@@ -13,4 +16,9 @@ export interface BackupOptions extends TurnOptions {
   readonly untilMs?: number | undefined;
   /** The volume names and paths that the move does not take along. */
   readonly skipped?: readonly string[];
+  /**
+   * Limits a safety archive to the data that a partial restore replaces. Such a backup is cold, because dump jobs and
+   * `quiesce` settings would reach other data and other services.
+   */
+  readonly only?: readonly ChosenPart[] | undefined;
 }

@@ -23,6 +23,8 @@ export function listLaggingReplicas(
     if (damagedAtMs !== null) return { replica, sinceMs: damagedAtMs };
     if (isReplicaLost(state, replica)) return { replica, sinceMs: last.atMs };
     if (state.archive.replicaCopies.get(id) !== null) return [];
+    // After a lost host, only the replica has the last archive.
+    if (state.archive.replicaOnlyIds.get(replica)?.includes(last.archive)) return [];
     const sinceMs = findFirstUncopiedMs(deps, stack, replica) ?? last.atMs;
     const isCopying = state.controller.heartbeat.get() !== null && state.archive.replicaFailures.get(replica) === null;
     return isCopying && !hasElapsed(sinceMs, GRACE_MS, clock.nowMs()) ? [] : { replica, sinceMs };

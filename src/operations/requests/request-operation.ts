@@ -11,8 +11,10 @@ import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
 import { runClone } from '../restore/clone/clone.ts';
-import { computeCloneDigest, findNameConflict, planClone } from '../restore/clone/plan-clone.ts';
+import { findNameConflict } from '../restore/clone/clone-obstacles.ts';
+import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
 import { describeLostMetadata } from '../restore/lost-metadata.ts';
+import { planPartialRestore } from '../restore/partial/plan-partial.ts';
 import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
 import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, planRecover } from '../restore/recover/plan-recover.ts';
@@ -22,6 +24,7 @@ import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.
 import { completeSafetyArchives } from '../restore/safety/complete-safety-archives.ts';
 import { computeUpgradeDigest, planUpgrade } from '../restore/upgrade/plan-upgrade.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
+import { describePurgeRemains } from './purge-remains.ts';
 import { findRequestOutage } from './request-nodes.ts';
 import { listAttempts } from './request-progress.ts';
 
@@ -56,7 +59,10 @@ export async function planRequestOperation(
             kind: 'wait',
             why: `the name ${target} is already used by ${owner}; to replace it, create a request with --target ${target}`,
           };
-        const planned = await planTransfer(ctx, { ...request, target }, signal);
+        const { only } = request;
+        const planned = only
+          ? await planPartialRestore(ctx, { ...request, only }, signal)
+          : await planTransfer(ctx, { ...request, target }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }
       case 'Upgrade':
@@ -203,8 +209,10 @@ async function runOperation(
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
   if (work.operation === 'purge') {
+    const remains = await describePurgeRemains(ctx, work.plan);
     const removed = await purge(ctx, work.plan, options.signal);
-    return removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
+    const outcome = removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
+    return remains === null ? outcome : `${outcome}; ${remains}`;
   }
   const trigger = formatRequestTrigger(id);
   const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
@@ -230,7 +238,8 @@ async function runOperation(
     );
   const skipped = Object.values(record.replayOutput ?? {}).flat().length;
   const remark = skipped > 0 ? `; the replay ${describeSkipped(skipped, id)}` : '';
-  return `restored ${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}`;
+  const part = work.plan.only ? `${work.plan.only.chosen.map(({ name }) => name).join(', ')} of ` : '';
+  return `restored ${part}${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}`;
 }
 
 export const buildRestoreOptions = (
@@ -239,6 +248,6 @@ export const buildRestoreOptions = (
   trigger: string,
 ): Omit<RestoreOptions, 'id'> => ({
   ...options,
-  backup: async (stack, purpose) =>
-    (await backup(ctx, stack, { ...options, purpose, trigger, isNested: true })).archive,
+  backup: async (stack, purpose, only) =>
+    (await backup(ctx, stack, { ...options, purpose, only, trigger, isNested: true })).archive,
 });

@@ -1,4 +1,4 @@
-// `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
+// `windlass backups list|show`: list and inspect archives.
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
 import { formatRestoreCaveat, listCaveats } from '../../../core/archive/caveats.ts';
@@ -14,48 +14,9 @@ import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type CommandContext, type Flag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { findPublishedArchives, PUBLISHED_FLAG } from '../../published.ts';
-import { withTransferLine } from '../../transfer-line.ts';
 import { formatSnapshots } from '../../views/archive-snapshots.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable } from '../../views/table.ts';
-
-export const backup: Command = {
-  path: ['backup'],
-  summary: 'back up a deployed stack or a group of stacks',
-  details: "The archive contains the stack's data and the files it was deployed from.",
-  usage: 'STACK | --group GROUP',
-  example: 'windlass backup shop',
-  arity: [0, 1],
-  remote: true,
-  localFlags: ['group'],
-  flags: {
-    group: {
-      type: 'string',
-      value: 'GROUP',
-      help: 'back up each stack of the group, plus a group archive that lists them',
-    },
-    full: { type: 'boolean', help: 'read all data, even if it is unchanged since the last backup' },
-  },
-  drains: true,
-  async run({ io, json, flags, args, openApp, openServices, call }) {
-    const [stack] = args;
-    const group = textFlag(flags, 'group');
-    if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
-    const full = flags['full'] === true;
-    const startedAtMs = Date.now();
-    const result =
-      group === undefined
-        ? await (await openServices()).backups.create({ stack: stack ?? '', full }, withTransferLine(io, call))
-        : await (await openApp()).backups.createGroup({ group, full }, withTransferLine(io, call));
-    if (json) io.json(result);
-    else io.print(result.archive);
-    const size = formatSize(
-      ('members' in result ? result.members : [result]).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-    );
-    io.log(`backed up ${stack ?? `group ${group}`}: ${size} in ${formatElapsed(Date.now() - startedAtMs)}`);
-    return EXIT.done;
-  },
-};
 
 export const STORE_FLAG: Flag = {
   type: 'string',
@@ -66,7 +27,8 @@ export const STORE_FLAG: Flag = {
 export const list: Command = {
   path: ['backups', 'list'],
   summary: 'list archives, newest first',
-  details: 'In a clone on another machine, reads the status document that the controller publishes.',
+  details:
+    'Also lists the archives that only a replica had at its last replication. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
@@ -77,25 +39,16 @@ export const list: Command = {
     const { io, json, args } = context;
     const [stack] = args;
     const { archives, replicas, nowMs, emptyMessage, isUnknown } = await findArchives(context, stack);
+    const hasReplicas = replicas.length > 0 || archives.some(({ store }) => store !== undefined);
     if (archives.length === 0 && (!json || isUnknown)) io.log(emptyMessage);
     if (json) io.json(archives);
     else if (archives.length > 0)
       io.print(
         formatTable(
-          [
-            'ID',
-            'STACK',
-            'KIND',
-            'AGE',
-            'SIZE',
-            'TOOK',
-            'READ',
-            'VERIFIED',
-            ...(replicas.length > 0 ? ['REPLICAS'] : []),
-          ],
+          ['ID', 'STACK', 'KIND', 'AGE', 'SIZE', 'TOOK', 'READ', 'VERIFIED', ...(hasReplicas ? ['REPLICAS'] : [])],
           archives.map((archive) => [
             ...formatArchiveRow(archive, nowMs),
-            ...(replicas.length > 0 ? [archive.replicas.join(',') || 'none'] : []),
+            ...(hasReplicas ? [formatReplicas(archive)] : []),
           ]),
           io.width,
         ),
@@ -125,7 +78,7 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
   const { flags, isRemote, openApp, openServices } = context;
   const store = textFlag(flags, 'store');
   if (store !== undefined && flags['published'])
-    throw new UsageError('--published lists only the main store; omit --store');
+    throw new UsageError('--published cannot list a single store; omit --store');
   const published = store === undefined && !isRemote ? await findPublishedArchives(context) : null;
   if (published?.archives) {
     // A git clone does not know the nodes. If a name without `@NODE` has no archives on `local`, it therefore selects
@@ -172,6 +125,9 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
   ];
 }
 
+const formatReplicas = ({ replicas, store }: ArchiveSummary): string =>
+  store === undefined ? replicas.join(',') || 'none' : `only ${replicas.join(',')}`;
+
 function formatOwner(archive: ArchiveSummary): string {
   if (archive.kind === 'archive') return archive.stack;
   return archive.kind === 'group' ? `group ${archive.group}` : (archive.wasOf ?? 'unreadable');
@@ -217,6 +173,7 @@ export const show: Command = {
         `archive    ${read.id}`,
         `stack      ${manifest.stack}${manifest.app ? ` (app ${manifest.app.name} ${manifest.app.version})` : ''}`,
         `created    ${new Date(manifest.madeAtMs).toISOString()} by Windlass ${manifest.windlass}, ${manifest.purpose}`,
+        ...(manifest.only ? [`only       ${manifest.only.join(', ')}`] : []),
         `revision   ${manifest.revision?.commit ?? 'none'}`,
         `signed by  ${signedBy}`,
         `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,
@@ -244,26 +201,5 @@ export const show: Command = {
       ].join('\n'),
     );
     return EXIT.done;
-  },
-};
-
-export const drill: Command = {
-  path: ['backups', 'drill'],
-  summary: 'test that the latest archive of a stack restores',
-  details: 'Restores the archive as an isolated temporary stack, runs its `test` hooks and then removes that stack.',
-  usage: 'STACK',
-  example: 'windlass backups drill shop',
-  arity: [1, 1],
-  drains: true,
-  async run({ io, json, args, openApp, call }) {
-    const app = await openApp();
-    const result = await app.backups.drill({ stack: args[0] ?? '' }, withTransferLine(io, call));
-    if (json) io.json(result);
-    else
-      io.print(
-        `${result.archive}: ${result.outcome} in ${formatElapsed(result.durationMs)}: ${oneLine(result.message)}`,
-      );
-    if (result.outcome === 'inconclusive') return EXIT.inconclusive;
-    return result.outcome === 'verified' ? EXIT.done : EXIT.failed;
   },
 };
