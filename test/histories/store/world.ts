@@ -23,6 +23,8 @@ export interface ListedArchive {
   readonly kind: string;
   readonly id: string;
   readonly damagedAtMs: number | null;
+  /** Set if only that replica has the archive. */
+  readonly store?: string;
   readonly replicas: readonly string[];
 }
 
@@ -129,7 +131,8 @@ export class StoreWorld {
 
   async listArchives(store: StoreName): Promise<ListedArchive[]> {
     const selection = store === 'main' ? [] : ['--store', store];
-    return JSON.parse(await this.command('backups', 'list', ...selection, '-o', 'json'));
+    const listed: ListedArchive[] = JSON.parse(await this.command('backups', 'list', ...selection, '-o', 'json'));
+    return listed.filter((archive) => (archive.store ?? store) === store);
   }
 
   /** Lets the controller do all that is due, or kills it as soon as `shouldKill` says so. Returns whether it was killed. */
