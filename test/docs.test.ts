@@ -85,9 +85,10 @@ it('the pages name only npm scripts that exist', () => {
   expect(named.map((match) => match[1]!).filter((name) => !(name in scripts))).toEqual([]);
 });
 
-it('the install commands name the tarball of this version', () => {
+it('the install commands name the tarball and the image of this version', () => {
   const { version } = JSON.parse(read('package.json')) as { version: string };
-  for (const page of ['README.md', 'docs/install.md']) expect(read(page), page).toContain(`windlass-${version}.tgz`);
+  expect(read('docs/install.md')).toContain(`windlass-${version}.tgz`);
+  expect(read('docs/install.md')).toContain(`windlass:${version}`);
 });
 
 it('the commands that install from a URL have the flags that npm 12 requires', () => {

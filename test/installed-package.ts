@@ -9,7 +9,7 @@ import { IS_FULL_SWEEP } from './sweep.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
 const TARBALL = 'windlass.tgz';
-const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'test', '.vitest']);
+const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'release', 'test', '.vitest']);
 
 /** Files that every kind of install must have, although the command starts without them. */
 export const PACKAGED_FILES = [

@@ -1,17 +1,17 @@
-// Unpacks ntfy, promtool or the SMTP sink from Debian's packages into FOLDER, as FOLDER/bin/NAME. `scripts/servers`
-// calls it. apt runs with lists of its own, so the machine's sources and packages stay as they are.
+// Unpacks ntfy, promtool, restic or the SMTP sink from Debian's packages into FOLDER, as FOLDER/bin/NAME.
+// apt runs with lists of its own, so the machine's sources and packages stay as they are.
 //   node scripts/setup/unpack-debian.ts NAME FOLDER
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
-/** Debian 12 has no package of ntfy or promtool alone. Those of Debian 13 run on its C library. */
+/** Debian 12 has no package of ntfy or promtool alone, and an old restic. Those of Debian 13 run on its C library. */
 const NEWER_SUITE = 'trixie';
 const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg';
 
 const [name = '', target = ''] = process.argv.slice(2);
-if (!['ntfy', 'promtool', 'aiosmtpd'].includes(name) || target === '') {
-  console.error('usage: node scripts/setup/unpack-debian.ts ntfy|promtool|aiosmtpd FOLDER');
+if (!['ntfy', 'promtool', 'restic', 'aiosmtpd'].includes(name) || target === '') {
+  console.error('usage: node scripts/setup/unpack-debian.ts ntfy|promtool|restic|aiosmtpd FOLDER');
   process.exit(2);
 }
 const folder = resolve(target);

@@ -1,7 +1,3 @@
-// The Compose projects of a home server, as its owner started them before Windlass: MediaWiki with MariaDB, Gitea on
-// SQLite, and a blog that also mounts a host folder. The functions use the applications only through HTTP.
-import { execFileSync } from 'node:child_process';
-import { copyFileSync } from 'node:fs';
 import type { SystemdHost } from '../hosts/systemd/systemd-host.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
@@ -92,9 +88,8 @@ export const PROJECT_FILES = {
   '/opt/fleet/gitea/compose.yaml': GITEA,
 };
 
-/** Gives the host the images, and this machine's restic, which needs only the C library. */
+/** Gives the host the images of the projects. */
 export async function installSoftware(host: SystemdHost): Promise<void> {
-  copyFileSync(execFileSync('which', ['restic'], { encoding: 'utf8' }).trim(), host.locate('/usr/bin/restic'));
   await Promise.all([MARIADB_IMAGE, MEDIAWIKI_IMAGE, GITEA_IMAGE].map(ensureImage));
   await host.loadImages(Object.values(IMAGES));
   for (const [name, tag] of Object.entries(IMAGES)) await host.run(`docker tag ${tag} ${REGISTRY}/${name}`);

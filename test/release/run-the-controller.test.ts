@@ -1,13 +1,13 @@
 // Follows the README and the guide "Run the controller" on a host that boots systemd, and then uses that installation.
 // A second host recovers it as "Recover a lost host" says. The tests build on each other. The git server, the SFTP
 // store and the receiver are on each host's loopback.
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync, cpSync, readFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ShellOptions, type SystemdHost, startSystemdHost } from '../hosts/systemd/systemd-host.ts';
-import { type InstalledPackage, installPackage } from '../installed-package.ts';
 import { readGuide as readRecoveryGuide } from '../integration/guides/lost-host.ts';
 import { type CommandStep, findDifference, readSteps } from '../integration/guides/steps.ts';
+import { type BuiltRelease, buildRelease } from './built-release.ts';
 import {
   ANNA,
   BUSYBOX,
@@ -45,7 +45,7 @@ const SYSTEM_FILES = {
   '/etc/skel/.gitconfig': '[user]\nname = Anna\nemail = anna@example.org\n[init]\ndefaultBranch = main\n',
 };
 
-let installed: InstalledPackage;
+let release: BuiltRelease;
 let host: SystemdHost;
 
 const readGuide = (...sections: string[]): CommandStep[] =>
@@ -61,6 +61,12 @@ function readReadme(block: number): string[] {
     ...readFileSync(new URL('../../README.md', import.meta.url), 'utf8').matchAll(/^```sh\n(.*?)^```/gms),
   ];
   return (blocks[block]?.[1] ?? '').split('\n').flatMap((line) => line.replace(/ +#.*/, '') || []);
+}
+
+/** The host cannot reach npm, so the package was built outside. The rest of the README's install runs here. */
+async function installWindlass(on: SystemdHost): Promise<void> {
+  cpSync(release.folder, on.locate('/srv/clone/release'), { recursive: true });
+  await on.run(readReadme(0).slice(1).join('\n'), { ...ANNA, cwd: '/srv/clone' });
 }
 
 /** Returns what the terminal has shown. */
@@ -89,9 +95,10 @@ function runOnLaptop(script: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  installed = await installPackage();
+  expect(readReadme(0)[0]).toBe('npm run release -- deb');
+  release = await buildRelease(['deb']);
   host = await startSystemdHost({
-    packageDirectory: installed.directory,
+    hasWindlass: false,
     files: {
       ...SYSTEM_FILES,
       ...PROJECT_FILES,
@@ -115,9 +122,7 @@ beforeAll(async () => {
     git clone -q git@git.example.org:fleet.git .`,
     ANNA,
   );
-  // The host has no registry, so the package was installed outside. The rest of the README's install runs here.
-  const rest = readReadme(0).filter((command) => !command.includes('npm '));
-  await host.run(rest.join('\n'), ANNA);
+  await installWindlass(host);
   await startProjects(host);
   await changeWiki(host, { action: 'edit', title: 'Recipes', text: RECIPE });
   await callGitea(host, 'POST', 'user/repos', { name: 'recipes', auto_init: true, readme: 'Default' });
@@ -125,7 +130,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await host?.remove();
-  installed?.remove();
+  release?.remove();
 });
 
 it("turns running projects into a protected fleet with the README's commands", { timeout: 1_800_000 }, async () => {
@@ -237,7 +242,7 @@ describe('a new host', () => {
   // The git server and the store outlive a real host, so they are copied. Anna brings only the kit and the key with
   // which she approves, and her new account has another user ID.
   beforeAll(async () => {
-    successor = await startSystemdHost({ packageDirectory: installed.directory, files: SYSTEM_FILES });
+    successor = await startSystemdHost({ hasWindlass: false, files: SYSTEM_FILES });
     await installSoftware(successor);
     await host.run(`systemctl kill --signal STOP windlass
       trap 'systemctl kill --signal CONT windlass' EXIT
@@ -246,8 +251,8 @@ describe('a new host', () => {
     await successor.run(`useradd -m -u 1500 -G docker anna
       for user in git store; do useradd -m -p '*' $user; done
       tar -xf /srv/survivors.tar -C /
-      mv /windlass-kit.age /home/anna/kit.age
-      ln -s "$(command -v windlass)" /usr/bin`);
+      mv /windlass-kit.age /home/anna/kit.age`);
+    await installWindlass(successor);
   }, 900_000);
 
   afterAll(() => successor?.remove());

@@ -5,6 +5,7 @@ import { actAsOwner } from '../../adapters/git/clone/owner.ts';
 import type { CloneOptions } from '../../adapters/git/clone/run-git.ts';
 import { ProcessError, type Run, type RunOutput, run } from '../../adapters/process/run.ts';
 import { Fault } from '../../core/fault.ts';
+import { PACKAGED_PROGRAMS } from '../../core/setup/debian-package.ts';
 
 /** The time limit of each program. It is longer than the time that the systemd unit gives a controller to stop. */
 const DEADLINE_MS = 12 * 60_000;
@@ -20,8 +21,12 @@ export interface Owner {
   run(command: readonly string[], variables?: Readonly<Record<string, string>>): Promise<ProgramResult>;
 }
 
+/** Whether this program comes from the Debian package, whose command supplies its own Node.js and restic. */
+export const isDebianPackage = (): boolean => process.execPath === PACKAGED_PROGRAMS.node;
+
 /** The words that start this program again. */
-export const getOwnCommand = (): readonly string[] => [process.execPath, resolve(process.argv[1] ?? '')];
+export const getOwnCommand = (): readonly string[] =>
+  isDebianPackage() ? [PACKAGED_PROGRAMS.windlass] : [process.execPath, resolve(process.argv[1] ?? '')];
 
 /** A program that cannot be started counts as one that failed. */
 export async function runProgram(

@@ -6,11 +6,11 @@ import { hasOwnLines, renderUnit, SYSTEMD_PATH } from '../../core/setup/unit.ts'
 import { UsageError } from '../../core/usage-error.ts';
 import { readPackagedUnit } from '../package-files.ts';
 import { getUserConfigDir } from '../settings/locate.ts';
-import { createSetupFault, getOwnCommand, runProgram } from './programs.ts';
+import { createSetupFault, getOwnCommand, isDebianPackage, runProgram } from './programs.ts';
 import { replaceFile } from './write-files.ts';
 
 const UNIT = 'windlass.service';
-const PROGRAMS = ['node', 'windlass', 'docker', 'git', 'restic'];
+const PROGRAMS = isDebianPackage() ? ['docker', 'git'] : ['node', 'windlass', 'docker', 'git', 'restic'];
 
 const isSystem = (): boolean => process.getuid?.() === 0;
 const listScopeFlags = (): readonly string[] => (isSystem() ? [] : ['--user']);
@@ -29,11 +29,13 @@ export async function planService({
     throw new UsageError(
       `cannot reach systemd: ${stderr.split('\n')[0]}\n  help     ${isSystem() ? '' : 'run this with sudo, or '}pass --no-service and start the controller yourself`,
     );
+  // The package's command is named by its path, because one that npm has installed comes first in the search path.
+  const isFoundByName = !isDebianPackage() && findProgramFolder('windlass') && findProgramFolder('node');
   const wanted = renderUnit(readPackagedUnit(), {
     settingsPath,
     workDir,
     isSystem: isSystem(),
-    command: findProgramFolder('windlass') && findProgramFolder('node') ? null : getOwnCommand(),
+    command: isFoundByName ? null : getOwnCommand(),
     extraPath: [...new Set(PROGRAMS.flatMap((name) => findProgramFolder(name) ?? []))].filter(
       (folder) => !SYSTEMD_PATH.includes(folder),
     ),

@@ -2,11 +2,15 @@
 import type { SnapshotDescription } from '../../app/backups/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { quoteWord } from '../../core/request/commands.ts';
+import { PACKAGED_PROGRAMS } from '../../core/setup/debian-package.ts';
+
+/** The restic of the Debian package is not in the search path of the user's shell. */
+const RESTIC = process.execPath === PACKAGED_PROGRAMS.node ? PACKAGED_PROGRAMS.restic : 'restic';
 
 export function formatSnapshots(id: string, snapshots: readonly SnapshotDescription[]): readonly string[] {
   const lines = snapshots.map(({ kind, name, repository, passwordFile, snapshot, path }) => {
     const password = passwordFile ? `--password-file ${quoteWord(passwordFile)}` : '--insecure-no-password';
-    const restic = `restic -r ${quoteWord(repository ?? '')} ${password}`;
+    const restic = `${RESTIC} -r ${quoteWord(repository ?? '')} ${password}`;
     const command =
       repository === null
         ? `snapshot ${snapshot.slice(0, 8)}`

@@ -19,7 +19,13 @@ export const SYSTEMD_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '
  * Lines that an earlier release, or another install of Node.js, put into the unit. They do not count as the owner's
  * edits.
  */
-const OUTDATED_LINE = /^(?:Description=.*|Restart=on-failure|RestartSec=5s|Environment=PATH=\S+)$/;
+const OUTDATED_LINE =
+  /^(?:Description=.*|Restart=on-failure|RestartSec=5s|Environment=(?:PATH=\S+|UV_THREADPOOL_SIZE=16))$/;
+
+/** Matches the ways in which `setup` starts Windlass. They differ with how it is installed, and are no edits either. */
+const COMMAND = /^(Exec\w+=)(?:\/usr\/bin\/(?:env )?windlass|\/\S+\/node \/\S+) (?=run )/;
+
+const listLines = (unit: string): readonly string[] => unit.split('\n').map((line) => line.replace(COMMAND, '$1'));
 
 export function renderUnit(packaged: string, options: UnitOptions): string {
   const { settingsPath, workDir, isSystem, command, extraPath } = options;
@@ -47,6 +53,6 @@ export function renderUnit(packaged: string, options: UnitOptions): string {
 
 /** Whether replacing the installed unit would lose a line that its owner wrote. */
 export const hasOwnLines = (installed: string, wanted: string): boolean =>
-  installed
-    .split('\n')
-    .some((line) => !line.startsWith('#') && !OUTDATED_LINE.test(line) && !wanted.split('\n').includes(line));
+  listLines(installed).some(
+    (line) => !line.startsWith('#') && !OUTDATED_LINE.test(line) && !listLines(wanted).includes(line),
+  );

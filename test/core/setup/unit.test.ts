@@ -33,3 +33,13 @@ it('replaces the unit of an earlier release, but not an edited one', () => {
   expect(hasOwnLines(released, packaged)).toBe(false);
   expect(hasOwnLines(released.replace('User=root', 'User=deploy'), packaged)).toBe(true);
 });
+
+it('replaces the unit of another kind of installation, but not one with a wrapper or a flag of its owner', () => {
+  const commands = [null, ['/usr/bin/windlass'], ['/opt/bin/node', '/opt/main.js']];
+  const units = commands.map((command) => renderUnit(packaged, { ...usual, command }));
+  for (const wanted of units) {
+    for (const installed of units) expect(hasOwnLines(installed, wanted)).toBe(false);
+    expect(hasOwnLines(wanted.replace('ExecStart=', 'ExecStart=/usr/bin/nice '), wanted)).toBe(true);
+    expect(hasOwnLines(wanted.replace(' run ', ' run --settle 1m '), wanted)).toBe(true);
+  }
+});

@@ -1,4 +1,4 @@
-// Builds the root file system of a systemd host from Debian unstable, once, in a cache folder.
+// Builds the root file system of a systemd host from a suite of Debian, once, in a cache folder.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
@@ -6,12 +6,17 @@ import { join } from 'node:path';
 import { findDebianArchive, KEYRING } from '../../versions/apt-suite.ts';
 
 const CACHE = '/var/cache/windlass/servers';
-const PACKAGES = [
-  'systemd systemd-sysv dbus dbus-user-session libpam-systemd mount passwd adduser sudo iproute2 procps curl',
-  'docker.io docker-cli docker-compose docker-buildx nftables catatonit',
-  'rootlesskit slirp4netns uidmap',
-  'git openssh-client openssh-server nodejs',
-].flatMap((line) => line.split(' '));
+const PACKAGES = {
+  sid: [
+    'systemd systemd-sysv dbus dbus-user-session libpam-systemd mount passwd adduser sudo iproute2 procps curl',
+    'docker.io docker-cli docker-compose docker-buildx nftables catatonit',
+    'rootlesskit slirp4netns uidmap',
+    'git openssh-client openssh-server nodejs',
+  ],
+  bookworm: ['systemd systemd-sysv dbus mount passwd iproute2 curl ca-certificates', 'docker.io git openssh-client'],
+};
+
+export type Suite = keyof typeof PACKAGES;
 
 /** It runs under a lock, and in a mount namespace, so that an interrupted build leaves no mount behind. */
 const BUILD = `
@@ -21,8 +26,9 @@ rm -rf --one-file-system "$root.partial"
 mmdebstrap "$@" && mv "$root.partial" "$root"`;
 
 /** The first call takes a few minutes. */
-export function findRootFileSystem(): string {
-  const root = join(CACHE, `systemd-${createHash('sha256').update(PACKAGES.join()).digest('hex').slice(0, 8)}`);
+export function findRootFileSystem(suite: Suite): string {
+  const packages = PACKAGES[suite].flatMap((line) => line.split(' ')).join();
+  const root = join(CACHE, `systemd-${createHash('sha256').update(packages).digest('hex').slice(0, 8)}`);
   if (existsSync(root)) return root;
   mkdirSync(CACHE, { recursive: true });
   const options = { stdio: 'pipe', maxBuffer: 64 * 1024 * 1024, timeout: 1_200_000 } as const;
@@ -35,10 +41,10 @@ export function findRootFileSystem(): string {
     '--dpkgopt=force-unsafe-io',
     ...['man', 'locale', 'doc'].map((folder) => `--dpkgopt=path-exclude=/usr/share/${folder}/*`),
     '--dpkgopt=path-include=/usr/share/man/man[1-9]',
-    `--include=${PACKAGES.join()}`,
-    'sid',
+    `--include=${packages}`,
+    suite,
     `${root}.partial`,
-    `deb [signed-by=${KEYRING}] ${findDebianArchive()} sid main`,
+    `deb [signed-by=${KEYRING}] ${findDebianArchive()} ${suite} main`,
   ];
   execFileSync('flock', [`${root}.lock`, 'unshare', '--mount', 'sh', '-c', BUILD, 'sh', root, ...args], options);
   return root;

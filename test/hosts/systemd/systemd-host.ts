@@ -5,7 +5,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { PROGRAM } from '../../program.ts';
 import { killHostProcesses, saveImages } from '../host.ts';
 import { readIfExists, readPidFile, run, startProcess, waitUntil, writePidFile } from '../processes.ts';
-import { findRootFileSystem } from './root-file-system.ts';
+import { findRootFileSystem, type Suite } from './root-file-system.ts';
 
 const PROJECT = resolve(import.meta.dirname, '../../..');
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/usr/share/docker.io/contrib';
@@ -16,8 +16,10 @@ const IN_CGROUP = ['sh', '-c', 'mkdir -p "$0" && echo $$ >"$0/cgroup.procs" && e
 export interface SystemdHostOptions {
   /** Files to write before the first boot, such as /etc/docker/daemon.json. They cannot be in /var/lib, /home or /srv. */
   readonly files?: Readonly<Record<string, string>>;
-  /** The directory of an installed package, which runs on the host's Node.js. Default: the program of the other tests. */
-  readonly packageDirectory?: string;
+  /** Default: Debian unstable. Debian 12 has neither Node.js nor Compose. */
+  readonly suite?: Suite;
+  /** Whether the host starts with the program of the other tests. Default: true. */
+  readonly hasWindlass?: boolean;
 }
 
 export interface ShellOptions {
@@ -42,13 +44,14 @@ export async function startSystemdHost(options: SystemdHostOptions = {}): Promis
 }
 
 export class SystemdHost {
-  readonly #base = findRootFileSystem();
+  readonly #base: string;
   readonly #folder = fs.mkdtempSync(FOLDER_PREFIX);
   readonly #cgroup = getCgroup(this.#folder);
   readonly #mounts: readonly string[];
 
-  constructor({ files, packageDirectory }: SystemdHostOptions) {
+  constructor({ files, suite = 'sid', hasWindlass = true }: SystemdHostOptions) {
     writePidFile(join(this.#folder, 'owner.pid'), process.pid);
+    this.#base = findRootFileSystem(suite);
     const upper = join(this.#folder, 'upper');
     const defaults = {
       '/etc/machine-id': '',
@@ -59,7 +62,7 @@ export class SystemdHost {
     for (const [path, text] of Object.entries({ ...defaults, ...files })) saveFile(upper + path, text);
     // It provides a terminal, and needs only the C library.
     fs.cpSync('/usr/bin/script', join(upper, 'usr/local/bin/script'));
-    this.#mounts = packageDirectory ? linkPackage(upper, packageDirectory) : copyProgram(upper);
+    this.#mounts = hasWindlass ? copyProgram(upper) : [];
   }
 
   /** Runs a bash script that stops at its first failure. `output` has both streams. */
@@ -191,13 +194,7 @@ function saveFile(path: string, text: string, mode = 0o644): void {
   fs.writeFileSync(path, text, { mode });
 }
 
-/** Returns the source and target of the mount that completes the install. */
-function linkPackage(upper: string, directory: string): readonly string[] {
-  fs.symlinkSync('../lib/node_modules/windlass/dist/main.js', join(upper, 'usr/local/bin/windlass'));
-  return [directory, '/usr/local/lib/node_modules/windlass'];
-}
-
-/** Like `linkPackage`, for the bundle or the sources. */
+/** Installs the bundle or the sources. Returns the source and target of the mount that completes the install. */
 function copyProgram(upper: string): readonly string[] {
   const target = '/opt/windlass';
   fs.cpSync(dirname(PROGRAM), join(upper, target, 'program'), { recursive: true });
