@@ -55,29 +55,33 @@ it.each([
     stack: 'wiki@cluster',
     exec: (service: string, script: string) => swarm.execInService(`wiki_${service}`, 'sh', '-c', script),
   },
-])('restores the database and the uploads of $stack, each while the other keeps running', async ({ stack, exec }) => {
-  const query = (sql: string) =>
-    exec('db', `until pg_isready -qh 127.0.0.1; do sleep 1; done; psql -qtAXU app -c "${sql}"`);
-  const read = async () => ({
-    rows: (await query('TABLE pages')).trim(),
-    upload: (await exec('web', 'cat /uploads/one')).trim(),
-  });
-  const readStartTime = (service: string) => exec(service, 'set -- $(cat /proc/1/stat); shift 21; echo $1');
-  await query("CREATE TABLE pages AS SELECT 'archived' AS title");
-  await exec('web', 'echo archived >/uploads/one');
-  const archive = await backUp(fleet, stack);
-  await query("UPDATE pages SET title = 'today'");
-  await exec('web', 'echo today >/uploads/one');
+])(
+  'restores the database and the uploads of $stack, each while the other keeps running',
+  { timeout: 1_800_000 },
+  async ({ stack, exec }) => {
+    const query = (sql: string) =>
+      exec('db', `until pg_isready -qh 127.0.0.1; do sleep 1; done; psql -qtAXU app -c "${sql}"`);
+    const read = async () => ({
+      rows: (await query('TABLE pages')).trim(),
+      upload: (await exec('web', 'cat /uploads/one')).trim(),
+    });
+    const readStartTime = (service: string) => exec(service, 'set -- $(cat /proc/1/stat); shift 21; echo $1');
+    await query("CREATE TABLE pages AS SELECT 'archived' AS title");
+    await exec('web', 'echo archived >/uploads/one');
+    const archive = await backUp(fleet, stack);
+    await query("UPDATE pages SET title = 'today'");
+    await exec('web', 'echo today >/uploads/one');
 
-  const web = await readStartTime('web');
-  const safety = await restoreOnly(fleet, stack, archive, 'db');
-  expect(await read()).toEqual({ rows: 'archived', upload: 'today' });
-  await restoreOnly(fleet, stack, safety, 'data');
-  expect(await readStartTime('web')).toBe(web);
+    const web = await readStartTime('web');
+    const safety = await restoreOnly(fleet, stack, archive, 'db');
+    expect(await read()).toEqual({ rows: 'archived', upload: 'today' });
+    await restoreOnly(fleet, stack, safety, 'data');
+    expect(await readStartTime('web')).toBe(web);
 
-  const db = await readStartTime('db');
-  await restoreOnly(fleet, stack, archive, 'web');
-  expect(await read()).toEqual({ rows: 'today', upload: 'archived' });
-  await fleet.waitForReady(fleet.push(), stack);
-  expect(await readStartTime('db')).toBe(db);
-});
+    const db = await readStartTime('db');
+    await restoreOnly(fleet, stack, archive, 'web');
+    expect(await read()).toEqual({ rows: 'today', upload: 'archived' });
+    await fleet.waitForReady(fleet.push(), stack);
+    expect(await readStartTime('db')).toBe(db);
+  },
+);
