@@ -43,7 +43,8 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
     message: `${part}from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
     revision: plan.commit,
   });
-  journal.save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
+  const { madeAtMs: endedAtMs, ...order } = takeNextOrder(journal.ctx.deps);
+  journal.save({ phase: 'done', endedAtMs, ...order, vaultBefore: null });
 }
 
 async function adoptRestoredVersion(journal: RestoreJournal, nowMs: number): Promise<void> {
