@@ -1,6 +1,6 @@
 // The stores that get a copy of each archive.
 import { Group, Text } from '@mantine/core';
-import type { ReplicaStatus } from '../../../../src/operations/archive/replicate.ts';
+import type { ReplicaStatus } from '../../../../src/operations/archive/replica-status.ts';
 import { useApi } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
