@@ -113,6 +113,7 @@ const KEYS = {
     unfreedSpace: 'space-unfreed/',
     replicaRetention: 'replica-retention/',
     retention: 'retention/',
+    unscheduledRetention: 'unscheduled-retention/',
     highestOrderMs: 'archive-order/',
     formerOrderMs: 'archive-former-order',
     replicaCopies: 'replica-has/',

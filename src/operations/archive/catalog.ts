@@ -435,7 +435,9 @@ export class ArchiveCatalog {
     const replica = this.#retaining;
     if (replica === null) {
       if (isScheduled) recordRetention(deps, stack, settings, snapshot.revision.commit);
-      const former = (isScheduled && deps.state.archive.retention.get(stack)?.former) || [];
+      const { retention, unscheduledRetention } = deps.state.archive;
+      const histories = settings.schedule === undefined ? unscheduledRetention : retention;
+      const former = (isScheduled && histories.get(stack)?.former) || [];
       const rules = { keep: settings.keep ?? null, former, pins, nowMs, sparesOthers: false };
       return await decideArchives(deps, this.#archives, stored, rules);
     }

@@ -21,6 +21,7 @@ export function recordRetention(deps: Dependencies, stack: string, settings: Bac
   for (const replica of (deps.archives?.replicas ?? []).filter(hasOwnRetention))
     if (state.archive.replicaRetention.get(toCopyId(replica.name, stack)) !== null)
       recordReplicaRetention(deps, replica, stack, settings);
+  recordUnscheduledRetention(deps, stack, settings);
   const history = state.archive.retention.get(stack);
   const next = schedule === undefined || keep === undefined ? null : { schedule: toZonedSchedule(schedule).cron, keep };
   if (history !== null && canonicalText(history.current) === canonicalText(next)) return;
@@ -35,4 +36,20 @@ export function recordRetention(deps: Dependencies, stack: string, settings: Bac
     publishEvent(deps, { stack, level: 'warning', reason: 'RetentionTightened', message, revision });
   }
   state.archive.retention.put(stack, changed);
+}
+
+/**
+ * A full store applies `keep` even without a schedule, so lowering it needs a grace period there too. This history is
+ * separate, because adding a schedule must still protect all existing archives.
+ */
+function recordUnscheduledRetention(deps: Dependencies, stack: string, { schedule, keep }: BackupConfig): void {
+  const { state, clock } = deps;
+  const history = state.archive.unscheduledRetention.get(stack);
+  const next = schedule === undefined && keep !== undefined ? { schedule: '', keep } : null;
+  if (canonicalText(history?.current ?? null) === canonicalText(next)) return;
+  const { current, former } = changeRetention(history, next, clock.nowMs(), {
+    earliestNowMs: readEarliestNowMs(deps),
+    highestOrderMs: getHighestOrderMs(state),
+  });
+  state.archive.unscheduledRetention.put(stack, { current, former });
 }

@@ -50,6 +50,8 @@ export function defineArchiveScope(store: StateStore) {
 
     /** The history of each stack's retention. It outlives the stack, whose name may be used again. */
     retention: new Repository<RetentionHistory>(store, 'retention/'),
+    /** The same for the time in which a stack has `keep`, but no schedule. */
+    unscheduledRetention: new Repository<RetentionHistory>(store, 'unscheduled-retention/'),
     /** The ID is `REPLICA/` for a replica, `/` for the main store, and `/STACK` for one stack's archives there. */
     unfreedSpace: new Repository<UnfreedSpace>(store, 'space-unfreed/'),
     /** The commits that Windlass built from archives to deploy restored stacks, by commit ID. */

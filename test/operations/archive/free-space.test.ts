@@ -10,18 +10,18 @@ import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const DAY_MS = 86_400_000;
 const signal = new AbortController().signal;
-const declare = (name: string): Record<string, string> => ({
-  [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { keep: { last: 1 } }\n',
+const declare = (name: string, last = 1): Record<string, string> => ({
+  [`stacks/${name}/stack.yaml`]: `apiVersion: windlass/v1\nkind: Stack\nbackup: { keep: { last: ${last} } }\n`,
   [`stacks/${name}/compose.yaml`]:
     'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n',
 });
 
-async function setUp() {
+async function setUp(last = 1) {
   const sim = new SimEnvironment();
   onTestFinished(() => sim.dispose());
   const disk = new SimArchives(sim);
   for (const name of ['shop', 'wiki']) disk.volumes.set(`${name}_data`, { 'rows.txt': 'rows' });
-  const snapshot = await sim.ctx.reader.read(sim.source.push({ ...declare('shop'), ...declare('wiki') }));
+  const snapshot = await sim.ctx.reader.read(sim.source.push({ ...declare('shop', last), ...declare('wiki') }));
   await sim.apply();
   const backUp = async (name: string): Promise<string> => {
     await sim.clock.advance(60_000);
@@ -38,6 +38,23 @@ it('applies retention and tries again when a backup finds no room, and spares ot
   kept.push(await backUp('shop'));
   expect((await catalog.list()).map(({ listed }) => listed.id).sort()).toEqual(kept.sort());
   expect(sim.deps.store.runs({ outcome: 'failed', limit: 1 })).toEqual([]);
+});
+
+it('gives a lowered `keep` its grace period in a full store, also without a schedule', async () => {
+  const { sim, store, catalog, backUp } = await setUp(5);
+  const backUpIntoFullStore = (): Promise<string> => {
+    vi.spyOn(store, 'putManifest').mockRejectedValueOnce(new Fault('ARCHIVE_NO_SPACE', 'full'));
+    return backUp('shop');
+  };
+  await backUp('shop');
+  await backUp('shop');
+  sim.source.push({ ...declare('shop', 1), ...declare('wiki') });
+  await sim.apply();
+  await backUpIntoFullStore();
+  expect(await catalog.list()).toHaveLength(3);
+  await sim.clock.advance(8 * DAY_MS);
+  await backUpIntoFullStore();
+  expect(await catalog.list()).toHaveLength(2);
 });
 
 it('warns once prunes have failed or given way for two days, and until one frees the space', async () => {
