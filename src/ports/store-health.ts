@@ -17,13 +17,15 @@ export interface SamplePosition {
   readonly data: string;
   /** The unused budget that is being saved up for a large file. */
   readonly savedBytes: number;
+  /** The names of the files that the store has failed to return. Each sample tries them again. */
+  readonly unreadable: readonly string[];
 }
 
 export interface SampleResult {
   readonly position: SamplePosition;
   readonly readBytes: number;
   readonly storedBytes: number;
-  /** Why the sample ended early. */
+  /** Why the sample ended early, or why a file is still unreadable. */
   readonly fault: Fault | null;
 }
 

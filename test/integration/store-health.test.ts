@@ -3,11 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { RepositoryHealth } from '../../src/adapters/restic/health/repository-health.ts';
 import { checkArchiveStores } from '../../src/app/backups/check.ts';
 import { openArchiveBackend } from '../../src/bootstrap/archives.ts';
 import { parseStoreLocation, type StoreLocation } from '../../src/core/archive/store-config.ts';
+import { Fault } from '../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
+import { checkStores } from '../../src/operations/archive/health/check-stores.ts';
+import { listCheckedStores } from '../../src/operations/archive/health/checked-stores.ts';
 import { reviewAfterBackup } from '../../src/operations/archive/health/review-store.ts';
 import { replicateAndRecord } from '../../src/operations/archive/replicate.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
@@ -160,6 +164,18 @@ it('refuses a backup that needs a damaged pack which it could not replace', TIME
   expect(takeAlerts()).toEqual(['warning']);
 });
 
+it('keeps failing after a read error, until a sample has read the file', TIMEOUT, async () => {
+  const stores = listCheckedStores(deps).slice(0, 1);
+  const checkMain = async (sample: 'always' | 'never') => {
+    await checkStores(deps, stores, { signal, sample, onDamage() {} });
+    return deps.state.archive.storeChecks.get('main')!.failure;
+  };
+  vi.spyOn(RepositoryHealth.prototype, 'checkFile').mockRejectedValueOnce(new Fault('ARCHIVE_FAILED', 'EIO'));
+  expect(await checkMain('always')).toMatchObject({ code: 'ARCHIVE_FAILED' });
+  expect(await checkMain('never')).toMatchObject({ code: 'ARCHIVE_FAILED' });
+  expect(await checkMain('always')).toBeNull();
+});
+
 const MISHAPS = Object.keys(HARMS).flatMap((harm) => STORES.map((store) => ({ harm, store })));
 /** Each round harms every kind of file once, and all rounds together make every combination. */
 const CASES = (IS_FULL_SWEEP ? [2, 3, 5, 1, 0, 4] : [2]).flatMap((round) =>
@@ -174,4 +190,16 @@ it.each(CASES)('repairs a $harm $file in the store $store', TIMEOUT, async ({ fi
   // These two losses look like the work of a prune on another host.
   const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
   expect(takeAlerts()).toEqual(isSilent ? [] : ['warning']);
+});
+
+it('sends the data again when a replica has lost both the manifest and a pack of an archive', TIMEOUT, async () => {
+  const older = listStored('offsite', 'manifests');
+  await backUp('video', randomBytes(2 * PHOTO.length));
+  await replicate();
+  for (const path of listStored('offsite', 'manifests')) if (!older.includes(path)) fs.rmSync(path);
+  fs.rmSync(FILES['data pack']!('offsite')!);
+  await check();
+  await replicate();
+  const { store } = deps.archives!.replicas![0]!;
+  expect((await store.verify(archives.at(-1)!.id, signal, 'full')).wrong).toEqual([]);
 });

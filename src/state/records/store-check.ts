@@ -18,6 +18,8 @@ export interface StoreSample {
   readonly position: SamplePosition;
   readonly readBytes: number;
   readonly storedBytes: number;
+  /** Why a file could not be read, although the store answered. Checks fail until a later sample has no such file. */
+  readonly readError: string | null;
 }
 
 export interface StoreDamage {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { readRollingSample, type SampledFile } from '../../../src/adapters/archive/health/rolling-sample.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import type { SamplePosition } from '../../../src/ports/store-health.ts';
+import type { SamplePosition, SampleResult } from '../../../src/ports/store-health.ts';
 
 const MIB = 1024 ** 2;
 const { signal } = new AbortController();
@@ -24,8 +24,9 @@ async function runChecks(sizes: Record<string, number>, budget: number): Promise
         },
       }),
     );
-    ({ position } = await readRollingSample(files, budget * MIB, position, signal));
-    rounds.push(read);
+    const result: SampleResult = await readRollingSample(files, budget * MIB, position, signal);
+    position = result.position;
+    rounds.push(result.fault ? `${read}!` : read);
   }
   return rounds;
 }
@@ -34,7 +35,7 @@ it.each([
   ['goes on where it stopped', { a: 1, b: 1, c: 1 }, 2, ['ab', 'ca', 'bc', 'ab']],
   ['saves up for a large file', { a: 5, b: 2 }, 2, ['', '', 'a', 'b']],
   ['gives metadata half of the budget', { A: 0, B: 0, C: 0, a: 0.5, b: 0.5 }, 1, ['ABa', 'CAb', 'BCa', 'ABb']],
-  ['passes a file that cannot be read', { '!': 1, a: 1 }, 1, ['', 'a', '', 'a']],
+  ['passes a file that cannot be read, and keeps reporting it', { '!': 1, a: 1 }, 1, ['!', 'a!', 'a!', 'a!']],
   ['reads nothing without a budget', { A: 0, a: 0 }, 0, ['', '', '', '']],
 ])('%s', async (_, sizes, budget, expected) => {
   expect(await runChecks(sizes, budget)).toEqual(expected);

@@ -5,6 +5,8 @@ import type { SamplePosition, SampleResult } from '../../../ports/store-health.t
 
 /** A file counts as at least this large, so that the budget limits the number of requests too. */
 export const MIN_FILE_COST_BYTES = 256 * 1024;
+/** Limits how many unreadable files are remembered, because they are tried again outside the budget. */
+const MAX_UNREADABLE = 5;
 
 export interface SampledFile {
   readonly name: string;
@@ -21,15 +23,31 @@ export async function readRollingSample(
   from: SamplePosition | null,
   signal: AbortSignal,
 ): Promise<SampleResult> {
-  const position = { metadata: '', data: '', savedBytes: 0, ...from };
+  const unreadable: string[] = [];
+  const position = { metadata: '', data: '', savedBytes: 0, ...from, unreadable };
   // Metadata gets at most half of the budget, so a larger file takes its turn with the data, which can save up.
   const getTurn = (file: SampledFile): SampledFile['kind'] => (getCost(file) > budgetBytes / 2 ? 'data' : file.kind);
   const sorted = files.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   let [readBytes, spentBytes] = [0, 0];
 
+  let fault: Fault | null = null;
+
+  /** Returns false after a fault. A file with a bad sector is remembered, or the next sample would call the store intact. */
+  async function readFile({ name, check }: SampledFile): Promise<boolean> {
+    try {
+      await check();
+      return true;
+    } catch (error) {
+      if (signal.aborted || !(error instanceof Fault)) throw error;
+      fault = error;
+      if (unreadable.length < MAX_UNREADABLE) unreadable.push(name);
+      return false;
+    }
+  }
+
   /** Returns whether all files of the turn were read. */
   async function readTurn(turn: SampledFile['kind'], limitBytes: number): Promise<boolean> {
-    const own = sorted.filter((file) => getTurn(file) === turn);
+    const own = sorted.filter((file) => getTurn(file) === turn && !unreadable.includes(file.name));
     const last = position[turn];
     for (const file of [...own.filter(({ name }) => name > last), ...own.filter(({ name }) => name <= last)]) {
       signal.throwIfAborted();
@@ -37,23 +55,18 @@ export async function readRollingSample(
       spentBytes += getCost(file);
       // The position moves first, so that a file which can never be read does not stop the sample for good.
       position[turn] = file.name;
-      await file.check();
+      if (!(await readFile(file))) return false;
       readBytes += file.sizeBytes;
     }
     return true;
   }
 
-  let fault: Fault | null = null;
   const availableBytes = budgetBytes === 0 ? 0 : budgetBytes + position.savedBytes;
   position.savedBytes = 0;
-  try {
-    await readTurn('metadata', budgetBytes / 2);
-    const metadataBytes = spentBytes;
-    const isComplete = await readTurn('data', availableBytes);
-    if (!isComplete && spentBytes === metadataBytes) position.savedBytes = availableBytes - spentBytes;
-  } catch (error) {
-    if (signal.aborted || !(error instanceof Fault)) throw error;
-    fault = error;
-  }
+  for (const file of sorted) if (from?.unreadable.includes(file.name)) await readFile(file);
+  await readTurn('metadata', budgetBytes / 2);
+  const metadataBytes = spentBytes;
+  const isComplete = await readTurn('data', availableBytes);
+  if (!isComplete && spentBytes === metadataBytes) position.savedBytes = availableBytes - spentBytes;
   return { position, readBytes, storedBytes: files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0), fault };
 }

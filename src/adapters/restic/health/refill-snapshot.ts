@@ -29,7 +29,7 @@ export async function refillSnapshot(
 }
 
 /** restic skips a snapshot that it has copied before. It is therefore shown none, and its new one is discarded. */
-const hideSnapshots = (files: RepositoryFiles): RepositoryFiles => ({
+export const hideSnapshots = (files: RepositoryFiles): RepositoryFiles => ({
   ...files,
   list: async (folder) => (folder === 'snapshots/' ? [] : await files.list(folder)),
   async write(path, bytes) {

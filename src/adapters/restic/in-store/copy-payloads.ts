@@ -5,7 +5,7 @@ import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { CopiedSnapshots, OnBytes, SnapshotSource } from '../../../ports/blob-repository.ts';
 import type { StoredTree } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
-import { refillSnapshot } from '../health/refill-snapshot.ts';
+import { hideSnapshots, refillSnapshot } from '../health/refill-snapshot.ts';
 import { formatStackTag } from '../snapshot-tags.ts';
 import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
@@ -84,15 +84,16 @@ async function copyTrees(
   repository: NodeRepository,
   payloads: readonly NodePayload[],
   trees: readonly StoredTree[],
-  { stack, signal, onBytes }: CopyInput,
+  { stack, repair, signal, onBytes }: CopyInput,
 ): Promise<number> {
   const { records, options } = repository;
   await records.put('running', randomBytes(16).toString('hex'), stack);
   // Each snapshot counts as unneeded until a manifest names it, so that the next prune cleans up after a failed copy.
   for (const { restic } of payloads) await records.put('unneeded', restic.snapshot);
+  const earlier = await repository.listSnapshots(signal);
   // Only restic knows how much has changed since an earlier snapshot, so the progress has a total only when the
   // repository has no snapshot of this stack yet.
-  const isFirst = !(await repository.listSnapshots(signal)).some(({ tags }) => tags.includes(formatStackTag(stack)));
+  const isFirst = !earlier.some(({ tags }) => tags.includes(formatStackTag(stack)));
   const totalBytes = isFirst ? payloads.reduce((sum, { blob }) => sum + blob.sizeBytes, 0) : null;
   const files = countPackBytes(options.files, (doneBytes) => onBytes?.(doneBytes, totalBytes));
   let sizeBytes = 0;
@@ -103,6 +104,11 @@ async function copyTrees(
       [...new Set(group.map(({ snapshot }) => snapshot))],
       signal,
     );
+  // A snapshot whose manifest was lost or never stored is checked by nobody, and may have lost data since. A repair
+  // finds that out by reading the snapshot back.
+  for (const [index, { files: from, snapshot }] of trees.entries())
+    if (!repair && earlier.some((copy) => isSnapshotAt(copy, payloads[index]!.restic)))
+      sizeBytes += await copySnapshots({ ...options, files: hideSnapshots(files) }, from, [snapshot], signal);
   // restic skips a snapshot that it cannot read, and still succeeds.
   const copies = await repository.listSnapshots(signal);
   const lacking = payloads.find(({ restic }) => !copies.some((copy) => isSnapshotAt(copy, restic)));

@@ -38,7 +38,7 @@ const EXIT_INCOMPLETE = 3;
 const VANISHED =
   /no such file or directory$|not a directory$|too many levels of symbolic links$|changed type, refusing to archive$/;
 /** What restic reports if a repair has dropped damaged data of the parent snapshot. It then reads the files again. */
-const PARENT_INCOMPLETE = /^tree \w+ is not known; |not found in the repository index; storing the file again$/;
+const PARENT_INCOMPLETE = /(?:^|: )tree \w+ is not known; |not found in the repository index; storing the file again$/;
 /**
  * Files that may have changed unnoticed are normally removed from the parent snapshot, so that restic reads them again.
  * If the other files are smaller than this in total, reading everything again is quicker than rewriting that snapshot.

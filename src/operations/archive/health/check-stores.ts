@@ -92,6 +92,7 @@ async function runCheck(
         throw new Fault('ARCHIVE_FAILED', `a repair failed: ${getErrorMessage(cause)}`, { cause });
       });
     if (inspection) await runStep(checked, () => repair(inspection));
+    await runStep(checked, async () => assertSampleReadable(deps, checked));
     const event = announceDamage(deps, checked.replica);
     if (event) onDamage(event);
     recordCheck(deps, checked, startedAtMs, faults.get(checked));
@@ -120,15 +121,22 @@ async function repairKeys({ state }: Dependencies, { replica, encryption }: Chec
 }
 
 async function readSample(
-  { state, clock }: Dependencies,
+  { state, clock, redact }: Dependencies,
   { replica, health }: CheckedStore,
   signal: AbortSignal,
 ): Promise<void> {
   const { storeSamples } = state.archive;
   const [id, atMs] = [toStoreId(replica), clock.nowMs()];
   const { fault, ...sample } = await health.readSample(storeSamples.get(id)?.position ?? null, signal);
-  storeSamples.put(id, { atMs, ...sample, check: (state.archive.storeChecks.get(id)?.count ?? 0) + 1 });
+  const readError = fault && fault.code !== 'ARCHIVE_UNREACHABLE' ? redact(fault.message) : null;
+  storeSamples.put(id, { atMs, ...sample, readError, check: (state.archive.storeChecks.get(id)?.count ?? 0) + 1 });
   if (fault) throw fault;
+}
+
+/** A check that reads no sample has not seen that an unreadable file is readable again. */
+function assertSampleReadable({ state }: Dependencies, { replica }: CheckedStore): void {
+  const readError = state.archive.storeSamples.get(toStoreId(replica))?.readError;
+  if (readError) throw new Fault('ARCHIVE_FAILED', readError);
 }
 
 function recordCheck(deps: Dependencies, { replica }: CheckedStore, startedAtMs: number, fault?: Fault): void {
