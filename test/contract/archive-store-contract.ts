@@ -1,6 +1,7 @@
 // The tests that every archive store must pass.
 import { createHash, randomBytes } from 'node:crypto';
 import { afterEach, expect, it } from 'vitest';
+import { RemoteStore } from '../../src/adapters/archive/remote/remote-store.ts';
 import { canonicalBytes } from '../../src/core/archive/canonical-json.ts';
 import { encodeGroup, encodeManifest, MANIFEST_VERSION, type Manifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -25,6 +26,10 @@ export const pathOf = {
   blob: (id: string) => `blobs/sha256/${id.slice(0, 2)}/${id}`,
   manifest: (id: string) => `manifests/${id}.json`,
 };
+
+/** A folder knows which blobs a writer holds. A remote store leaves all of them to a later collection, and says so. */
+const expectNothingCollected = (store: ArchiveStore): object =>
+  store instanceof RemoteStore ? { blobs: 0, sizeBytes: 0, deferred: expect.any(String) } : { blobs: 0, sizeBytes: 0 };
 
 const UNKNOWN_ID = 'f'.repeat(64);
 
@@ -228,11 +233,11 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
   it('does not collect a blob that a running writer has stored or looked up', async () => {
     const { store, again } = await setUp();
     const { digest } = await store.putBlob(chunksOf('new'));
-    expect(await again().collect()).toMatchObject({ blobs: 0, sizeBytes: 0 });
+    expect(await again().collect()).toEqual(expectNothingCollected(store));
     const other = again();
     expect(await other.hasBlob(digest)).toBe(true);
     await store.release([digest]);
-    expect(await store.collect()).toMatchObject({ blobs: 0, sizeBytes: 0 });
+    expect(await store.collect()).toEqual(expectNothingCollected(store));
     await other.release([digest]);
     expect(await store.collect()).toEqual({ blobs: 1, sizeBytes: 3 });
     expect(await store.hasBlob(digest)).toBe(false);
@@ -244,7 +249,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
     const { digest } = await store.putBlob(chunksOf('shared'));
     await other.putBlob(chunksOf('shared'));
     await other.close();
-    expect(await again().collect()).toMatchObject({ blobs: 0, sizeBytes: 0 });
+    expect(await again().collect()).toEqual(expectNothingCollected(store));
     await store.close();
     expect(await again().collect()).toEqual({ blobs: 1, sizeBytes: 6 });
     expect(await store.putBlob(chunksOf('shared')), 'used again').toMatchObject({ digest });

@@ -234,3 +234,11 @@ it('refuses a device node, a full disk, a used target and damaged data, and leav
   await expect(restore(facts)).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
   expect(listVolumes()).toEqual([SOURCE]);
 });
+
+it('reads all files again when the repository has lost the folders of the last snapshot', async () => {
+  createSource([folder('./'), file('./notes', 'kept')]);
+  await backUp('orphaned');
+  for (const name of ['data', 'index']) rmSync(join(root, 'repository', name), { recursive: true });
+  await restore(await backUp('orphaned'));
+  expect(pack(COPY)).toBe(pack(SOURCE));
+});

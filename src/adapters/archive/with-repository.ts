@@ -165,6 +165,8 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
   async function listReferenced(): Promise<ReadonlySet<string>> {
     const snapshots = new Set<string>();
     for (const listed of await store.list()) {
+      // The snapshots of a damaged manifest stay, like those of a lost one, because no removal has marked them.
+      if (listed.kind === 'damaged' && listed.code === 'ARCHIVE_DAMAGED') continue;
       if (listed.kind === 'damaged')
         throw new Fault(
           'ARCHIVE_DAMAGED',

@@ -17,7 +17,7 @@ interface RemovalInput extends StoreInput {
 export type ArchivePruneResult = readonly (RetentionDecision & StackInput)[];
 
 export interface ArchivePruneDetails {
-  /** The archives that block pruning, because they may refer to any other archive. */
+  /** The archives that limit pruning, because nobody knows what they refer to. */
   readonly unreadable: readonly { readonly id: string; readonly why: string }[];
 }
 

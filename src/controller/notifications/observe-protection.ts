@@ -112,8 +112,11 @@ export function observeProtection(
 const mayHide = (protection: Protection | null, problem: string): boolean =>
   problem === 'archive' && (protection?.state === 'failing' || protection?.state === 'overdue');
 
-const isFoundByCheck = (state: State, stack: string): boolean =>
-  getStoreDamage(state, undefined).archives.includes(state.stack.lastBackups.get(stack)?.archive ?? '');
+function isFoundByCheck(state: State, stack: string): boolean {
+  const { archives, foundByRead = [] } = getStoreDamage(state, undefined);
+  const id = state.stack.lastBackups.get(stack)?.archive ?? '';
+  return archives.includes(id) && !foundByRead.includes(id);
+}
 
 const describeWarning = (stack: string, { message, help }: ProtectionWarning, { title, reason, delayMs }: Alert) =>
   failing(

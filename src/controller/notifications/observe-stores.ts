@@ -1,6 +1,11 @@
 // Reports new damage in an archive store, and a store whose checks keep failing.
 import { clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
-import { listCheckedStores, nameStore, toStoreId } from '../../operations/archive/health/checked-stores.ts';
+import {
+  getStoreDamage,
+  listCheckedStores,
+  nameStore,
+  toStoreId,
+} from '../../operations/archive/health/checked-stores.ts';
 import type { Observation } from './observation.ts';
 
 /** A check is repeated every hour, so only one that fails for this long is more than an outage. */
@@ -8,8 +13,8 @@ const FAILING_MS = 86_400_000;
 const TOPIC = 'protection';
 
 export function observeStoreHealth({ scope: { deps }, problems, events, findings, notices }: Observation): void {
-  for (const { reason, level, message } of events) {
-    if (reason !== 'StoreDamaged') continue;
+  for (const { seq, reason, level, message } of events) {
+    if (reason !== 'StoreDamaged' || seq === getStoreDamage(deps.state, undefined).replacedEventSeq) continue;
     const title = level === 'error' ? 'archives are damaged' : 'an archive store was damaged';
     notices.push({ content: { level, topic: TOPIC, reason, title, message }, coveredBy: [] });
   }

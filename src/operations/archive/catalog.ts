@@ -125,6 +125,24 @@ export class ArchiveCatalog {
       }));
   }
 
+  /**
+   * An unreadable manifest may be a group, perhaps from a newer version, that references any of the other archives. One
+   * that is known to be a stack's backup pins only the safety archives, which may share restic snapshots with it.
+   */
+  #pinForUnreadable(entries: readonly ArchiveStoreEntry[], pins: Map<string, string>): void {
+    const unreadable = entries.filter((entry) => entry.kind === 'damaged');
+    if (unreadable.length === 0) return;
+    const findStack = this.#buildStackLookup(entries);
+    for (const { id, code } of unreadable) {
+      // The duration of a backup is remembered for longer than its run.
+      const isKnown = findStack(id) !== null || this.#deps.state.archive.backupDurationMs.get(id) !== null;
+      const isBackup = code === 'ARCHIVE_DAMAGED' && isKnown;
+      for (const entry of entries)
+        if (entry.kind === 'archive' && !pins.has(entry.id) && (!isBackup || entry.purpose === 'safety'))
+          pins.set(entry.id, `${id.slice(0, 12)}, which cannot be read`);
+    }
+  }
+
   /** Finds an archive's stack without its manifest, using group archives, last-backup records and the run history. */
   #buildStackLookup(entries: readonly ArchiveStoreEntry[]): (id: string) => string | null {
     const { store, state } = this.#deps;
@@ -239,11 +257,7 @@ export class ArchiveCatalog {
     };
     pin(await this.#findRequestedArchives(snapshot.revision.commit));
     pin(findArchivesInUse(this.#deps));
-    const unreadable = entries.find((entry) => entry.kind === 'damaged');
-    // The unreadable manifest may be a group, perhaps from a newer version, that references any of the other archives.
-    if (unreadable)
-      for (const entry of entries)
-        if (!pins.has(entry.id)) pins.set(entry.id, `${unreadable.id.slice(0, 12)}, which cannot be read`);
+    this.#pinForUnreadable(entries, pins);
     const recovery = this.#retaining && findUnfinishedRecovery(this.#deps, snapshot.fleet);
     if (recovery) for (const { id } of entries) pins.set(id, recovery);
     const stacks = new Set(entries.flatMap((entry) => (entry.kind === 'archive' ? entry.stack : [])));

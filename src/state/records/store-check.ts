@@ -25,6 +25,13 @@ export interface StoreSample {
 export interface StoreDamage {
   /** The IDs of the archives that the last inspection found damaged. A later one may clear only the marks of these. */
   readonly archives: readonly string[];
+  /**
+   * Those of `archives` that were found because reading a stack's last backup had failed. Such damage is alerted for
+   * each stack whose last backup it affects, and not for the store.
+   */
+  readonly foundByRead?: readonly string[];
+  /** The sequence number of the last event about the store that the alerts of its stacks replace. */
+  readonly replacedEventSeq?: number;
   /** The stacks whose next backup may bring lost data back. */
   readonly awaitedStacks: readonly string[];
   /** The files and archives that have been found damaged since the last alert. */

@@ -105,14 +105,24 @@ describe('removing an archive', () => {
     ]);
   });
 
-  it('works on an unreadable archive, which blocks pruning until then', async () => {
-    const { archives, snapshot, backUp, prune, ids, overwrite } = await setUp();
-    const old = await backUp('one', 'old');
-    await backUp('one', 'new');
-    const bad = await backUp('two');
+  it('goes on beside a backup whose manifest is damaged, and reports that backup', async () => {
+    const { backUp, prune, ids, overwrite } = await setUp();
+    const bad = await backUp('one', 'oldest');
+    await backUp('one', 'old');
+    const newest = await backUp('one', 'new');
     overwrite(`manifests/${bad}.json`, '{}');
     await expect(prune()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
-    expect(await ids()).toHaveLength(3);
+    expect(await ids()).toEqual([bad, newest].sort());
+  });
+
+  it('works on an unreadable group archive, which blocks pruning until then', async () => {
+    const { archives, snapshot, backUp, backUpAll, prune, ids, overwrite } = await setUp();
+    const { archive: bad, members } = await backUpAll();
+    const old = members.find(({ stack }) => stack === 'one')!.archive;
+    await backUp('one', 'new');
+    overwrite(`manifests/${bad}.json`, '{}');
+    await expect(prune()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+    expect(await ids()).toHaveLength(4);
     expect(await archives.removeArchive(snapshot, bad, true)).toMatchObject({
       what: expect.stringContaining('unreadable'),
     });

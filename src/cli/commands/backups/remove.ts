@@ -27,7 +27,7 @@ export const prune: Command = {
     const { unreadable } = details;
     for (const { id, why } of unreadable)
       io.log(
-        `cannot prune: archive ${id.slice(0, 12)} is unreadable and may refer to any other archive: ${oneLine(why)}; preview its removal with \`windlass backups remove ${id.slice(0, 12)}${store === undefined ? '' : ` --store ${store}`}\``,
+        `cannot prune: archive ${id.slice(0, 12)} is unreadable, so it stays with all that it may need: ${oneLine(why)}; preview its removal with \`windlass backups remove ${id.slice(0, 12)}${store === undefined ? '' : ` --store ${store}`}\``,
       );
     return unreadable.length === 0 ? EXIT.done : EXIT.failed;
   },

@@ -37,6 +37,10 @@ export async function reviewStore(
     clearDamage(state, id, replica);
     if (replica !== undefined && listed.has(id)) state.archive.replicaCopies.put(toCopyId(replica, id), clock.nowMs());
   }
+  // An archive that has been removed since it was marked must not be announced as repaired.
+  const remaining = before.unannounced.archives.filter((id) => listed.has(id) || ids.has(id));
+  updateStoreDamage(state, replica, { unannounced: { ...before.unannounced, archives: remaining } });
+  if (replica === undefined) recordFoundByRead(state, ids, newIds);
   noteDamage(state, replica, { files: newFiles, archives: newIds });
   const stacks = damaged.flatMap(({ id, stack }) => (stack !== null && newIds.includes(id) ? stack : []));
   const awaitedStacks = ids.size === 0 ? [] : [...new Set([...before.awaitedStacks, ...stacks])];
@@ -49,6 +53,18 @@ export async function reviewStore(
   await inspection.acknowledge();
   return inspection;
 }
+
+/** Call this before the new archives are marked, because a mark that exists already comes from a failed read. */
+function recordFoundByRead(state: State, ids: ReadonlySet<string>, newIds: readonly string[]): void {
+  const foundByRead = (getStoreDamage(state, undefined).foundByRead ?? []).filter(
+    (id) => ids.has(id) && !newIds.includes(id),
+  );
+  if (hasMarkedLastBackup(state, newIds)) foundByRead.push(...newIds);
+  if (ids.size > 0) updateStoreDamage(state, undefined, { foundByRead });
+}
+
+const hasMarkedLastBackup = (state: State, ids: readonly string[]): boolean =>
+  state.stack.lastBackups.list().some(({ archive }) => ids.includes(archive) && findDamage(state, archive) !== null);
 
 /**
  * Marks the older archives that need data which the backup has found lost, and clears the marks of those whose data it
@@ -96,6 +112,9 @@ export function announceDamage(deps: Dependencies, replica: string | undefined):
   const message = parts.join('; ');
   const event = publishEvent(deps, { stack: FLEET, level, reason: 'StoreDamaged', message, revision: '' });
   updateStoreDamage(deps.state, replica, { unannounced: NOTHING_UNANNOUNCED });
+  const { foundByRead = [] } = getStoreDamage(deps.state, replica);
+  if (left.every((id) => foundByRead.includes(id)) && hasMarkedLastBackup(deps.state, left))
+    updateStoreDamage(deps.state, replica, { replacedEventSeq: event.seq });
   return event;
 }
 
