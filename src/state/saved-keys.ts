@@ -53,5 +53,7 @@ export const listUnmarkedKeys = (state: State): readonly string[] => [
     state.stack.jobs,
     state.archive.replicaFailures,
     state.archive.replicaPrunes,
+    state.archive.removedAtMs,
+    state.archive.removalsAdopted,
   ]),
 ];

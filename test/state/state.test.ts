@@ -107,6 +107,8 @@ const KEYS = {
     drillClaims: 'drill-claim/',
     replicatedAtMs: 'replica-last/',
     replicaEntries: 'replica-entry/',
+    removedAtMs: 'archive-removed/',
+    removalsAdopted: 'replica-removals/',
     replicaOnlyIds: 'replica-only/',
     replicaFailures: 'replica-failing/',
     replicaSkips: 'replica-skips/',

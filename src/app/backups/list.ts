@@ -3,7 +3,7 @@
 import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
 import { isNodePayload, type PayloadRecord, STREAM_FILE } from '../../core/archive/payload.ts';
-import { ignoreFault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { type LocatedArchive, listInAllStores } from '../../operations/archive/all-stores.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -17,6 +17,11 @@ export interface StoreInput {
 
 export interface ArchiveFilter extends StoreInput {
   readonly stack?: string | undefined;
+}
+
+export interface ListArchivesInput extends ArchiveFilter {
+  /** Also lists the archives that were removed from the main store on purpose, and that a replica keeps. */
+  readonly allStores?: boolean;
 }
 
 export interface ShowArchiveInput extends StoreInput {
@@ -51,16 +56,20 @@ export interface ArchiveDescription {
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }
 
-/** Without `store`, the list also has the archives that only a replica is known to have. */
+/** Without `store`, the list also has the archives that the main store has lost, and a replica is known to have. */
 export async function listArchives(
   ctx: Pick<OperationContext, 'deps'>,
-  { store, stack }: ArchiveFilter,
+  { store, stack, allStores }: ListArchivesInput,
 ): Promise<readonly ArchiveSummary[]> {
-  const archives =
+  if (allStores && store !== undefined)
+    throw new Fault('USAGE', 'cannot list both one store and all stores; choose one');
+  const archives: readonly LocatedArchive[] =
     store === undefined
       ? await listInAllStores(ctx.deps, stack)
       : await new ArchiveCatalog(ctx.deps, store).list(stack);
-  return archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata }));
+  return archives
+    .filter(({ removed }) => allStores || !removed)
+    .map(({ listed, ...metadata }) => ({ ...listed, ...metadata }));
 }
 
 /** Here and in the other backup methods, an archive's ID may be shortened to a unique prefix. */

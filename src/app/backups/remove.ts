@@ -45,7 +45,8 @@ export async function removeArchives(
     // A stack's name and `latest` mean another archive after each backup, and also after each removal.
     if (confirmed && !(isArchiveIdPrefix(name) && id.startsWith(name)))
       throw new Fault('USAGE', `${name} now means archive ${id.slice(0, 12)}; to remove that one, name it by its ID`);
-    const replica = store === undefined && (await listArchives(ctx, {})).find((archive) => archive.id === id)?.store;
+    const replica =
+      store === undefined && (await listArchives(ctx, { allStores: true })).find((archive) => archive.id === id)?.store;
     if (replica)
       throw new Fault('ARCHIVE_MISSING', `archive ${id.slice(0, 12)} is not in the main store`, {
         data: { archive: id, cure: `to remove it from its replica, add --store ${replica}` },

@@ -59,7 +59,7 @@ export async function listTimelines(
 ): Promise<BackupTimelines> {
   const { store, state } = ctx.deps;
   let fault: BackupTimelines['fault'] = null;
-  const listed = await listArchives(ctx, { stack: only }).catch((error: unknown) => {
+  const listed = await listArchives(ctx, { stack: only, allStores: true }).catch((error: unknown) => {
     if (!(error instanceof Fault)) throw error;
     fault = { code: error.code, message: error.message, help: error.help };
     return [];

@@ -182,7 +182,7 @@ export async function connectServices(
           call.signal,
           call.note,
         ),
-      list: ({ stack, store }) => get(['backups'], { stack, store }),
+      list: ({ stack, store, allStores }) => get(['backups'], { stack, store, allStores: allStores || undefined }),
       coverage: ({ stack }) => get(['backups', 'coverage'], { stack }),
       replicas: () => get(['backups', 'replicas']),
       async show({ id, store, allFiles }) {

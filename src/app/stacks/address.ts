@@ -74,7 +74,7 @@ export function listKnownStacks({ deps }: OperationContext): string[] {
 async function listOwners({ deps }: OperationContext, { alsoIn, store }: AddressOptions): Promise<string[]> {
   if (alsoIn === 'vault') return ((await deps.vault?.list()) ?? []).flatMap(({ scope }) => getScopeStack(scope) ?? []);
   if (alsoIn !== 'archives') return [];
-  return (await listArchives({ deps }, { store })).flatMap((listed) =>
+  return (await listArchives({ deps }, { store, allStores: store === undefined })).flatMap((listed) =>
     'stack' in listed && listed.stack ? [listed.stack] : [],
   );
 }

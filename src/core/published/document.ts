@@ -21,6 +21,8 @@ interface ArchiveFacts {
   readonly replicas: readonly string[];
   /** The replica to read the archive from. Present only if the main store lacks the archive. */
   readonly store?: string;
+  /** Set if retention or `backups remove` took the archive out of the main store. */
+  readonly removed?: true;
   readonly wasOf: string | null;
 }
 

@@ -20,6 +20,7 @@ const archiveFacts = {
   durationMs: nullable(Type.Number()),
   replicas: Texts,
   store: Type.Optional(Text),
+  removed: Type.Optional(Type.Literal(true)),
   wasOf: nullable(Text),
 };
 

@@ -9,6 +9,8 @@ import { findDamage } from './verification-records.ts';
 export interface LocatedArchive extends ListedArchive {
   /** The replica to read the archive from. Present only if the main store lacks the archive. */
   readonly store?: string;
+  /** Set if retention or `backups remove` took the archive out of the main store. */
+  readonly removed?: true;
 }
 
 interface Copy {
@@ -39,7 +41,7 @@ export async function listInAllStores(deps: Dependencies, stack?: string): Promi
 
 /** The archive counts as damaged only if all of its copies are. */
 function describeCopies({ state }: Dependencies, copies: readonly Copy[]): LocatedArchive {
-  const { replicaEntries, verifiedAtMs, drilledAtMs, backupDurationMs } = state.archive;
+  const { replicaEntries, verifiedAtMs, drilledAtMs, backupDurationMs, removedAtMs } = state.archive;
   const intact = copies.find((copy) => findDamage(state, copy.listed.id, copy.replica) === null);
   const { replica, listed } = intact ?? copies[0]!;
   const members =
@@ -50,6 +52,7 @@ function describeCopies({ state }: Dependencies, copies: readonly Copy[]): Locat
   return {
     listed,
     store: replica,
+    ...(removedAtMs.get(listed.id) !== null && { removed: true }),
     ...(isPartial && { partial: true }),
     readAtMs: verifiedAtMs.get(listed.id),
     verifiedAtMs: isPartial ? null : drilledAtMs.get(listed.id),

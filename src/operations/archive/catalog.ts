@@ -328,6 +328,7 @@ export class ArchiveCatalog {
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);
+    if (this.#archives.replicas?.length) state.archive.removedAtMs.put(id, this.#deps.clock.nowMs(), 'soon');
     for (const repository of [state.stack.lastBackups, state.stack.lastPassedDrills])
       for (const [stack, { archive }] of repository.entries()) if (archive === id) repository.delete(stack);
   }

@@ -9,6 +9,7 @@ import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
+import { adoptEarlierRemovals, forgetEndedRemovals } from '../../state/removed-archives.ts';
 import { recordReplicaEntries } from '../../state/replica-entries.ts';
 import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
@@ -102,11 +103,14 @@ export async function replicate(
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const { signal, note = () => {} } = options;
   const from = archives.own ?? archives.store;
+  const startedAtMs = clock.nowMs();
   const listed = await from.list();
   const copies = await replica.store.list();
   const replicaIds = new Set(copies.flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])));
   await replica.encryption?.shareKeys();
   const primaryIds = new Set(listed.map((entry) => entry.id));
+  const mainListing = { ids: primaryIds, startedAtMs };
+  adoptEarlierRemovals(state, replica.name, copies, mainListing);
   recordReplicaEntries(state, replica.name, copies);
   state.archive.replicaOnlyIds.put(
     replica.name,
@@ -115,6 +119,7 @@ export async function replicate(
   // Delete the records of archives that either store no longer has.
   for (const id of listKnownCopies(state, replica.name))
     if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
+  forgetEndedRemovals(state, archives.replicas?.map(({ name }) => name) ?? [], mainListing);
   const isCopyDamaged = (id: string): boolean => findDamage(state, id, replica.name) !== null;
   // restic snapshots share data without sharing a digest, so damage in one archive can affect any other. If the replica
   // has a damaged archive, each newly copied snapshot is therefore read back.

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { findPackageJSON } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { Fault } from '../../core/fault.ts';
-import { text } from './parameters.ts';
+import { flag, text } from './parameters.ts';
 import { defineRoute, JsonText, type Route } from './route.ts';
 
 /**
@@ -48,11 +48,15 @@ export const FLEET_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/backups',
     summary: 'List archives, newest first, like `windlass backups list`',
-    query: { stack: text('Only the archives of this stack, which may no longer exist.'), store },
+    query: {
+      stack: text('Only the archives of this stack, which may no longer exist.'),
+      store,
+      allStores: flag('Also the archives that were removed from the main store, and that a replica keeps.'),
+    },
     cost: 'inspect',
-    async handle({ app, query: { stack: address, store }, resolveAddress }) {
+    async handle({ app, query: { stack: address, store, allStores }, resolveAddress }) {
       const [stack] = address === undefined ? [] : await resolveAddress(address, { alsoIn: 'archives', store });
-      return app.backups.list({ stack, store });
+      return app.backups.list({ stack, store, allStores });
     },
   }),
   defineRoute({

@@ -50,6 +50,10 @@ export function defineArchiveScope(store: StateStore) {
     replicatedAtMs: new Repository<number>(store, 'replica-last/'),
     /** The readable archives that the replica is known to have. The ID is `REPLICA/ARCHIVE`. */
     replicaEntries: new Repository<ArchiveStoreEntry>(store, 'replica-entry/'),
+    /** When retention or the operator took the archive out of the main store. It is kept while a replica has a copy. */
+    removedAtMs: new Repository<number>(store, 'archive-removed/'),
+    /** Set once `removedAtMs` also has what earlier versions removed, by replica name. */
+    removalsAdopted: new Repository<true>(store, 'replica-removals/'),
     /** The archives that only the replica had at the last replication, by replica name. */
     replicaOnlyIds: new Repository<readonly string[]>(store, 'replica-only/'),
     /** By replica name. */

@@ -88,10 +88,16 @@ describe('an archive that only a replica has', () => {
     const { store } = sim.deps.archives!.replicas![0]!;
     const calls = (['manifest', 'list', 'readBlob', 'hasBlob'] as const).map((name) => vi.spyOn(store, name));
     const expected = [{ id: newer }, { id: older, store: 'offsite', replicas: ['offsite'] }];
-    const listed = await readJson('backups', 'list', 'shop');
+    expect(await readJson('backups', 'list')).toMatchObject([{ id: newer }]);
+    const { out, err } = await run('backups', 'list');
+    expect(out).not.toContain(older.slice(0, 12));
+    expect(err).toContain(`offsite: ${older.slice(0, 12)}`);
+    const listed = await readJson('backups', 'list', 'shop', '--all-stores');
     expect(listed).toMatchObject(expected);
     expect(listed[0]).not.toHaveProperty('store');
-    expect((await run('backups', 'list')).out).toMatch(new RegExp(`^${older.slice(0, 12)} .* only offsite$`, 'm'));
+    expect((await run('backups', 'list', '--all-stores')).out).toMatch(
+      new RegExp(`^${older.slice(0, 12)} .* only offsite$`, 'm'),
+    );
     expect((await listTimelines(sim.ctx, {})).stacks).toMatchObject([{ archives: expected }]);
     const published = await collectStatus(sim.ctx, sim.deps.store.applied('shop')!.revision, signal);
     expect(published).toMatchObject({ archives: expected, replicaOnly: [older] });
@@ -99,6 +105,16 @@ describe('an archive that only a replica has', () => {
 
     expect((await run('backups', 'remove', older, '--yes')).err).toContain('--store offsite');
     await run('backups', 'remove', older, '--store', 'offsite', '--yes');
+    expect(await readJson('backups', 'list', '--all-stores')).toMatchObject([{ id: newer }]);
+  });
+
+  it('stays out of the list if an earlier version has removed it', async () => {
+    const [older, newer] = [await backUp(), await backUp()];
+    await run('backups', 'replicate');
+    await run('backups', 'remove', older, '--yes');
+    sim.deps.state.archive.removedAtMs.delete(older);
+    sim.deps.state.archive.removalsAdopted.delete('offsite');
+    await run('backups', 'replicate');
     expect(await readJson('backups', 'list')).toMatchObject([{ id: newer }]);
   });
 
@@ -106,7 +122,12 @@ describe('an archive that only a replica has', () => {
     const [older, newer] = [await backUp(), await backUp()];
     await run('backups', 'replicate');
     const findLatest = async () => {
-      const inventory = { origin: '', stacks: [], archives: await readJson('backups', 'list'), isComplete: true };
+      const inventory = {
+        origin: '',
+        stacks: [],
+        archives: await readJson('backups', 'list', '--all-stores'),
+        isComplete: true,
+      };
       return findLatestArchive(inventory, { stacks: ['shop'], acceptsGroup: false }).id;
     };
     await run('backups', 'remove', newer, '--yes');

@@ -22,7 +22,7 @@ type StackManifest = Extract<ArchiveDescription['manifest'], { stack: string }>;
 export function ArchivePage({ id }: { readonly id: string }) {
   const query = useApi<ArchiveDescription>(`backups/${encodeURIComponent(id)}`);
   const manifest = query.data?.manifest;
-  const params = { stack: manifest && 'stack' in manifest ? manifest.stack : undefined };
+  const params = { stack: manifest && 'stack' in manifest ? manifest.stack : undefined, allStores: 'true' };
   const listing = useApi<readonly ArchiveSummary[]>('backups', { params, enabled: manifest !== undefined });
   const summary = listing.data?.find((archive) => archive.id === query.data?.id);
   const entry = summary && describeArchive(summary);

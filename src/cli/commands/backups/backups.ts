@@ -5,6 +5,7 @@ import { formatRestoreCaveat, listCaveats } from '../../../core/archive/caveats.
 import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { oneLine } from '../../../core/escape-text.ts';
+import { Fault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { matchStackAddress } from '../../../core/state/stack-address.ts';
@@ -17,6 +18,9 @@ import { formatSnapshots } from '../../views/archive-snapshots.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable } from '../../views/table.ts';
 
+/** A replica may keep years of archives, which would push the list off the screen. */
+const MAX_NOTED_IDS = 10;
+
 export const STORE_FLAG: Flag = {
   type: 'string',
   value: 'NAME',
@@ -27,19 +31,28 @@ export const list: Command = {
   path: ['backups', 'list'],
   summary: 'list archives, newest first',
   details:
-    'Also lists the archives that only a replica had at its last replication. In a clone on another machine, reads the status document that the controller publishes.',
+    'Also lists the archives that the main store has lost, if a replica has them. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
   remote: true,
   localFlags: ['published'],
-  flags: { store: STORE_FLAG, published: PUBLISHED_FLAG },
+  flags: {
+    store: STORE_FLAG,
+    'all-stores': {
+      type: 'boolean',
+      help: 'also list the archives that were removed from the main store, and that a replica keeps',
+    },
+    published: PUBLISHED_FLAG,
+  },
   async run(context) {
-    const { io, json, args } = context;
+    const { io, json, args, flags } = context;
     const [stack] = args;
-    const { archives, replicas, nowMs, emptyMessage, isUnknown } = await findArchives(context, stack);
+    const { archives: found, replicas, nowMs, emptyMessage, isUnknown } = await findArchives(context, stack);
+    // Scripts rely on a removed archive leaving the list.
+    const archives = found.filter(({ removed }) => flags['all-stores'] || !removed);
     const hasReplicas = replicas.length > 0 || archives.some(({ store }) => store !== undefined);
-    if (archives.length === 0 && (!json || isUnknown)) io.log(emptyMessage);
+    if (found.length === 0 && (!json || isUnknown)) io.log(emptyMessage);
     if (json) io.json(archives);
     else if (archives.length > 0)
       io.print(
@@ -52,6 +65,7 @@ export const list: Command = {
           io.width,
         ),
       );
+    if (!flags['all-stores']) for (const line of describeRemoved(found)) io.log(line);
     const unreadable = archives.filter((archive) => archive.kind === 'damaged');
     for (const { id, why, wasOf } of unreadable)
       io.log(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
@@ -78,6 +92,8 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
   const store = textFlag(flags, 'store');
   if (store !== undefined && flags['published'])
     throw new UsageError('--published cannot list a single store; omit --store');
+  if (store !== undefined && flags['all-stores'])
+    throw new UsageError('--all-stores cannot list a single store; omit --store');
   const published = store === undefined && !isRemote ? await findPublishedArchives(context) : null;
   if (published?.archives) {
     // A git clone does not know the nodes. If a name without `@NODE` has no archives on `local`, it therefore selects
@@ -97,13 +113,26 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
   const isUnknown = published !== null || (store === undefined && isUnused);
   return {
     isUnknown,
-    archives: await app.backups.list({ store, stack }),
+    archives: await app.backups.list({ store, stack, allStores: store === undefined }).catch((error: unknown) => {
+      // A controller up to 0.4.0 refuses `allStores`. Without the flag, only the note on removed archives needs it.
+      if (!isRemote || flags['all-stores'] || !(error instanceof Fault && error.code === 'USAGE')) throw error;
+      return app.backups.list({ store, stack });
+    }),
     replicas: store === undefined ? await app.backups.replicas() : [],
     nowMs: app.system.nowMs(),
     emptyMessage: isUnknown
       ? "no archives found in this machine's state directory; for a controller elsewhere, run this in a clone with --published"
       : 'no archives found',
   };
+}
+
+function describeRemoved(archives: readonly ArchiveSummary[]): readonly string[] {
+  const removed = archives.filter((archive) => archive.removed);
+  return [...Map.groupBy(removed, ({ replicas }) => replicas.join(', '))].map(([stores, kept]) => {
+    const ids = kept.slice(0, MAX_NOTED_IDS).map(({ id }) => id.slice(0, 12));
+    const more = kept.length > ids.length ? ` and ${kept.length - ids.length} more` : '';
+    return `removed from the main store, but kept in ${oneLine(stores)}: ${ids.join(', ')}${more}; see --all-stores`;
+  });
 }
 
 function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly string[] {

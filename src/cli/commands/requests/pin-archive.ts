@@ -196,7 +196,7 @@ async function readLocalInventory(
     if (!(await context.hasState?.())) return null;
     const app = await context.openApp('state');
     const stacks = await app.stacks.list();
-    const archives = [...(await app.backups.list({}))];
+    const archives = [...(await app.backups.list({ allStores: true }))];
     // An archive may exist only in a replica.
     const prefixes = typeof wanted === 'string' ? wanted.split(',').filter(isArchiveIdPrefix) : [];
     if (prefixes.some((prefix) => !archives.some(({ id }) => id.startsWith(prefix))))
