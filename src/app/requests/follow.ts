@@ -97,7 +97,9 @@ function createReporter(
     // Replaced data that alone has the excluded paths stays until the operator removes it, so they must hear of it.
     const isLeft = (item: string): boolean =>
       record?.switch?.unkept?.some((name) => item.endsWith(` ${name}`)) ?? false;
-    const isRoutine = (item: string): boolean => item === record?.plan.target || (isRoutineItem(item) && !isLeft(item));
+    const isDifference = (item: string): boolean => item === 'beside its archive' && record?.mayDiffer === true;
+    const isRoutine = (item: string): boolean =>
+      item === record?.plan.target || (isRoutineItem(item) && !isLeft(item) && !isDifference(item));
     const items = listRequestProgress(deps, id);
     for (const { item, state, transfer } of items)
       if (!transfer) show(item, `  ${formatItemName(item)}: ${state}`, isRoutine(item));

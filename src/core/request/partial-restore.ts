@@ -11,6 +11,8 @@ export interface PartialRestoreFacts {
   readonly isSameVersion: boolean;
   /** The one-shots that run again. */
   readonly oneShots: readonly string[];
+  /** The staying volumes and folders that those one-shots can write. */
+  readonly exposed: readonly string[];
   /** The phases whose hooks a signer might expect to run. */
   readonly skippedHooks: readonly string[];
 }
@@ -18,13 +20,15 @@ export interface PartialRestoreFacts {
 export const MISMATCH_WARNING = 'All other data stays, so rows and files may no longer match.';
 
 export function describePartialRestore(facts: PartialRestoreFacts): readonly string[] {
-  const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, skippedHooks } = facts;
+  const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, exposed, skippedHooks } = facts;
   const lines = [`Goes back to ${formatUtcMinute(madeAtMs)}: ${restored.join(', ')}`];
   if (staying.length > 0) lines.push(`Stays as it is: ${staying.join(', ')}`, MISMATCH_WARNING);
   if (stopped.length > 0) lines.push(`Stopped and started again: ${stopped.join(', ')}`);
   if (!isSameVersion)
     lines.push('The archive is of another version, and the deployed version must cope with its data.');
   if (oneShots.length > 0) lines.push(`One-shots that run again: ${oneShots.join(', ')}`);
+  if (exposed.length > 0)
+    lines.push(`They can also change ${exposed.join(', ')}, which the safety archive does not hold.`);
   if (skippedHooks.length > 0) lines.push(`Hooks that do not run: ${skippedHooks.join(', ')}`);
   return lines;
 }

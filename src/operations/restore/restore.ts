@@ -225,7 +225,10 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       failures: 0,
     });
     await nameDroppedData(journal, after);
-    if (!only) journal.report('beside its archive', await compareWithArchive(journal, after, signal));
+    if (!only) {
+      const { summary, matches } = await compareWithArchive(journal, after, signal);
+      journal.report('beside its archive', summary, matches ? {} : { mayDiffer: true });
+    }
     for (const service of store.applied(target)?.failedOneShots ?? [])
       journal.report(
         `one-shot ${service}`,
@@ -307,15 +310,15 @@ async function compareWithArchive(
   journal: RestoreJournal,
   evaluated: EvaluatedStack,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<{ readonly summary: string; readonly matches: boolean }> {
   const { archives } = requireArchiveTools(journal.ctx.deps);
   try {
     const { manifest } = await readArchive(archives, journal.plan.archive);
-    return journal.ctx.deps.redact(
-      formatRestoreReport(await reportRestore(journal.ctx, journal.plan, manifest, evaluated, signal)),
-    );
+    const report = await reportRestore(journal.ctx, journal.plan, manifest, evaluated, signal);
+    return { summary: journal.ctx.deps.redact(formatRestoreReport(report)), matches: report.differing.length === 0 };
   } catch (error) {
     signal.throwIfAborted();
-    return `not compared: ${journal.ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
+    const reason = journal.ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message);
+    return { summary: `not compared: ${reason}`, matches: false };
   }
 }

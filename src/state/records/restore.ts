@@ -39,6 +39,8 @@ export interface RestoreRecord {
   };
   /** The services that did not work before a partial restore, and that it leaves alone. They do not make it fail. */
   readonly brokenServices?: readonly string[];
+  /** Set if the restored stack differs from its archive, as in an image, or could not be compared with it. */
+  readonly mayDiffer?: true;
   readonly safetyArchive: string | null;
   /**
    * The data to archive again once the restore is done. Null when the safety archive holds it as it was at the switch.

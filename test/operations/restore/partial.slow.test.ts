@@ -84,11 +84,27 @@ it('resolves volumes and services, and refuses a name that could be either', asy
   expect((await faultOf(review(world, archive, 'rows', 'uplods'))).code).toBe('NOT_FOUND');
 });
 
+it('refuses a part that the switch would leave to the stack that writes it', async () => {
+  const { world, archive } = await deployPrograms({
+    'compose.yaml': COMPOSE.replace('songs:/songs', 'songs:/songs:ro'),
+  });
+  world.sim.source.push({
+    'stacks/studio/compose.yaml': `services: { mixer: { image: windlass-test/busybox:1, volumes: [songs:/songs] } }
+volumes: { songs: { external: true, name: shop_songs } }`,
+  });
+  await world.sim.apply();
+  expect(await plan(world, { archive, only: ['songs'] })).toMatchObject({ kind: 'wait', code: 'USAGE' });
+  expect(await plan(world, { archive, only: ['service:radio'] })).toMatchObject({ kind: 'plan' });
+});
+
 it('runs a migration again only on the data of another version', async () => {
   const compose = COMPOSE.replace(
     'depends_on: [db]',
     'depends_on: { migrate: { condition: service_completed_successfully } }',
-  ).replace('  radio:', '  migrate: { image: windlass-test/busybox:1, depends_on: [db] }\n  radio:');
+  ).replace(
+    '  radio:',
+    '  migrate: { image: windlass-test/busybox:1, depends_on: [db], volumes: [uploads:/uploads] }\n  radio:',
+  );
   const world = new RestoreWorld();
   world.sim.world.setBehaviour('shop/migrate', behaviours.exit0);
   const { archive } = await deployPrograms({ 'compose.yaml': compose }, world);
@@ -96,6 +112,7 @@ it('runs a migration again only on the data of another version', async () => {
   await restoreOnly(world, archive, ['db']);
   expect(await observe(world, 'migrate')).toEqual(first);
   await deploy(world, { 'compose.yaml': compose.replace('one', 'two') });
+  expect(await review(world, archive, 'db')).toMatchObject({ oneShots: ['migrate'], exposed: ['uploads'] });
   await restoreOnly(world, archive, ['db'], 'r2');
   const second = await observe(world, 'migrate');
   expect(second.state).toBe('exited');

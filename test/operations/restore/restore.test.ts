@@ -544,6 +544,8 @@ describe('a restore to another name', () => {
     await run(world, await planned(world, { archive, stack: 'shop2' }), 'r2');
     expect(portsOf('shop2')).toMatchObject([{ hostIp: '127.0.0.1', published: 8081, target: 80 }]);
     expect(world.sim.deps.state.request.restores.get('r2')?.items['beside its archive']).toMatch(/none differs/);
+    const withDifferences = world.sim.deps.state.request.restores.list().filter(({ mayDiffer }) => mayDiffer);
+    expect(withDifferences).toMatchObject([{ plan: { archive: first } }]);
     await run(
       world,
       await planned(world, { archive, stack: 'shop2', target: 'shop3', ports: { web: ['8082'] } }),

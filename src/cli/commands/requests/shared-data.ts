@@ -7,6 +7,8 @@ import { UsageError } from '../../../core/usage-error.ts';
 import type { CommandContext } from '../../command.ts';
 
 export function warnOfSharedData(request: Request, places: readonly SharedPlace[]): readonly string[] {
+  if (request.kind === 'Restore' && request.only)
+    return describeSharedPlaces(places, [request.stack]).map((line) => `only if it is a chosen part: ${line}`);
   if (request.kind === 'Restore') return describeSharedPlaces(places, [getRequestTarget(request)]);
   const targets = request.kind === 'Recover' ? request.stacks.map((stack) => getRecoverTarget(request, stack)) : [];
   return describeSharedPlaces(places, targets);

@@ -78,13 +78,16 @@ export async function reviewParts(
   const affected = listAffectedServices(applied, model, { parts, chosen });
   const isSameVersion = await isDeployedVersion(ctx, applied, whole);
   const phases = ['pre_restore', 'post_restore', ...(isSameVersion ? [] : ['pre_update', 'post_update'])];
+  const staying = parts.filter((part) => !chosen.includes(part) && part.writers.length > 0);
+  const oneShots = isSameVersion ? [] : listDueOneShots(applied, parts, affected);
   const facts: PartialRestoreFacts = {
     madeAtMs: whole.madeAtMs,
     restored: listNames(chosen),
-    staying: listNames(parts.filter((part) => !chosen.includes(part) && part.writers.length > 0)),
+    staying: listNames(staying),
     stopped: affected.filter((service) => !isOneShot(applied, service)),
     isSameVersion,
-    oneShots: isSameVersion ? [] : listDueOneShots(applied, parts, affected),
+    oneShots,
+    exposed: listNames(staying.filter((part) => part.writers.some((service) => oneShots.includes(service)))),
     skippedHooks: phases.filter((phase) => next.subject.stack.hooks[phase]?.length),
   };
   return { ...deployed, ...narrowed, chosen, model, writers, facts };

@@ -17,6 +17,7 @@ import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { reportLostMetadata } from '../lost-metadata.ts';
+import { assertChosenUnpacked } from '../partial/check-chosen.ts';
 import { selectFileRecords } from '../partial/tracked-files.ts';
 import { assertSpace } from '../plan/free-space.ts';
 import { explainKeptData } from '../plan/other-owners.ts';
@@ -83,9 +84,10 @@ async function listRestoredRecords(journal: RestoreJournal): Promise<Written> {
 
 async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan } = journal;
-  const { archives } = requireArchiveTools(ctx.deps);
+  const { archives, payloads } = requireArchiveTools(ctx.deps);
   const { manifest } = await readArchive(archives, plan.archive);
   const { targets, generation, lines, unkept, kept, spared } = await listSwitchTargets(ctx, plan, manifest, signal);
+  if (plan.only) await assertChosenUnpacked(payloads, targets, signal);
   if (plan.volumeNodes)
     await assertStoppableUsers(
       ctx,

@@ -28,6 +28,7 @@ import { getNodePaths } from '../../backup/capture/host-roots.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
+import { assertChosenNotKept } from '../partial/check-chosen.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
 import { getFolderHost } from '../swarm/folder-nodes.ts';
 import { isExcludedPath, listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
@@ -201,6 +202,7 @@ export async function listSwitchTargets(
   const isDeclared = Object.keys(volumes).length + Object.keys(folders).length === 0;
   const names = Object.keys(declared).length > 0 ? { declared } : {};
   const generation = isDeclared ? null : { volumes, folders, ...names };
+  if (plan.only) assertChosenNotKept(plan, kept);
   return { targets, generation, lines, volumeObstacles, unkept, kept, spared };
 }
 
