@@ -62,5 +62,7 @@ export const listUnmarkedKeys = (state: State): readonly string[] => [
     state.archive.replicatedAtMs,
     state.archive.replicaFailures,
     state.archive.replicaPrunes,
+    state.archive.removedAtMs,
+    state.archive.removalsAdopted,
   ]),
 ];
