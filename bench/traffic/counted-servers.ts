@@ -29,7 +29,7 @@ export type ServerKind = keyof typeof SERVERS;
 async function startS3(): Promise<CountedServer> {
   const minio = await startMinio(findServerProgram('minio').path);
   const traffic = { requests: 0, downloadedBytes: 0 };
-  const relay = createServer((incoming, outgoing) => {
+  const relay = createServer({ requestTimeout: 0 }, (incoming, outgoing) => {
     traffic.requests++;
     const { method, url: path, headers } = incoming;
     const forwarded = request({ host: '127.0.0.1', port: minio.port, method, path, headers }, (answer) => {

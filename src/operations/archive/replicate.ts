@@ -151,13 +151,16 @@ interface Batch {
   readonly ids: readonly string[];
 }
 
-/** Returns each batch under the ID of its first archive. A stack's newest archive is in none, so that it waits for none. */
+/**
+ * Returns each batch under the ID of its first archive. A stack's newest archive is copied alone, so that it waits for
+ * no other. So is the oldest, because each copy first checks the repository, and thereby what the last batch has added.
+ */
 function planBatches(backlog: readonly ArchiveStoreEntry[]): ReadonlyMap<string, Batch> {
   const batches = new Map<string, Batch>();
   const archives = backlog.filter((entry) => entry.kind === 'archive');
   for (const [stack, entries] of Map.groupBy(archives, (entry) => entry.stack))
-    for (let start = 1; start < entries.length - 1; start += BATCH_SIZE) {
-      const ids = entries.slice(start, start + BATCH_SIZE).map(({ id }) => id);
+    for (let start = 1; start < entries.length - 2; start += BATCH_SIZE) {
+      const ids = entries.slice(start, Math.min(start + BATCH_SIZE, entries.length - 1)).map(({ id }) => id);
       batches.set(ids[0]!, { stack, ids });
     }
   return batches;
