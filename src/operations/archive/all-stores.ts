@@ -1,5 +1,6 @@
 // Lists the archives of the main store together with those that only a replica has. It contacts no replica, and takes
 // their archives from what the state remembers of them.
+import { compareNewestFirst, type Ordered } from '../../core/archive/order.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -23,7 +24,7 @@ export const listRememberedCopies = ({ archives, state }: Dependencies): readonl
     state.archive.replicaEntries.list(toCopyId(name, '')).map((listed) => ({ replica: name, listed })),
   );
 
-const getCreationMs = ({ listed }: ListedArchive): number => (listed.kind === 'damaged' ? 0 : listed.madeAtMs);
+const toOrdered = ({ listed }: ListedArchive): Ordered => (listed.kind === 'damaged' ? { madeAtMs: 0 } : listed);
 
 /** The newest archive comes first. */
 export async function listInAllStores(deps: Dependencies, stack?: string): Promise<readonly LocatedArchive[]> {
@@ -34,16 +35,16 @@ export async function listInAllStores(deps: Dependencies, stack?: string): Promi
       !mainIds.has(listed.id) && (stack === undefined || (listed.kind === 'archive' && listed.stack === stack)),
   );
   const copies = [...Map.groupBy(elsewhere, ({ listed }) => listed.id).values()];
-  return [...inMain, ...copies.map((ofArchive) => describeCopies(deps, ofArchive))].sort(
-    (a, b) => getCreationMs(b) - getCreationMs(a),
+  return [...inMain, ...copies.map((ofArchive) => describeCopies(deps, ofArchive))].sort((a, b) =>
+    compareNewestFirst(toOrdered(a), toOrdered(b)),
   );
 }
 
 /** The archive counts as damaged only if all of its copies are. */
 function describeCopies({ state }: Dependencies, copies: readonly Copy[]): LocatedArchive {
   const { replicaEntries, verifiedAtMs, drilledAtMs, backupDurationMs, removedAtMs } = state.archive;
-  const intact = copies.find((copy) => findDamage(state, copy.listed.id, copy.replica) === null);
-  const { replica, listed } = intact ?? copies[0]!;
+  const intact = copies.filter((copy) => findDamage(state, copy.listed.id, copy.replica) === null);
+  const { replica, listed } = intact[0] ?? copies[0]!;
   const members =
     listed.kind === 'group'
       ? listed.members.map(({ archive }) => replicaEntries.get(toCopyId(replica, archive)))
@@ -58,7 +59,7 @@ function describeCopies({ state }: Dependencies, copies: readonly Copy[]): Locat
     verifiedAtMs: isPartial ? null : drilledAtMs.get(listed.id),
     damagedAtMs: findDamage(state, listed.id, replica),
     durationMs: backupDurationMs.get(listed.id),
-    replicas: copies.map((copy) => copy.replica),
+    replicas: intact.map((copy) => copy.replica),
     wasOf: null,
   };
 }

@@ -155,7 +155,7 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
 }
 
 const formatReplicas = ({ replicas, store }: ArchiveSummary): string =>
-  store === undefined ? replicas.join(',') || 'none' : `only ${replicas.join(',')}`;
+  store === undefined ? replicas.join(',') || 'none' : `only ${replicas.join(',') || store}`;
 
 function formatOwner(archive: ArchiveSummary): string {
   if (archive.kind === 'archive') return archive.stack;
