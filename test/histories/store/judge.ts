@@ -4,13 +4,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { measureFolder } from './disk.ts';
 import { PlainStore } from './plain-store.ts';
-import { type ListedArchive, STORES, type StoreName, type StoreWorld } from './world.ts';
+import { isGood, type ListedArchive, STORES, type StoreName, type StoreWorld } from './world.ts';
 
 export type GoodArchives = Record<StoreName, ReadonlySet<string>>;
 
 const MAX_SIZE_PERCENT = 130;
 
-const isGood = ({ kind, damagedAtMs }: ListedArchive): boolean => kind === 'archive' && damagedAtMs === null;
 const toIds = (archives: readonly ListedArchive[]) => new Set(archives.map(({ id }) => id));
 
 export class StoreJudge {
@@ -26,7 +25,7 @@ export class StoreJudge {
   async judgeArchives(): Promise<string[]> {
     const world = this.#world;
     const listed = { main: await world.listArchives('main'), offsite: await world.listArchives('offsite') };
-    const hadTwoCopies = new Set(this.#good.main).intersection(this.#good.offsite);
+    const hasTwoCopies = toIds(listed.main).intersection(toIds(listed.offsite));
     const calledCopied = listed.main.filter(({ replicas }) => replicas?.includes('offsite'));
     this.#good = {
       main: toIds(listed.main.filter(isGood)),
@@ -36,9 +35,18 @@ export class StoreJudge {
     for (const store of STORES) {
       for (const id of [...world.contents.keys()].slice(-2))
         if (!this.#good[store].has(id)) faults.push(`${store} lacks a good copy of the recent archive ${id}`);
+      const order = listed[store].filter(isGood).map(({ id }) => id);
+      if (
+        order.join() !==
+        [...world.contents.keys()]
+          .filter((id) => order.includes(id))
+          .toReversed()
+          .join()
+      )
+        faults.push(`${store} does not list its archives in the order in which they were made`);
       for (const archive of listed[store])
-        if (!isGood(archive) && hadTwoCopies.has(archive.id))
-          faults.push(`${archive.id} was not repaired in ${store}, although the other store had it`);
+        if (!isGood(archive) && hasTwoCopies.has(archive.id))
+          faults.push(`${archive.id} was not repaired in ${store}, although the other store has it`);
       faults.push(...(await this.#restoreAll(store)));
     }
     return faults;

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { arbitraryNumbers, Choices } from '../model/choices.ts';
 import { StoreJudge } from './judge.ts';
 import { MISHAPS, type Mishap } from './mishaps.ts';
-import { STORES, StoreWorld } from './world.ts';
+import { isGood, STORES, StoreWorld, selectStore } from './world.ts';
 
 /** A long history has every mishap. A short one has one of each kind, and keeps fewer archives so that some expire. */
 export type Length = 'short' | 'long';
@@ -54,6 +54,12 @@ export async function runStoreHistory(seed: number, length: Length): Promise<str
       await record(judge.judgeArchives());
       if (mishap.kind === 'clock') await record(judge.judgeLatest());
     }
+    // Retention keeps an archive whose only copy is damaged, until the operator removes it.
+    for (const store of STORES)
+      for (const { id } of (await world.listArchives(store)).filter((archive) => !isGood(archive))) {
+        note(`removing the damaged archive ${id} from ${store}`);
+        await record(world.command('backups', 'remove', id, '--yes', ...selectStore(store)).then(() => []));
+      }
     while (faults.length === 0 && world.contents.size < MIN_BACKUPS[length]) {
       await record(passQuietNight());
       if (world.contents.size >= MIN_BACKUPS[length]) await record(judge.judgeArchives());

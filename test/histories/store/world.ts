@@ -11,7 +11,7 @@ import { findServerProgram, type Sshd, startSshd } from '../../servers.ts';
 import type { Choices } from '../model/choices.ts';
 import { Engine } from '../system/engine.ts';
 import { Repository } from '../system/repository.ts';
-import { ENVIRONMENT, run } from '../system/run.ts';
+import { ENVIRONMENT, run, tryRun } from '../system/run.ts';
 import { SLOWDOWN } from '../system/slowdown.ts';
 import { COMMAND } from '../system/windlass.ts';
 import { Disk, listFiles } from './disk.ts';
@@ -31,6 +31,9 @@ export interface ListedArchive {
 const DAY_MS = 86_400_000;
 const PHOTOS = ['a', 'b', 'c', 'd'].map((name) => `${name}.jpg`);
 const PHOTO_BYTES = 400_000;
+
+export const selectStore = (store: StoreName): string[] => (store === 'main' ? [] : ['--store', store]);
+export const isGood = ({ kind, damagedAtMs }: ListedArchive): boolean => kind === 'archive' && damagedAtMs === null;
 
 /** Returns a text that is equal for two folders only if they have the same files. */
 export const describeContent = (folder: string): string =>
@@ -130,8 +133,11 @@ export class StoreWorld {
   }
 
   async listArchives(store: StoreName): Promise<ListedArchive[]> {
-    const selection = store === 'main' ? [] : ['--store', store];
-    const listed: ListedArchive[] = JSON.parse(await this.command('backups', 'list', ...selection, '-o', 'json'));
+    const command = [...COMMAND, 'backups', 'list', ...selectStore(store), '-o', 'json'];
+    // The command also exits with 1 if it lists a damaged archive.
+    const { out, err } = await tryRun(command, this.folder, this.#clock);
+    if (!out.startsWith('[')) throw new Error(`the archives of ${store} cannot be listed: ${out}${err}`);
+    const listed: ListedArchive[] = JSON.parse(out);
     return listed.filter((archive) => (archive.store ?? store) === store);
   }
 

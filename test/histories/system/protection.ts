@@ -26,8 +26,10 @@ export async function runProtect(windlass: Windlass, repository: Repository, sta
   const fleetFile = join(repository.path, 'fleet.yaml');
   const fleet = parseDocument(readFileSync(fleetFile, 'utf8'));
   for (const [key, value] of Object.entries(findSettings('fleet.yaml'))) fleet.setIn(key.split('.'), value);
-  // Like the schedules, the first backup must not start in the middle of a history.
-  fleet.setIn(['defaults', 'firstBackupAfter'], '12h');
+  // Like the schedules, the first backup must not start in the middle of a history. Version 0.4.0 takes none, and
+  // refuses the setting.
+  const version = await windlass.runIn(repository.path, '--version');
+  if (version.trim() !== 'windlass 0.4.0') fleet.setIn(['defaults', 'firstBackupAfter'], '12h');
   writeFileSync(fleetFile, fleet.toString());
   return findSettings(`${stackFolder}/stack.yaml`);
 }
