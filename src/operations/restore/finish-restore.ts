@@ -43,7 +43,9 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
     message: `${part}from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
     revision: plan.commit,
   });
-  const { madeAtMs: endedAtMs, ...order } = takeNextOrder(journal.ctx.deps);
+  // An isolated copy is never backed up, so its restore needs no place in the order of archives.
+  const ended = plan.made.enclosed ? { madeAtMs: clock.nowMs() } : takeNextOrder(journal.ctx.deps);
+  const { madeAtMs: endedAtMs, ...order } = ended;
   journal.save({ phase: 'done', endedAtMs, ...order, vaultBefore: null });
 }
 

@@ -112,7 +112,7 @@ describe('windlass trust policy sign', () => {
     await draft(moreApprovals);
     await sign('anna');
     const requestPurge = async (reason: string) => {
-      const argv = ['request', 'purge', 'shop', '--volumes', 'all', '--reason', reason];
+      const argv = ['request', 'purge', 'shop', '--volumes', 'all', '--reason', reason, '--verbose'];
       const { code, err } = await people.runAs('anna', ...argv);
       expect(code, err).toBe(0);
       return err;
