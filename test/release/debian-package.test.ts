@@ -161,8 +161,10 @@ describe('on Debian 12', { timeout: 900_000 }, () => {
     expect(await install()).toContain('sudo /usr/bin/windlass setup');
     await host.run('/usr/bin/windlass setup --yes');
     expect(await findControllerRuntime()).toBe(PACKAGED_NODE);
-    await host.run('rm -r /usr/local/bin/{node,restic,windlass} /usr/local/lib/node_modules; windlass backup notes');
+    await host.run('/usr/bin/windlass reconcile notes');
     expect(await inspectContainer()).toBe(container);
+    // This comes last, because a backup may stop the container.
+    await host.run('rm -r /usr/local/bin/{node,restic,windlass} /usr/local/lib/node_modules; windlass backup notes');
   });
 
   it('stops a running controller when it is removed', async () => {
