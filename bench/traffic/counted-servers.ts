@@ -1,6 +1,6 @@
 // MinIO and OpenSSH on loopback, each behind a relay that counts the requests and the downloaded bytes.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -26,12 +26,18 @@ export interface CountedServer {
 export const SERVERS = { s3: startS3, sftp: startSftp };
 export type ServerKind = keyof typeof SERVERS;
 
+function countRequest(traffic: Traffic, kind: string, path: string): void {
+  traffic.requests++;
+  const traceFile = process.env['WINDLASS_BENCH_TRACE'];
+  if (traceFile) appendFileSync(traceFile, `${kind} ${path}\n`);
+}
+
 async function startS3(): Promise<CountedServer> {
   const minio = await startMinio(findServerProgram('minio').path);
   const traffic = { requests: 0, downloadedBytes: 0 };
   const relay = createServer({ requestTimeout: 0 }, (incoming, outgoing) => {
-    traffic.requests++;
     const { method, url: path, headers } = incoming;
+    countRequest(traffic, method!, path!);
     const forwarded = request({ host: '127.0.0.1', port: minio.port, method, path, headers }, (answer) => {
       answer.on('data', (chunk: Buffer) => {
         traffic.downloadedBytes += chunk.length;
@@ -96,14 +102,16 @@ async function startSftp(): Promise<CountedServer> {
   };
 }
 
-/** Each SFTP packet starts with its length in four bytes. */
+/** Each SFTP packet starts with its length, its type and an ID. A request then has a path or a handle. */
 function createPacketCounter(traffic: Traffic): (chunk: Buffer) => void {
   let rest = Buffer.alloc(0);
   return (chunk) => {
     rest = Buffer.concat([rest, chunk]);
     while (rest.length >= 4 && rest.length >= 4 + rest.readUInt32BE()) {
-      rest = rest.subarray(4 + rest.readUInt32BE());
-      traffic.requests++;
+      const packet = rest.subarray(0, 4 + rest.readUInt32BE());
+      rest = rest.subarray(packet.length);
+      const argument = packet.length > 13 ? packet.toString('utf8', 13, 13 + packet.readUInt32BE(9)) : '';
+      countRequest(traffic, String(packet[4]), argument.startsWith('/') ? argument : '');
     }
   };
 }

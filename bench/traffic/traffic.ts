@@ -107,7 +107,7 @@ export function countRequests(kind: ServerKind, role: Role): Promise<readonly Tr
 }
 
 /** Runs the controller's work on its stores under a clock that skips the waits. */
-async function countIdleDay(host: Installation): Promise<number> {
+export async function countIdleDay(host: Installation): Promise<number> {
   await host.run('recovery-kit', host.people.file('kit.age'));
   return await host.withDependencies(async (real) => {
     let nowMs = Date.now();
