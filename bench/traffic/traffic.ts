@@ -9,9 +9,10 @@ import { createFreeingWork } from '../../src/controller/schedules/unfreed-space.
 import type { ControllerScope } from '../../src/controller/scope.ts';
 import { StatusPublisher } from '../../src/controller/status-publisher.ts';
 import { OperationContext } from '../../src/operations/context.ts';
+import { REMOTE_CHECK_MS } from '../../src/operations/self-backup/self-backup.ts';
 import { measureFolder } from '../restic-replica.ts';
 import { measureMs } from '../rig.ts';
-import { addArchives, backUpNewData, repeatSnapshot } from './add-archives.ts';
+import { addChangedArchives, addEqualCopies } from './add-archives.ts';
 import type { ServerKind } from './counted-servers.ts';
 import { Installation, REPLICA, type Role, STACK } from './installation.ts';
 
@@ -24,16 +25,21 @@ export interface TrafficRow {
 }
 
 const [FOLDERS, FILES_PER_FOLDER, FILE_BYTES] = [100, 100, 200];
-const IDLE_STEP_MS = 10_000;
 
 export async function benchTraffic(): Promise<readonly TrafficRow[]> {
   const rows: TrafficRow[] = [];
-  for (const kind of ['s3', 'sftp'] as const) {
-    for (const role of ['replica', 'main'] as const)
-      rows.push(...(await countDownloads(kind, role)), ...(await countRequests(kind, role)));
-    rows.push(await timePrunes(kind));
-  }
+  for (const measure of [timePrunes, countAllDownloads, countRequests])
+    for (const kind of ['s3', 'sftp'] as const)
+      for (const row of [await measure(kind)].flat()) {
+        process.stderr.write(`bench: ${row.bench}: ${row.value} ${row.unit}; ${row.note}\n`);
+        rows.push(row);
+      }
   return rows;
+}
+
+/** A drill reads the main store, whereas a recovery reads a replica. */
+async function countAllDownloads(kind: ServerKind): Promise<readonly TrafficRow[]> {
+  return [...(await countDownloads(kind, 'replica')), ...(await countDownloads(kind, 'main'))];
 }
 
 export function countDownloads(kind: ServerKind, role: Role): Promise<readonly TrafficRow[]> {
@@ -79,24 +85,22 @@ async function recover(host: Installation): Promise<void> {
     throw new Error(`the recovery failed: ${log}`);
 }
 
-export function countRequests(kind: ServerKind, role: Role): Promise<readonly TrafficRow[]> {
-  return Installation.use(kind, role, async (host) => {
+export function countRequests(kind: ServerKind): Promise<readonly TrafficRow[]> {
+  return Installation.use(kind, 'replica', async (host) => {
     const countBackup = async (): Promise<number> => {
       writeFileSync(join(host.volume, 'file'), randomBytes(FILE_BYTES));
       return (await host.count(() => host.backUp())).requests;
     };
     for (let archives = 0; archives < 3; archives++) await countBackup();
     const few = await countBackup();
-    await host.withDependencies(({ archives }) =>
-      addArchives(archives!, archives!.store, 295, backUpNewData(host.people.file('scratch'))),
-    );
+    await host.withDependencies(({ archives }) => addChangedArchives(archives!, 295, host.people.file('scratch')));
     const backlog = await countBackup();
     const many = await countBackup();
     const note = `${many} requests with 300 archives, ${few} with 3, and ${backlog} to catch up on the others`;
     return [
-      { bench: `traffic-${kind}-${role}-backup`, value: Math.round((100 * many) / few), unit: '%', budget: 120, note },
+      { bench: `traffic-${kind}-backup`, value: Math.round((100 * many) / few), unit: '%', budget: 120, note },
       {
-        bench: `traffic-${kind}-${role}-idle`,
+        bench: `traffic-${kind}-idle`,
         value: await countIdleDay(host),
         unit: 'requests',
         budget: 2_000,
@@ -107,9 +111,12 @@ export function countRequests(kind: ServerKind, role: Role): Promise<readonly Tr
 }
 
 /** Runs the controller's work on its stores under a clock that skips the waits. */
-export async function countIdleDay(host: Installation): Promise<number> {
+async function countIdleDay(host: Installation): Promise<number> {
   await host.run('recovery-kit', host.people.file('kit.age'));
   return await host.withDependencies(async (real) => {
+    // The main store is a local folder that does not change, and listing it at every step would take minutes.
+    const entries = await real.archives!.store.list();
+    real.archives!.store.list = async () => entries;
     let nowMs = Date.now();
     const deps = { ...real, clock: { ...real.clock, nowMs: () => nowMs } };
     const { signal } = new AbortController();
@@ -131,15 +138,18 @@ export async function countIdleDay(host: Installation): Promise<number> {
       new SelfBackupSchedule(scope, null),
     ];
     const publisher = new StatusPublisher(scope);
-    const idle = async (durationMs: number): Promise<void> => {
-      for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += IDLE_STEP_MS) {
-        if (nowMs % 300_000 < IDLE_STEP_MS) await publisher.runDue();
-        for (const work of kinds)
-          if (nowMs % work.listMs < IDLE_STEP_MS) for (const due of await work.listDue()) await due.run();
+    const idle = async (durationMs: number, stepMs: number): Promise<void> => {
+      for (const endMs = nowMs + durationMs; nowMs < endMs; ) {
+        nowMs += stepMs;
+        if (nowMs % 300_000 < stepMs) await publisher.runDue();
+        for (const work of kinds) for (const due of await work.listDue()) await due.run();
       }
     };
-    await idle(600_000);
-    const { requests } = await host.count(() => idle(86_400_000));
+    await idle(600_000, REMOTE_CHECK_MS);
+    const { requests } = await host.count(() => idle(86_400_000, REMOTE_CHECK_MS));
+    // The clock may jump from one poll to the next only if the controller sends nothing in between.
+    const between = await host.count(() => idle(REMOTE_CHECK_MS - 10_000, 10_000));
+    if (between.requests > 0) throw new Error(`the controller sent ${between.requests} requests between two polls`);
     if (problems.length > 0) throw new Error(`the controller was not idle: ${problems[0]}`);
     return requests;
   });
@@ -166,9 +176,7 @@ async function timePrune(
   host: Installation,
   count: number,
 ): Promise<{ readonly ms: number; readonly requests: number }> {
-  await host.withDependencies(({ archives }) =>
-    addArchives(archives!, archives!.replicas![0]!.store, count, repeatSnapshot),
-  );
+  await host.withDependencies(({ archives }) => addEqualCopies(archives!, count, host.server.folder));
   let ms = 0;
   const { requests } = await host.count(async () => {
     ms = Math.round(await measureMs(() => host.run('backups', 'prune', STACK, '--store', REPLICA, '--yes')));
