@@ -1,7 +1,9 @@
 // Finds and repairs the damage in one archive store. An outage is always thrown or returned as a fault, and never
 // counts as damage.
+
 import type { Fault } from '../core/fault.ts';
 import type { ArchiveStore, StoredManifest } from './archive-store.ts';
+import type { ListingFreshness } from './file-cache.ts';
 
 export interface StoreCheckSettings {
   readonly intervalMs: number;
@@ -58,7 +60,7 @@ export interface StoreHealth {
   /** Reads the next files within the budget, and remembers the damaged ones for `inspect`. */
   readSample(from: SamplePosition | null, signal: AbortSignal): Promise<SampleResult>;
   /** Makes the repairs that need no other store: it rebuilds indexes, and takes damaged packs out of use. */
-  mend(signal: AbortSignal): Promise<void>;
+  mend(signal: AbortSignal, freshness: ListingFreshness): Promise<void>;
   /** Finds every archive that needs a file which is missing, too short or known to be damaged. */
   inspect(signal: AbortSignal): Promise<StoreInspection>;
   /** Copies what the archive has lost from `source`. The caller has checked the signature of `manifest`. */

@@ -2,7 +2,7 @@
 // container without a network, and reaches the repository only through this process.
 
 import type { PayloadRecord, ResticLocation } from '../core/archive/payload.ts';
-import type { FileCache } from './file-cache.ts';
+import type { FileCache, ListingFreshness } from './file-cache.ts';
 
 /** The only entry of a snapshot's root: the volume or folder itself, with its owner, mode and attributes. */
 export const TREE_ROOT = '/data';
@@ -17,8 +17,8 @@ export interface RepositoryFile {
 /** What saves requests to a repository on a server. */
 export interface RemoteRepository {
   readonly cache: FileCache;
-  /** Lists `data/` with few requests, and may therefore notice late that a pack has changed. */
-  listPacks(): Promise<readonly RepositoryFile[]>;
+  /** Lists `data/` and, unless the listing is fresh, may notice late that a pack has changed. */
+  listPacks(freshness: ListingFreshness): Promise<readonly RepositoryFile[]>;
 }
 
 /** Paths are those of restic's own layout. The methods return null only for a file that does not exist. */

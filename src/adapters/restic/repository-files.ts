@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { FileCache, Freshness } from '../../ports/file-cache.ts';
+import type { FileCache, ListingFreshness } from '../../ports/file-cache.ts';
 import type { RepositoryFile, RepositoryFiles } from '../../ports/trees.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { createFolderDurably, FILE_MODE, renameDurably } from '../archive/directory/dir-files.ts';
@@ -72,7 +72,7 @@ export function openRemoteFiles(
       throw error;
     }
   };
-  const list = async (folder: string, freshness: Freshness): Promise<readonly RepositoryFile[]> =>
+  const list = async (folder: string, freshness: ListingFreshness): Promise<readonly RepositoryFile[]> =>
     (await objects.list(root + folder, freshness)).map((info) => ({
       name: info.key.slice(info.key.lastIndexOf('/') + 1),
       sizeBytes: info.sizeBytes,
@@ -80,7 +80,7 @@ export function openRemoteFiles(
     }));
   return {
     url,
-    remote: { cache, listPacks: () => list('data/', 'cached') },
+    remote: { cache, listPacks: (freshness) => list('data/', freshness) },
     getSize: (path) => objects.getSize(root + path),
     read: (path, ...range) => (isCacheable(path) ? downloadAndCheck : download)(path, ...range),
     write: async (path, bytes) => void (await objects.write(root + path, bytes)),

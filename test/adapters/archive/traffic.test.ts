@@ -145,6 +145,10 @@ it('lists few SFTP folders again, yet finds a lost pack at once and a cut one in
   truncateSync(locate('8/pack'), 1);
   for (let turn = 0; turn < 4; turn++) expect(await list()).toHaveLength(31);
   expect(await list()).toContainEqual(expect.objectContaining({ key: 'data/8/pack', sizeBytes: 1 }));
+
+  // The daily check sees every pack of a store of this size.
+  for (const { key } of await list()) truncateSync(double.pathOf(`/archives/${key}`), 2);
+  expect((await plain.list('data/', 'recent')).map(({ sizeBytes }) => sizeBytes)).toEqual(Array(31).fill(2));
 });
 
 it('writes to a bucket that neither deletes nor overwrites, after an interrupted copy and a refused prune', async () => {

@@ -4,7 +4,7 @@
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { StoreEncryption } from '../../../ports/archive-backend.ts';
-import type { Freshness } from '../../../ports/file-cache.ts';
+import type { ListingFreshness } from '../../../ports/file-cache.ts';
 import {
   AGE_PREFIX_BYTES,
   type AgeEncryptor,
@@ -135,7 +135,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     return (encryptedKey !== null && (await this.#objects.remove(encryptedKey))) || hadPlain;
   }
 
-  async list(folder: string, freshness?: Freshness): Promise<readonly RemoteObjectInfo[]> {
+  async list(folder: string, freshness?: ListingFreshness): Promise<readonly RemoteObjectInfo[]> {
     if (isResticKey(folder)) return await this.#listEncrypted(folder, freshness);
     if (!isArchiveKey(folder)) return await this.#objects.list(folder);
     const encrypted = await this.#listEncrypted(folder, freshness);
@@ -280,7 +280,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     }
   }
 
-  async #listEncrypted(plainFolder: string, freshness?: Freshness): Promise<readonly RemoteObjectInfo[]> {
+  async #listEncrypted(plainFolder: string, freshness?: ListingFreshness): Promise<readonly RemoteObjectInfo[]> {
     const keys = await this.#keyring.refresh();
     if (keys === null) {
       // The store may have been emptied, and then needs new keys.

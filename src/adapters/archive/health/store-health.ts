@@ -19,11 +19,11 @@ export function openStoreHealth(parts: StoreParts, settings: StoreCheckSettings)
       const files = settings.budgetBytes === 0 ? [] : await listSampledFiles(parts, signal);
       return await readRollingSample(files, settings.budgetBytes, from, signal);
     },
-    async mend(signal) {
+    async mend(signal, freshness) {
       const errors: unknown[] = [];
       // One repository that cannot be repaired must not hold up the others.
       for (const { repository } of (await readContents(parts, signal)).repositories)
-        await repository.tend(signal).catch((error: unknown) => errors.push(error));
+        await repository.tend(signal, freshness).catch((error: unknown) => errors.push(error));
       if (errors.length > 0) throw errors[0];
     },
     inspect: (signal) => inspectStore(parts, signal),

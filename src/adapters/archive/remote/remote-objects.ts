@@ -2,7 +2,7 @@
 // missing only when the server reports that; every other failure is thrown.
 
 import type { BlobRef } from '../../../core/archive/manifest.ts';
-import type { Freshness } from '../../../ports/file-cache.ts';
+import type { ListingFreshness } from '../../../ports/file-cache.ts';
 
 /** Bounds the memory that a listing takes. No real archive store has more objects. */
 export const MAX_LISTED_KEYS = 5_000_000;
@@ -82,7 +82,7 @@ export interface RemoteObjects {
    * Lists all objects below a prefix that ends in `/`. Beyond `MAX_LISTED_KEYS` it throws ARCHIVE_FAILED instead of
    * returning a partial list. With `cached`, the objects in subfolders may be those of an earlier listing.
    */
-  list(folder: string, freshness?: Freshness): Promise<readonly RemoteObjectInfo[]>;
+  list(folder: string, freshness?: ListingFreshness): Promise<readonly RemoteObjectInfo[]>;
   /**
    * Removes the unencrypted duplicates of encrypted objects, which `list` does not show. Only garbage collection calls
    * it.

@@ -5,7 +5,8 @@ import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
 import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
 
-const IDLE_CLOSE_MS = 30_000;
+/** A controller with a recovery kit polls every two minutes, and must not have to log in for each poll. */
+const IDLE_CLOSE_MS = 150_000;
 const KEEPALIVE_MS = 15_000;
 /** On a slow link, a keepalive waits behind megabytes of data. The deadlines of the requests find a dead link. */
 const MAX_UNANSWERED_KEEPALIVES = 120;

@@ -3,15 +3,15 @@
 import type { FileEntryWithStats } from 'ssh2';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
+import type { FileCache, ListingFreshness } from '../../../ports/file-cache.ts';
 import type { RemoteObjectInfo } from '../remote/remote-objects.ts';
 
 const CONCURRENCY = 8;
 /**
- * How many unchanged subfolders a cached listing reads anyway, in turn. Cutting a file short does not change the time of
+ * How many unchanged subfolders a listing reads anyway, in turn. Cutting a file short does not change the time of
  * its folder, and some servers keep no such time.
  */
-const RELISTED_FOLDERS = 8;
+const RELISTED_FOLDERS: Record<ListingFreshness, number> = { cached: 8, recent: 32, fresh: Number.POSITIVE_INFINITY };
 const CACHE_FORMAT = '1';
 
 export interface ListingSource {
@@ -32,18 +32,18 @@ interface Subfolder {
 export async function listSftpFolder(
   source: ListingSource,
   folder: string,
-  freshness: Freshness,
+  freshness: ListingFreshness,
 ): Promise<readonly RemoteObjectInfo[]> {
   const count = { seen: 0 };
   const { files, folderTimes } = await readEntries(source, folder, count);
   if (folderTimes.size === 0) return files;
   const cacheName = `${source.url}/${folder}/`;
-  const cached = freshness === 'cached' ? await source.cache.get(cacheName, CACHE_FORMAT) : null;
+  const cached = await source.cache.get(cacheName, CACHE_FORMAT);
   // The subfolders are stored in the order in which they were last read.
   const known: readonly Subfolder[] = cached === null ? [] : JSON.parse(Buffer.from(cached).toString());
   const subfolders = known
     .filter(({ key, modifiedAtMs }) => folderTimes.get(key) === modifiedAtMs)
-    .slice(RELISTED_FOLDERS);
+    .slice(RELISTED_FOLDERS[freshness]);
   const skipped = new Set(subfolders.map(({ key }) => key));
   await forEachConcurrently([...folderTimes], CONCURRENCY, async ([key, modifiedAtMs]) => {
     if (!skipped.has(key)) subfolders.push({ key, modifiedAtMs, files: (await readEntries(source, key, count)).files });

@@ -5,7 +5,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { FileEntryWithStats, Stats } from 'ssh2';
 import { Fault } from '../../../core/fault.ts';
-import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
+import type { FileCache, ListingFreshness } from '../../../ports/file-cache.ts';
 import { throwIfCancelled } from '../archive-fault.ts';
 import { NO_CACHE } from '../remote/disk-cache.ts';
 import {
@@ -132,7 +132,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     return await this.#withRetry(`cannot remove ${key}`, () => this.#unlink(key));
   }
 
-  async list(folder: string, freshness: Freshness = 'fresh'): Promise<readonly RemoteObjectInfo[]> {
+  async list(folder: string, freshness: ListingFreshness = 'fresh'): Promise<readonly RemoteObjectInfo[]> {
     const readFolder = (path: string): AsyncIterable<FileEntryWithStats> => this.#readFolder(path);
     const source = { url: this.url, maxKeys: this.#maxKeys, cache: this.#cache, serverMs: this.#serverMs, readFolder };
     return await this.#withRetry(`cannot list ${folder}`, () =>

@@ -19,7 +19,7 @@ export async function judgeSnapshots(
   }
   const lock = await repository.share(signal);
   try {
-    // A check has just listed the packs afresh, which takes hundreds of requests over SFTP.
+    // A check has just listed the packs to mend the repository, and that takes many requests over SFTP.
     const { damaged } = await health.examine(key, signal, withCache(repository.options.files));
     const trees = new Map<string, string>();
     for (const { id, original, tree } of await repository.listSnapshots(signal))

@@ -3,9 +3,10 @@
 
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import type { ListingFreshness } from '../../../ports/file-cache.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
-import { withCache } from '../cached-files.ts';
+import { withCache, withPackListing } from '../cached-files.ts';
 import { type Examination, RepositoryHealth } from '../health/repository-health.ts';
 import { repairRepository } from '../repair-repository.ts';
 import { RepositoryDriver } from '../repository-driver.ts';
@@ -111,11 +112,11 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
   }
 
   /** Makes the repairs that a writer would, for a check of the store. */
-  async tend(signal: AbortSignal): Promise<void> {
+  async tend(signal: AbortSignal, freshness: ListingFreshness): Promise<void> {
     const key = await this.health.openKey();
     if (key === null) return;
     await removeDeadLocks(this.options.files, this.records, 'exclusive');
-    await this.#tend(key, this.#files, signal);
+    await this.#tend(key, withPackListing(this.#files, freshness), signal);
   }
 
   /**

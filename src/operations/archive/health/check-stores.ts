@@ -81,7 +81,11 @@ async function runCheck(
     await runStep(checked, () => repairKeys(deps, checked));
     if (sample === 'always' || (sample === 'if-due' && isSampleDue(deps, checked)))
       await runStep(checked, () => readSample(deps, checked, signal));
-    await runStep(checked, () => checked.health.mend(signal));
+    await runStep(checked, async () => {
+      // Listing every pack takes a thousand requests over SFTP, which is too many for a check that nothing has prompted.
+      const isRoutine = sample === 'if-due' && !(await hasUntreatedDamage(deps.state, checked));
+      await checked.health.mend(signal, isRoutine ? 'recent' : 'fresh');
+    });
     await runStep(checked, async () => inspections.set(checked, await reviewStore(deps, checked, signal)));
   }
   for (const checked of stores) {
