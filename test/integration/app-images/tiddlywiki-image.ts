@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { userEnvironment } from '../../installed-package.ts';
 import type { ImageRecipe } from './debian-image.ts';
 
 const VERSION = '5.3.8';
@@ -23,7 +24,7 @@ export const TIDDLYWIKI_IMAGE: ImageRecipe = {
     const cwd = join(root, 'app');
     const tarball = `tiddlywiki-${VERSION}.tgz`;
     mkdirSync(cwd);
-    execFileSync('npm', ['pack', '--silent', `tiddlywiki@${VERSION}`], { cwd, timeout: 300_000 });
+    execFileSync('npm', ['pack', '--silent', `tiddlywiki@${VERSION}`], { cwd, env: userEnvironment, timeout: 300_000 });
     execFileSync('tar', ['-xzf', tarball, '--strip-components=1'], { cwd });
     rmSync(join(cwd, tarball));
   },
