@@ -2,7 +2,6 @@
 // they would otherwise read as refused or expired. An outcome is a final state, and so can never make a request run.
 import { hasRun, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import { parseRequestTrigger } from '../../core/request/run-trigger.ts';
-import { createRequestSnapshot } from '../../core/request/transitions.ts';
 import { parseRequestSuccess } from '../../state/codecs/request-event.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -41,5 +40,5 @@ function* findSuccessesInHistory({ store, state }: Dependencies): Generator<Requ
 
 function createSuccess(id: string, detail: string, atMs: number): RequestSnapshot {
   const end = { state: 'succeeded', reason: 'done' } as const;
-  return { ...createRequestSnapshot(id, null, atMs), ...end, detail, history: [{ ...end, atMs }] };
+  return { chart: 1, id, subject: null, ...end, detail, sinceMs: atMs, history: [{ ...end, atMs }] };
 }

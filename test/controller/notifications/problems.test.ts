@@ -326,6 +326,7 @@ describe('backups and requests', () => {
     stack.lastBackups.put('shop', { archive: 'a', sizeBytes: 1, payloads: 1, atMs, durationMs: 1 });
     stack.lastDrills.put('shop', { ...drill, outcome: 'verified' });
     archive.replicaFailures.delete('offsite');
+    archive.replicatedAtMs.put('offsite', atMs);
     await fleet.wait(3_000);
     expect(all.take()).toEqual(['resolved BackedUp shop', 'resolved Drilled shop', 'resolved Replicated']);
   });
