@@ -88,7 +88,7 @@ Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(runProgram('du', ['-sk', tree]), 10)}
 Depends: git, docker.io | docker-ce | moby-engine, libc6 (>= ${findLibcVersion(programs)}), libstdc++6
-Recommends: ca-certificates, openssh-client
+Recommends: ca-certificates, openssh-client, procps
 Description: ${manifest.description}
  Windlass deploys stacks from git, repairs drift, and looks after their data.
  The package has its own Node.js ${nodeVersion} and restic ${resticVersion}. Their licences
