@@ -110,8 +110,7 @@ ${anchor.out}
   await shop.remove();
   rmSync(disk, { recursive: true });
 
-  const sections = ['Restore the controller', 'Request the recovery', 'Start the controller', 'Check the result'];
-  const steps = sections.flatMap(readGuide);
+  const steps = readGuide('Recover from a script');
   expect(steps).toHaveLength(4);
   const [bootstrap, request, start, check] = steps;
   const report = await shell.succeed(bootstrap!.command, people.folder);
