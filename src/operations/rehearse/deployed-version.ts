@@ -36,6 +36,6 @@ export async function reloadDeployedVersion(
 export function mayHoldFailedUpdate(deps: Dependencies, manifest: Manifest): boolean {
   const lastDeploy = deps.store
     .runs({ stack: manifest.stack, limit: MAX_SEARCHED_RUNS })
-    .find(({ operation, startedAtMs }) => operation === 'deploy' && startedAtMs <= manifest.madeAtMs);
+    .find(({ operation, startedAtMs }) => operation === 'deploy' && startedAtMs < manifest.madeAtMs);
   return lastDeploy?.outcome === 'failed' || followsFailedRelease(deps, manifest);
 }
