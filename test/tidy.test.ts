@@ -191,6 +191,14 @@ const LOCAL_IMPORTS = IMPORTS.filter((edge) => edge.target.startsWith('.')).map(
 }));
 
 describe('source layout', () => {
+  it('has no optional method in a port', () => {
+    const ports = FILES.filter((file) => getModule(file) === 'ports');
+    const optionalMethods = ports.flatMap((file) =>
+      [...TEXTS.get(file)!.matchAll(/(\w+)\?[(<]/g)].map(([, name]) => `${inSrc(file)}: ${name}`),
+    );
+    expect(optionalMethods).toEqual([]);
+  });
+
   it('follows the import rules', () => {
     const violations = LOCAL_IMPORTS.filter((edge) => {
       const allowed = ALLOWED_IMPORTS[dirname(inSrc(edge.file))] ?? ALLOWED_IMPORTS[getModule(edge.file)];

@@ -18,6 +18,7 @@ import { archivedFiles } from '../adapters/payload/archived-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import { ExternalRepository } from '../adapters/restic/external-repository.ts';
+import { findResticProblem } from '../adapters/restic/find-restic.ts';
 import { openExternalRepositories } from '../adapters/restic/in-store/external-folder.ts';
 import { readRange } from '../adapters/restic/repository-files.ts';
 import { DEFAULT_STORE_CHECK } from '../core/archive/check-budget.ts';
@@ -126,6 +127,7 @@ export function openArchiveBackend(
     replicas,
     repository,
     nodeRepositories: options.restic?.isRetired ? own.repositories : folder ? external : undefined,
+    findResticProblem,
     files: archivedFiles,
     sign: (bytes) => key().sign(bytes),
     check,

@@ -14,7 +14,6 @@ import { lookupDnsRecords } from '../adapters/http/dns-lookup.ts';
 import { sendHttpRequest } from '../adapters/http/http-call.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run } from '../adapters/process/run.ts';
-import { findResticProblem } from '../adapters/restic/find-restic.ts';
 import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
@@ -80,7 +79,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const { anchor } = options.trust ?? {};
   const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
   const storeTools = { secret: secrets.resolveSetting, identity: secrets.identity, env: process.env, redactor };
-  const archives = { ...openArchiveBackend(stateDir, options.archives ?? {}, storeTools, state), findResticProblem };
+  const archives = openArchiveBackend(stateDir, options.archives ?? {}, storeTools, state);
   const installation = openInstallation(options, { stateDir, overlay }, storeTools);
   const stopCleaningScratch = cleanScratchPeriodically(stateDir);
   return {

@@ -56,8 +56,8 @@ export interface ArchiveBackend {
    * folder or is retired.
    */
   readonly nodeRepositories?: NodeRepositories | undefined;
-  /** Says why this host cannot run restic, or returns null if it can. Absent in a simulation. */
-  findResticProblem?(signal: AbortSignal): Promise<string | null>;
+  /** Says why this host cannot run restic, or returns null if it can. */
+  findResticProblem(signal: AbortSignal): Promise<string | null>;
   /** Reads single files out of archives. Absent if the payloads are not real tars, as in a simulation. */
   readonly files?: ArchivedFiles;
   /** Returns one line with the controller's public key and the signature. Creates the key on first use. */

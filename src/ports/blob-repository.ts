@@ -136,14 +136,12 @@ export interface BlobRepository {
 
 /** What an archive store needs of a repository that holds some of its payloads. */
 export interface SnapshotReader extends Pick<BlobRepository, 'contains' | 'read' | 'markUnreferenced' | 'collect'> {
-  /**
-   * Whether this repository may have the snapshot. By default, it may have any snapshot whose location names no node.
-   */
-  mayHold?(location: ResticLocation): boolean;
+  /** Whether this repository may have the snapshot. */
+  mayHold(location: ResticLocation): boolean;
   readonly trees?: TreeReader;
   markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void>;
-  /** Tells cheaply that the repository does not exist, as in most stores. */
-  isAbsent?(): Promise<boolean>;
+  /** Tells cheaply that the repository does not exist, as in most stores. False if there is no cheap way to tell. */
+  isAbsent(): Promise<boolean>;
 }
 
 export interface SnapshotBlob {

@@ -71,9 +71,12 @@ export interface HostFiles extends HostPaths {
   /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
   read(path: string, maxBytes: number): Promise<Uint8Array>;
   /** The only write: adds lines to a file in the controller's overlay. A new file is readable only by its owner. */
-  appendInOverlay?(path: string, lines: string): Promise<void>;
-  /** Gives access to any path on either host. Null or absent if the node shares the controller's file system. */
-  getSides?(): Promise<HostSides | null>;
-  /** For the backup of a Swarm stack: the files of the node that has a mounted path, or why that node is unknown. */
-  forMount?(source: string): HostFiles | Fault;
+  appendInOverlay(path: string, lines: string): Promise<void>;
+  /** Gives access to any path on either host. Null if the node shares the controller's file system. */
+  getSides(): Promise<HostSides | null>;
+  /**
+   * For the backup of a Swarm stack: the files of the node that has a mounted path, or why that node is unknown.
+   * Returns null outside such a backup, where every mount is on this node.
+   */
+  forMount(source: string): HostFiles | Fault | null;
 }

@@ -7,11 +7,12 @@ export interface SecretProvider {
    * access is refused.
    */
   read(path: string, listing: Listing): Promise<string | null>;
-  /**
-   * Returns a non-secret fingerprint that changes whenever the value may have changed. Without this method, the value
-   * is hashed.
-   */
-  mark?(path: string, listing: Listing): Promise<string | null>;
+}
+
+/** A provider that can tell a change without opening the value. The values of other providers are read and hashed. */
+export interface FingerprintingSecretProvider extends SecretProvider {
+  /** Returns a non-secret fingerprint that changes whenever the value may have changed. */
+  mark(path: string, listing: Listing): Promise<string | null>;
 }
 
 /** The external secret stores. `read` asks a store only for a value that is not cached. */
@@ -31,7 +32,10 @@ export interface SopsFiles {
   decrypt(path: string, bytes: Uint8Array, onSecret?: (value: string) => void): Promise<Uint8Array>;
 }
 
-export interface SecretProviders extends Readonly<Partial<Record<'env' | 'file' | 'sops', SecretProvider>>> {
+export interface SecretProviders {
+  readonly env?: SecretProvider;
+  readonly file?: SecretProvider;
+  readonly sops?: FingerprintingSecretProvider;
   readonly store?: SecretStores;
   readonly sopsFiles?: SopsFiles;
 }

@@ -63,11 +63,11 @@ export interface Source {
    * `waitMs` it throws while the fetch goes on. A failure is tried again after the next `fetch`. Returns null if the
    * source has no access to submodules.
    */
-  submodule?(pin: SubmodulePin, waitMs?: number): Promise<Listing | null>;
+  submodule(pin: SubmodulePin, waitMs?: number): Promise<Listing | null>;
   /** Throws GIT_TOO_LARGE above `maxBytes`. */
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
   /** A faster way to read many blobs, in order. It may end early, and `blob` then reads the rest or tells why it cannot. */
-  streamBlobs?(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> | null;
+  streamBlobs(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> | null;
   /** Returns a raw commit or annotated tag. Throws GIT_OBJECT_MISSING, or GIT_REFUSED for another object type. */
   object(oid: string): Promise<SignedObject>;
   /** Lists the commits that are reachable from `tip` but not from `without`. Throws GIT_TOO_LARGE above `limit`. */
@@ -83,10 +83,10 @@ export interface Source {
   /** Protects a commit from garbage collection while a stack uses it. `name` identifies the pin. */
   pin(name: string, commit: string): Promise<void>;
   /** Returns the render overrides of a synthetic commit that was built from an archive, or null if it has none. */
-  variant?(commit: string): Variant | null;
+  variant(commit: string): Variant | null;
   /** Paths with uncommitted changes, if the source is a local checkout. */
-  listUncommitted?(): Promise<readonly string[]>;
+  listUncommitted(): Promise<readonly string[]>;
   /** Creates a bare repository with the tracked branch at `commit` and the statement tags, without network access. */
-  exportTo?(folder: string, commit: string): Promise<void>;
+  exportTo(folder: string, commit: string): Promise<void>;
   close(): Promise<void>;
 }

@@ -24,9 +24,9 @@ export interface Vault {
   check(): Promise<void>;
   /**
    * Renews the vault's token until the process ends, even if no secret is read. Resolves after the first attempt, and
-   * reports failures only to `onWarning`. A vault without a token lacks this method.
+   * reports failures only to `onWarning`. A vault without a token does nothing.
    */
-  keepAlive?(onWarning: (message: string) => void): Promise<void>;
+  keepAlive(onWarning: (message: string) => void): Promise<void>;
 }
 
 /** Encrypts and decrypts text with age, so that secrets can be exported and imported safely. */

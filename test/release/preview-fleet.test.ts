@@ -105,7 +105,7 @@ async function restoreStack(stack: string): Promise<void> {
     const result = await planRestore(ctx, { stack, archive }, signal);
     if (result.kind === 'wait') throw new Error(result.why);
     await restore(ctx, result.plan, { signal, backup: async () => archive, id: 'undo' });
-    expect(ctx.deps.source.variant?.(deps.store.applied(stack)?.revision ?? '')).toBeTruthy();
+    expect(ctx.deps.source.variant(deps.store.applied(stack)?.revision ?? '')).toBeTruthy();
   } finally {
     await deps.close();
   }

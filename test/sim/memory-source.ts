@@ -82,6 +82,26 @@ export class MemorySource implements Source {
     return this.#get(id).facts;
   }
 
+  async submodule(): Promise<Listing | null> {
+    return null;
+  }
+
+  streamBlobs(): null {
+    return null;
+  }
+
+  variant(): null {
+    return null;
+  }
+
+  async listUncommitted(): Promise<readonly string[]> {
+    return [];
+  }
+
+  async exportTo(): Promise<void> {
+    throw new Fault('USAGE', 'this source is not a git repository that can be copied');
+  }
+
   async descends(descendant: string, ancestor: string): Promise<boolean> {
     const open = [descendant];
     const seen = new Set<string>();

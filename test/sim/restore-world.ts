@@ -165,6 +165,7 @@ export class RestoreWorld {
           return 'key';
         },
         recipients: [],
+        findResticProblem: async () => null,
         exportTo: () => Promise.reject(new Error('not here')),
         importFrom: () => Promise.reject(new Error('not here')),
       },
@@ -207,6 +208,7 @@ export class RestoreWorld {
       },
       remove: async (key, scope) => secrets.delete(`${scope} ${key}`),
       list: async () => [],
+      keepAlive: async () => {},
       check: async () => {},
     };
   }

@@ -138,6 +138,7 @@ export class SimArchives {
       store,
       sign: (bytes) => key.sign(bytes),
       check,
+      findResticProblem: async () => null,
       exportTo: (id, path, signal) => writeStreamAtomically(path, exportArchive(store, id, signal), signal),
       importFrom: (path, signal, extraKeys) =>
         importArchive(store, streamRegularFile(path), {

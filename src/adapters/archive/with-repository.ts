@@ -19,7 +19,7 @@ interface RepositoryBlob {
 /** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
 export function withRepository(store: ArchiveStore, repository: SnapshotReader | null): ArchiveStore {
   const isOwn = ({ restic }: PayloadRecord): boolean =>
-    restic !== undefined && (repository?.mayHold?.(restic) ?? restic.node === undefined);
+    restic !== undefined && (repository?.mayHold(restic) ?? restic.node === undefined);
   const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
     parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(isOwn) : [];
   const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
@@ -35,7 +35,7 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
   /** Maps digests to restic snapshots across all archives, newest first. */
   async function indexRepositoryBlobs(): Promise<ReadonlyMap<string, RepositoryBlob>> {
     const index = new Map<string, RepositoryBlob>();
-    if (await repository?.isAbsent?.()) return index;
+    if (await repository?.isAbsent()) return index;
     const ids = (await store.list()).flatMap(({ kind, id }) => (kind === 'archive' ? [id] : []));
     const payloads = new Map<string, readonly PayloadRecord[]>();
     await forEachConcurrently(ids, CONCURRENCY, async (id) => {

@@ -5,7 +5,14 @@ import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
-import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo, WalkOptions } from '../../ports/host-files.ts';
+import type {
+  HostEntry,
+  HostFileStat,
+  HostFiles,
+  HostSides,
+  MountSourceInfo,
+  WalkOptions,
+} from '../../ports/host-files.ts';
 import { closeInBackground, listFromDisk, openFromDisk, readFromDisk } from './disk-calls.ts';
 import { hashFileAsBlob } from './file-fingerprint.ts';
 import { asFilesFault } from './files-fault.ts';
@@ -52,6 +59,14 @@ export class LocalHostFiles implements HostFiles {
     } catch (error) {
       throw toUnreadableFault(path, error);
     }
+  }
+
+  async getSides(): Promise<HostSides | null> {
+    return null;
+  }
+
+  forMount(): null {
+    return null;
   }
 
   async appendInOverlay(path: string, lines: string): Promise<void> {

@@ -144,6 +144,10 @@ class GitSource implements Source {
     return `${this.#address.kind === 'local' ? this.#address.path : this.#address.url}\n${ref}\n`;
   }
 
+  variant(): null {
+    return null;
+  }
+
   async listUncommitted(): Promise<readonly string[]> {
     return this.#address.kind === 'local' ? listUncommitted(this.#address.path, this.#programs.run) : [];
   }

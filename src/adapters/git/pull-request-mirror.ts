@@ -107,6 +107,10 @@ export class GitPullRequestMirror implements PullRequestMirror {
           throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a commit or tag`, { data: { oid } });
         return { oid, type, bytes };
       },
+      streamBlobs: () => null,
+      variant: () => null,
+      listUncommitted: async () => [],
+      exportTo: refuse,
       close: async () => {},
     };
   }

@@ -50,6 +50,14 @@ export class ExternalRepository extends RepositoryDriver implements BlobReposito
     this.#idDirectory = options.idDirectory ?? options.directory;
   }
 
+  mayHold({ node }: ResticLocation): boolean {
+    return node === undefined;
+  }
+
+  async isAbsent(): Promise<boolean> {
+    return false;
+  }
+
   async open(signal: AbortSignal): Promise<BlobWriter> {
     const repository = await this.prepare(signal);
     const lock = await this.share(signal);

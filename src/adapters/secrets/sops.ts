@@ -2,7 +2,7 @@
 // binary.
 import { isUtf8 } from 'node:buffer';
 import { Fault } from '../../core/fault.ts';
-import type { SecretProvider } from '../../ports/secret-providers.ts';
+import type { FingerprintingSecretProvider } from '../../ports/secret-providers.ts';
 import { decryptSops } from './sops-decrypt.ts';
 import { escapeStep } from './sops-document.ts';
 import type { DecryptedSops } from './sops-file.ts';
@@ -16,7 +16,7 @@ export interface SopsSecretsInput extends SopsKeysInput {
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
 }
 
-export function createSopsSecretProvider(input: SopsSecretsInput): SecretProvider {
+export function createSopsSecretProvider(input: SopsSecretsInput): FingerprintingSecretProvider {
   const cache = new Map<string, DecryptedSops['values']>();
 
   const decryptValues = async (path: string, oid: string): Promise<DecryptedSops['values']> => {

@@ -179,6 +179,8 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
       }));
     },
 
+    async keepAlive() {},
+
     async check() {
       // A new vault will adopt whichever key is configured, so check that this key is valid.
       if ((getQueriesIfExists()?.recipient.get() ?? null) !== null) await unlock();

@@ -262,6 +262,9 @@ export function openKv2(input: Kv2Input): Vault {
       return listed.sort((a, b) => compare(a.scope, b.scope) || compare(a.key, b.key));
     },
 
+    // The caller supplies the token, and so also renews it.
+    async keepAlive() {},
+
     /** Probes the fleet scope. Every lookup falls back to it, so the token needs no extra permission. */
     async check() {
       await requestKv('GET', 'metadata', 'fleet/windlass');

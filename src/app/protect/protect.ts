@@ -70,7 +70,7 @@ export async function proposeProtection(
   ].filter((copies) => selected.length === 0 || copies.some((name) => selected.includes(name)));
   note(`measuring the data of ${plural(groups.flat().length, 'stack')}`);
   const deployed = await readDeployed(ctx, checkout, names, declared, signal);
-  const resticProblem = await backend.findResticProblem?.(signal);
+  const resticProblem = await backend.findResticProblem(signal);
   const resticObstacles = resticProblem === null ? await listResticObstacles(ctx, groups.flat(), signal) : [];
   const withoutRestic = new Set(resticObstacles.flatMap(({ stacks }) => stacks));
   const run = { ctx, checkout, archives, signal, deployed, resticProblem, withoutRestic };

@@ -49,7 +49,7 @@ export async function takeOver(
   if (findController(ctx) === null) await acceptTip(ctx, warn, signal);
   const fleet = (await readCurrentFleet(ctx).catch(ignoreCodes('GIT_OBJECT_MISSING')))?.fleet ?? null;
   const archives = await findLatestArchives(deps, warn);
-  const problem = await deps.archives?.findResticProblem?.(signal);
+  const problem = await deps.archives?.findResticProblem(signal);
   const need = problem && deps.archives && (await describeResticNeed(problem, listAllStores(deps.archives)));
   if (need) warn(`${need}; ${INSTALL_RESTIC}`);
   const declared = [...(fleet?.stacks.keys() ?? []), ...(fleet?.broken.keys() ?? [])];

@@ -98,6 +98,9 @@ const EMPTY_HOST: HostFiles = {
   stat: async () => null,
   inspect: async () => null,
   read: (path) => Promise.reject(new Fault('HOST_FILE_REFUSED', `${path} is not read without an overlay`)),
+  appendInOverlay: (path) => Promise.reject(new Error(`cannot append to ${path}: no overlay is set`)),
+  getSides: async () => null,
+  forMount: () => null,
   async *walk() {},
 };
 

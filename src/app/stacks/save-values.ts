@@ -61,7 +61,7 @@ export async function saveValues(
 
   async function saveToOverlay(path: string, values: ReadonlyMap<string, string>, isRaw = false): Promise<void> {
     const place = join(hostFiles.overlay ?? '', path);
-    await hostFiles.appendInOverlay?.(place, formatEnvFile(values, isRaw));
+    await hostFiles.appendInOverlay(place, formatEnvFile(values, isRaw));
     await rememberOverlayIfSafe(ctx.deps);
     for (const key of values.keys()) saved.push({ name: key, to: 'overlay', place });
   }
@@ -95,9 +95,9 @@ export async function saveValues(
 }
 
 function findOverlayObstacle({ deps }: OperationContext, stack: LoadedStack, fleet: LoadedFleet): string | null {
-  const { overlay, isOverlayOnNode, appendInOverlay } = deps.hostFiles;
+  const { overlay, isOverlayOnNode } = deps.hostFiles;
   if (overlay === null) return 'none is set';
-  if (isOverlayOnNode || !appendInOverlay) return 'it is on the node';
+  if (isOverlayOnNode) return 'it is on the node';
   const { layout } = stack;
   if (layout.kind !== 'compose') return 'an app reads no env file';
   const other = [...fleet.stacks.values()].find(

@@ -68,7 +68,7 @@ export async function validateFleet(
 
 async function warnAboutUncommitted(ctx: OperationContext, { note }: Call): Promise<readonly string[]> {
   try {
-    const paths = (await ctx.deps.source.listUncommitted?.()) ?? [];
+    const paths = await ctx.deps.source.listUncommitted();
     const shown = paths.slice(0, MAX_PATHS_SHOWN).join(', ') + (paths.length > MAX_PATHS_SHOWN ? ', …' : '');
     if (paths.length > 0)
       note(

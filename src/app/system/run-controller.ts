@@ -108,7 +108,7 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
   const { deps } = ctx;
   requireNoController(ctx);
   leaveBackupsToController(deps);
-  void deps.vault?.keepAlive?.((message) => log({ level: 'warning', message: oneLine(deps.redact(message)) }));
+  void deps.vault?.keepAlive((message) => log({ level: 'warning', message: oneLine(deps.redact(message)) }));
   const recordSteps = createStepRecorder(deps);
   return new Controller({
     deps,

@@ -19,7 +19,7 @@ export async function createStandby(
 ): Promise<StandbyResult> {
   const { source, state } = ctx.deps;
   const commit = state.source.acceptedCommits.get(source.spec.name);
-  if (commit === null || !source.exportTo)
+  if (commit === null)
     throw new Fault(
       'USAGE',
       "this state directory has accepted no commit; run this on the controller's host, with its windlass.yaml",

@@ -15,7 +15,7 @@ import { computeBlobOid, computeSyntheticId, sha1 } from './synthetic-commit.ts'
 
 const MAX_KEPT_BYTES = 2 * 1024 * 1024;
 
-export class ArchiveSource implements Required<Source> {
+export class ArchiveSource implements Source {
   readonly #upstream: Source;
   readonly #readBlob: Source['blob'];
   readonly #deps: Dependencies;
@@ -62,11 +62,10 @@ export class ArchiveSource implements Required<Source> {
   }
 
   async listUncommitted(): Promise<readonly string[]> {
-    return (await this.#upstream.listUncommitted?.()) ?? [];
+    return await this.#upstream.listUncommitted();
   }
 
   async exportTo(folder: string, commit: string): Promise<void> {
-    if (!this.#upstream.exportTo) throw new Fault('USAGE', 'this source is not a git repository that can be copied');
     await this.#upstream.exportTo(folder, commit);
   }
 
@@ -88,7 +87,7 @@ export class ArchiveSource implements Required<Source> {
   }
 
   async submodule(pin: SubmodulePin, waitMs?: number): Promise<Listing | null> {
-    return this.#upstream.submodule?.(pin, waitMs) ?? null;
+    return this.#upstream.submodule(pin, waitMs);
   }
 
   async blob(oid: string, maxBytes: number): Promise<Uint8Array> {
@@ -130,7 +129,7 @@ export class ArchiveSource implements Required<Source> {
   }
 
   streamBlobs(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> | null {
-    return this.#upstream.streamBlobs?.(oids, maxBytes) ?? null;
+    return this.#upstream.streamBlobs(oids, maxBytes);
   }
 
   object(oid: string): Promise<SignedObject> {
@@ -171,7 +170,7 @@ export class ArchiveSource implements Required<Source> {
 
   variant(commit: string): Variant | null {
     const synthetic = this.#findSynthetic(commit);
-    if (!synthetic) return this.#upstream.variant?.(commit) ?? null;
+    if (!synthetic) return this.#upstream.variant(commit);
     const generation = this.#planned.get(commit)?.generation ?? null;
     const { ports, isolated, enclosed } = synthetic;
     return {

@@ -58,7 +58,7 @@ export async function readHostFiles(
     if (leavesRepository(path)) continue;
     const bytes = await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES);
     const host =
-      (await hostFiles.getSides?.())?.[isInNodeOverlay(hostFiles, hostPath) ? 'node' : 'controller'] ?? hostFiles;
+      (await hostFiles.getSides())?.[isInNodeOverlay(hostFiles, hostPath) ? 'node' : 'controller'] ?? hostFiles;
     const realPath = (await host.inspect(hostPath))?.realPath ?? hostPath;
     let mode = '100644';
     for await (const entry of host.walk(realPath)) if (entry.mode & 0o100) mode = '100755';

@@ -282,7 +282,7 @@ async function describeDataOrigin(
   // volumes go with their containers.
   for (const { identity, source } of captured) {
     if (source.kind !== 'folder' || identity.file !== undefined) continue;
-    const holder = hostFiles.forMount?.(source.mount ?? source.path) ?? hostFiles;
+    const holder = hostFiles.forMount(source.mount ?? source.path) ?? hostFiles;
     if (holder instanceof Fault) continue;
     // A folder that only a helper container can read gets no creation time, but retention still compares its size.
     const info = await (await getNodePaths({ hostFiles: holder })).inspect(source.path).catch(() => null);

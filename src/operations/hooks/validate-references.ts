@@ -44,7 +44,7 @@ export async function validateHooks(
   const cached = cache.get(desired);
   const atMs = applied?.atMs ?? 0;
   if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
-  const isCopy = desired.sandbox !== undefined || deps.source.variant?.(snapshot.revision.commit)?.only !== undefined;
+  const isCopy = desired.sandbox !== undefined || deps.source.variant(snapshot.revision.commit)?.only !== undefined;
   const diagnostics = [
     ...checkRenderedHooks(withUnhookedJobs(stack), snapshot.fleet.stacks),
     ...(

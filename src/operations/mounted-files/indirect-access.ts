@@ -38,7 +38,7 @@ export async function findIndirectAccess(deps: Dependencies, planned: PlannedSta
   const { name, runtime } = planned.stack;
   // Swarm neither builds nor mounts the project folder.
   if (runtime === 'swarm') return null;
-  const target = findBootTarget(deps, name, deps.source.variant?.(planned.snapshot.revision.commit));
+  const target = findBootTarget(deps, name, deps.source.variant(planned.snapshot.revision.commit));
   let problem: string | null = null;
   // A sandbox, the temporary stack of a drill or rehearsal, is only checked for mounts that lead out of it. The stack
   // that it was made from has already passed the host access rules for its own name.

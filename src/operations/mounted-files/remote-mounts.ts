@@ -17,7 +17,7 @@ export async function findControllerOnlyMount(
   subject: ResolvedStack,
 ): Promise<Fault | null> {
   const { stack, snapshot, resolved } = subject;
-  const sides = await hostFiles.getSides?.();
+  const sides = await hostFiles.getSides();
   if (!sides) return null;
   // Skip the paths that Windlass itself puts on the node. For a restore, those include the data below
   // `archives.hostRoots`, which comes from the archive.

@@ -42,7 +42,7 @@ export async function startsInOverlay(declared: DeclaredStack, path: string): Pr
   if (applied && listStateSources(deps, applied).some(isData)) return false;
   if (listFolderMates(declared).length > 0) return false;
   if (!(await isCheckout(deps, overlay, layout.files)) || (await existsInState(declared, path))) return false;
-  if (!isOverlayOnNode && (await hostFiles.getSides?.())) return false;
+  if (!isOverlayOnNode && (await hostFiles.getSides())) return false;
   // Stay out of the overlay if another stack has this folder in the state directory, because the two would conflict.
   const overlaps = (source: string): boolean => isAtOrBelow(source, path) || isAtOrBelow(path, source);
   return !store

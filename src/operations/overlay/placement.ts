@@ -124,7 +124,7 @@ async function entersOverlay(
   const hasData = async (): Promise<boolean> =>
     (await findLocalData(deps, { ...mount, location, files: stack.files })).length > 0;
   // A remote node cannot mount the controller's overlay. It uses git's files, or the copy that the operator made there.
-  if (info !== null && !deps.hostFiles.isOverlayOnNode && (await deps.hostFiles.getSides?.())) {
+  if (info !== null && !deps.hostFiles.isOverlayOnNode && (await deps.hostFiles.getSides())) {
     if (isDeployedFrom(context, inState) || !(await hasData()) || (await hasDataOnNode(context, mount))) return false;
     throw createNotOnNodeFault(stack.name, location, inState);
   }

@@ -101,7 +101,7 @@ export async function mergeInMemory(input: MergeInput): Promise<{ source: ReadOn
         // read.
         if (![...(await readSubmoduleUrls(source, target)).values()].includes(pin.url))
           throw notPreviewed('its URL is not on the tracked branch yet');
-        return source.submodule?.(pin).catch(hideHostFailure) ?? null;
+        return source.submodule(pin).catch(hideHostFailure);
       },
       blob: async (oid, maxBytes) => blobs.get(oid) ?? source.blob(oid, maxBytes),
     },

@@ -72,6 +72,9 @@ export class PlaceholderPorts {
         return kind ? { kind, realPath: path, inode: 'unread', isEmpty: false } : null;
       },
       read: async (path) => Buffer.from(await this.#readHostFile(path)),
+      appendInOverlay: () => Promise.reject(notPreviewed('it writes to the overlay')),
+      getSides: async () => null,
+      forMount: () => null,
       async *walk() {},
     };
     this.providers = { sopsFiles: { decrypt: async (path, bytes) => Buffer.from(this.#decrypt(path, bytes)) } };

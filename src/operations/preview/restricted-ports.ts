@@ -58,6 +58,9 @@ function restrictHostFiles({ hostFiles }: Dependencies): HostFiles {
     stat: refuse,
     inspect: refuse,
     read: refuse,
+    appendInOverlay: refuse,
+    getSides: async () => null,
+    forMount: () => null,
     walk() {
       throw notPreviewed(HOST_FILE);
     },

@@ -62,11 +62,15 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
     object: (oid) => tracked.object(oid),
     commit: async (id) => (id === commit ? facts : tracked.commit(id)),
     list: async (id) => (id === commit ? listing : tracked.list(id)),
-    submodule: async (pin) => tracked.submodule?.(pin) ?? null,
+    submodule: async (pin) => tracked.submodule(pin),
     blob: async (oid, maxBytes) => blobs.get(oid) ?? tracked.blob(oid, maxBytes),
     descends: async (id, ancestor) => (ancestor === commit ? id === commit : tracked.descends(toTracked(id), ancestor)),
     commitsSince: (tip, without, limit) => tracked.commitsSince(toTracked(tip), without, limit),
     history: (id, folder) => tracked.history(toTracked(id), folder),
+    streamBlobs: () => null,
+    variant: () => null,
+    listUncommitted: async () => [],
+    exportTo: refuse,
     close: async () => {},
   };
   if (envFiles.length > 0 && !(await confirmEnvBump(input, envFiles, { commit, source }))) return null;

@@ -147,8 +147,8 @@ export class ResolveCache {
 
   #keepResultFromGit({ stack, revision }: Desired): void {
     const { store, state, source } = this.#deps;
-    const replaced = source.variant?.(revision) ? store.resolved(stack) : null;
-    if (!replaced || source.variant?.(replaced.revision)) return;
+    const replaced = source.variant(revision) ? store.resolved(stack) : null;
+    if (!replaced || source.variant(replaced.revision)) return;
     const { resolvedFromGit } = state.stack;
     if (JSON.stringify(resolvedFromGit.get(stack)) !== JSON.stringify(replaced)) resolvedFromGit.put(stack, replaced);
   }

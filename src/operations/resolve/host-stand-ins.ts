@@ -40,7 +40,7 @@ export async function planStandIns(
   for (const [path, uses] of Map.groupBy(sources, ({ path }) => path)) {
     const isTimeZone = TIME_ZONE_FILES.includes(path);
     if (SYSTEM_PATHS.test(path) && !isTimeZone) continue;
-    const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+    const host = (await deps.hostFiles.getSides())?.node ?? deps.hostFiles;
     const { info, isFolder } = await inspectPath(host, path);
     if (isFolder && !isTimeZone) folders.push(path);
     // Swarm gets no copied files, because a task may run on another host than the one that has them.
@@ -61,7 +61,7 @@ export async function planJobFolders({ deps, stack, snapshot }: Resolution): Pro
   const folders: Record<string, string> = {};
   for (const path of new Set(volumes.flatMap((volume) => parseJobMount(volume)?.source ?? []))) {
     if (!isAbsolute(path) || SYSTEM_PATHS.test(path)) continue;
-    const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+    const host = (await deps.hostFiles.getSides())?.node ?? deps.hostFiles;
     if (!(await inspectPath(host, path)).isFolder) continue;
     // A named volume that only a Swarm job has used would stay behind on the job's node.
     folders[path] = stack.runtime === 'swarm' ? '' : toEmptyVolumeKey(resolve(path));

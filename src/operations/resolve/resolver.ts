@@ -171,7 +171,7 @@ export class Resolver {
 
   #findVariant(stack: LoadedStack, snapshot: FleetSnapshot): Variant {
     const { source, state } = this.#deps;
-    const variant = source.variant?.(snapshot.revision.commit);
+    const variant = source.variant(snapshot.revision.commit);
     const generation = variant?.generation ?? state.stack.generations.get(stack.name);
     return { ...variant, ...(generation === null ? {} : { generation }) };
   }

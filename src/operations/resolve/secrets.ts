@@ -79,13 +79,11 @@ export async function fingerprintSecrets(
   for (const secret of secrets) {
     const { ref, key, scopes } = secret;
     if (secret.scheme === 'vault') marks[ref] = await requireVault(deps).mark(key, scopes);
+    else if (secret.scheme === 'sops' && deps.providers?.sops)
+      marks[ref] = await deps.providers.sops.mark(key, listing);
     else {
-      const provider = requireProvider(deps, secret);
-      if (provider.mark) marks[ref] = await provider.mark(key, listing);
-      else {
-        const value = await provider.read(key, listing);
-        marks[ref] = value === null ? null : createHash('sha256').update(`${salt}\0${value}`).digest('hex');
-      }
+      const value = await requireProvider(deps, secret).read(key, listing);
+      marks[ref] = value === null ? null : createHash('sha256').update(`${salt}\0${value}`).digest('hex');
     }
     if (marks[ref] === null && secret.policy === null) throw createMissingFault(secret);
   }

@@ -17,6 +17,6 @@ export function withSecretRedirects(vault: Vault, state: State): Vault {
     remove: (key, scope) => vault.remove(key, scope),
     list: () => vault.list(),
     check: () => vault.check(),
-    keepAlive: async (onWarning) => vault.keepAlive?.(onWarning),
+    keepAlive: async (onWarning) => vault.keepAlive(onWarning),
   };
 }

@@ -167,6 +167,7 @@ export function previewVault(vault: Vault, writes: readonly VaultWrite[], clock:
     put: rejectWrite,
     remove: rejectWrite,
     list: () => vault.list(),
+    keepAlive: async () => {},
     check: () => vault.check(),
   };
 }

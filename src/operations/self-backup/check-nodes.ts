@@ -133,7 +133,7 @@ async function isStillThere(
   if (!hasContainers)
     return data.length > 0 && data.every((location) => location.kind === 'volume' && index.volumes.has(location.name));
   // Containers can outlive their folders, if only the controller's files were lost.
-  const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+  const host = (await deps.hostFiles.getSides())?.node ?? deps.hostFiles;
   for (const path of data.flatMap((location) => getHostPath(location) ?? [])) {
     const isLeftBehind = formerStateDir !== deps.settings.stateDir && isWithin(path, getStacksDir(formerStateDir));
     // Only a path that is known to be missing counts as lost. One that cannot be read does not.

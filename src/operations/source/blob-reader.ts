@@ -23,7 +23,7 @@ export async function withBlobReader<Result>(
     return await work({
       readAhead(oids) {
         if (stream !== null || oids.length < MIN_STREAMED_BLOBS) return;
-        stream = source.streamBlobs?.(oids, MAX_PROJECT_FILE_BYTES) ?? null;
+        stream = source.streamBlobs(oids, MAX_PROJECT_FILE_BYTES);
         announced = oids;
       },
       async read(oid) {

@@ -66,7 +66,7 @@ export class FleetReader {
   async #load(commit: string, earlier?: SubmoduleReader): Promise<FleetSnapshot> {
     const { source, state, settings, hostFiles, nodePorts } = this.#deps;
     const facts = await source.commit(commit);
-    const origin = source.variant?.(commit) ? 'archive' : 'git';
+    const origin = source.variant(commit) ? 'archive' : 'git';
     const submodules = earlier ?? new SubmoduleReader(this.#deps, await source.list(commit), this.submoduleWaitMs);
     const { listing } = submodules;
     const reader = new RequestReader(this.#deps, hostFiles, this.#compose, submodules);

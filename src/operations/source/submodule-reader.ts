@@ -88,7 +88,7 @@ export class SubmoduleReader {
     this.#urls ??= await readSubmoduleUrls(source, this.#own);
     const url = this.#urls.get(path);
     if (url === undefined) throw refuse('.gitmodules has no URL for it', 'add it with `git submodule add URL PATH`');
-    const listing = await source.submodule?.({ path, url, commit: entry.oid }, this.#waitMs);
+    const listing = await source.submodule({ path, url, commit: entry.oid }, this.#waitMs);
     if (!listing) throw refuse('this source has no submodules', 'copy the files into the repository');
     return listing;
   }

@@ -21,6 +21,11 @@ export function createUnconfiguredSource(name: string): Source {
     history: refuse,
     tags: refuse,
     pin: refuse,
+    submodule: async () => null,
+    streamBlobs: () => null,
+    variant: () => null,
+    listUncommitted: async () => [],
+    exportTo: () => Promise.reject(new Fault('USAGE', 'this source is not a git repository that can be copied')),
     close: async () => {},
   };
 }

@@ -56,7 +56,7 @@ async function leadsToSameData({ hostFiles }: Dependencies, { use, replacement }
   const [oldPath, newPath] = [getHostPath(from), getHostPath(to)];
   if (oldPath === null || newPath === null) return false;
   try {
-    const host = (await hostFiles.getSides?.())?.node ?? hostFiles;
+    const host = (await hostFiles.getSides())?.node ?? hostFiles;
     const [old, next] = await Promise.all([host.inspect(oldPath), host.inspect(newPath)]);
     return old !== null && old.realPath === next?.realPath;
   } catch {
@@ -80,7 +80,7 @@ async function isOnSharedDisk(
   if (!to?.swarmNode || !from.swarmNode || file === undefined || path === null || path !== getHostPath(to))
     return false;
   const identify = async (node: Dependencies | null): Promise<string | undefined> => {
-    const stat = await ((await node?.hostFiles.getSides?.())?.node ?? node?.hostFiles)?.stat(join(path, file));
+    const stat = await ((await node?.hostFiles.getSides())?.node ?? node?.hostFiles)?.stat(join(path, file));
     return stat?.kind === 'file' ? stat.fingerprint : undefined;
   };
   const [old, next] = await Promise.all([identify(deps), identify(await locate(to))]).catch(() => []);

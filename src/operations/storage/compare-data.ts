@@ -50,7 +50,7 @@ async function findSource(
 ): Promise<PayloadSource | null> {
   const path = getHostPath(location);
   if (path !== null) {
-    const info = await ((await hostFiles.getSides?.())?.node ?? hostFiles).inspect(path);
+    const info = await ((await hostFiles.getSides())?.node ?? hostFiles).inspect(path);
     if (!info || info.kind === 'other' || info.isEmpty) return null;
     return { kind: info.kind === 'file' ? 'file' : 'folder', path: info.realPath, within: dirname(info.realPath) };
   }

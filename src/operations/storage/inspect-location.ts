@@ -84,7 +84,7 @@ async function inspectPath(deps: Dependencies, location: string, options: Inspec
   const { stack, except = [], isWritable = true } = options;
   const { hostFiles, settings, store } = deps;
   // A mount's source is on the node, even if the controller's overlay has the same path.
-  const host = (await hostFiles.getSides?.())?.node ?? hostFiles;
+  const host = (await hostFiles.getSides())?.node ?? hostFiles;
   if ((await host.inspect(location)) === null) return { state: 'missing', files: [] };
   const path =
     pathWithin(getTreeDir(settings.stateDir, stack), location) ??

@@ -115,7 +115,7 @@ export async function refuseTakeover(
     if (from === null || path === null) {
       cures.add(`in git, mount ${formatLocation(use.location)} at ${use.target} of ${use.service}`);
       cures.add(`to start without it, run \`windlass apply ${name} --without-data\``);
-    } else if (await deps.hostFiles.getSides?.()) cures.add(MOVE_ON_NODE);
+    } else if (await deps.hostFiles.getSides()) cures.add(MOVE_ON_NODE);
     else overlay ??= findCheckoutRoot(from, path);
   }
   if (losses.length === 0) return null;
@@ -142,6 +142,6 @@ async function describeContents(
   // has files for the mount or the new path exists.
   const path = findProjectPath(deps, evaluated, finding);
   if (path !== null && trackedBelow(evaluated.stack.files, path).length > 0) return null;
-  const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+  const host = (await deps.hostFiles.getSides())?.node ?? deps.hostFiles;
   return (await host.inspect(to)) === null ? ' (not visible to Windlass)' : null;
 }

@@ -65,7 +65,7 @@ async function suggestSources(deps: Dependencies, evaluated: EvaluatedStack): Pr
     cures.push(`it was started from ${used.join(', ')}: list them under \`files\` in stack.yaml`);
   const root = resolve(workingDir, relative(`/${directory}`, '/'));
   if (join(root, directory) !== workingDir || root === deps.hostFiles.overlay) return cures;
-  const sides = await deps.hostFiles.getSides?.().catch(() => null);
+  const sides = await deps.hostFiles.getSides().catch(() => null);
   // The old checkout may be closed to this user, which must not hide the refusal.
   if (await (sides?.node ?? deps.hostFiles).stat(join(workingDir, '.env')).catch(() => null))
     cures.push(

@@ -113,7 +113,7 @@ async function isMountLost(
   const { stateDir } = deps.settings;
   // A mount of a file that Windlass decrypts is no loss: the former tool had its own plaintext of the same file.
   if (isWithin(to, getDecryptedDir(stateDir, name))) return false;
-  const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+  const host = (await deps.hostFiles.getSides())?.node ?? deps.hostFiles;
   const [old, next] = await Promise.all([host.inspect(from), host.inspect(to)]);
   if (old !== null && old.realPath === next?.realPath) return false;
   const path = pathWithin(getTreeDir(stateDir, name), to);

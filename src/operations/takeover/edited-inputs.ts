@@ -23,7 +23,7 @@ export async function listEditedInputs(
     ? resolve(foreign.workingDir, relative(`/${getProjectPath(stack)}`, '/'))
     : deps.hostFiles.overlay;
   if (root === null) return [];
-  const host = (foreign && (await deps.hostFiles.getSides?.())?.node) || deps.hostFiles;
+  const host = (foreign && (await deps.hostFiles.getSides())?.node) || deps.hostFiles;
   const edited: string[] = [];
   for (const { path } of stack.files.filter(({ path, mode }) => tracked.inputs.has(path) && mode !== '120000')) {
     const query = { location: join(root, path), path, files: stack.files, isWritable: true, host };

@@ -105,7 +105,7 @@ describe('snapshots', () => {
     const before = listTimes();
     const source = ctx.openTestSource({ snapshot: 'worktree' });
     expect(await readFiles(source)).toEqual({ ...changes, '.gitignore': 'ignored', staged: 'new' });
-    expect(await source.listUncommitted?.()).toEqual(expect.arrayContaining(['deleted', 'edited', 'staged']));
+    expect(await source.listUncommitted()).toEqual(expect.arrayContaining(['deleted', 'edited', 'staged']));
     expect(listTimes()).toEqual(before);
   });
 

@@ -55,7 +55,7 @@ function repository(
   });
   return {
     read: (key: string) => provider.read(`secrets/shop.enc.yaml${key}`, at),
-    mark: (key: string) => provider.mark?.(`secrets/shop.enc.yaml${key}`, at),
+    mark: (key: string) => provider.mark(`secrets/shop.enc.yaml${key}`, at),
     provider,
     at,
   };
@@ -226,7 +226,7 @@ describe('a file encrypted to another key', () => {
 it('reports a missing file or value as missing', async () => {
   const { provider, at, read } = repository(await sealed());
   expect(await provider.read('secrets/other.yaml#smtp', at)).toBeNull();
-  expect(await provider.mark?.('secrets/other.yaml#smtp', at)).toBeNull();
+  expect(await provider.mark('secrets/other.yaml#smtp', at)).toBeNull();
   await expect(read('#imap')).rejects.toMatchObject({ code: 'SECRET_MISSING' });
 });
 

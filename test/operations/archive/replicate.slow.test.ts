@@ -58,6 +58,7 @@ describe('replication', () => {
         return 'key';
       },
       recipients: [],
+      findResticProblem: async () => null,
       exportTo: () => Promise.reject(new Error('not here')),
       importFrom: () => Promise.reject(new Error('not here')),
     },

@@ -55,6 +55,12 @@ class FakeRepository implements BlobRepository {
       close: () => this.#logCall('close'),
     };
   }
+  mayHold({ node }: { readonly node?: string }): boolean {
+    return node === undefined;
+  }
+  async isAbsent(): Promise<boolean> {
+    return false;
+  }
   async readId(): Promise<string> {
     return 'a'.repeat(64);
   }

@@ -34,6 +34,7 @@ export async function deployFleet(files: Files, prepare: (sim: SimEnvironment) =
       return SECRET;
     },
   };
+  const sops = { ...provider, mark: (path: string) => provider.read(path).then(() => 'unchanged') };
   const sopsFiles = {
     async decrypt(path: string, bytes: Uint8Array) {
       secretReads.push(path);
@@ -43,7 +44,7 @@ export async function deployFleet(files: Files, prepare: (sim: SimEnvironment) =
       return Buffer.from(text.replace(/ENC\[AES256_GCM,data:(\w*).*/g, (_, hex) => Buffer.from(hex, 'hex').toString()));
     },
   };
-  sim.deps = { ...sim.deps, providers: { env: provider, file: provider, sops: provider, sopsFiles } };
+  sim.deps = { ...sim.deps, providers: { env: provider, file: provider, sops, sopsFiles } };
   sim.ctx = new OperationContext(sim.deps);
   const { source } = sim;
   const texts = new Map<string, Files>();

@@ -145,7 +145,7 @@ it('previews a moved pin in the disposable mirror, and does not fetch a new URL'
       head,
       changedPaths: ['.gitmodules', 'shop/src'],
     });
-    return new FleetReader({ ...sim.deps, source: merge.source }).read(merge.commit);
+    return new FleetReader({ ...sim.deps, source: { ...mirror.source, ...merge.source } }).read(merge.commit);
   };
   app.commit('second', { version: '2' });
   const moved = await preview(pin());

@@ -84,9 +84,11 @@ export function routeFilePorts(
   const hostFiles: HostFiles = {
     overlay: local.hostFiles.overlay,
     allowedDirectories: local.hostFiles.allowedDirectories,
-    ...(nodeOverlay === undefined
-      ? { appendInOverlay: async (path, lines) => local.hostFiles.appendInOverlay?.(path, lines) }
-      : { isOverlayOnNode: true }),
+    ...(nodeOverlay === undefined ? {} : { isOverlayOnNode: true }),
+    async appendInOverlay(path, lines) {
+      if (nodeOverlay !== undefined) throw new Error(`cannot append to ${path}: the overlay is on the node`);
+      await local.hostFiles.appendInOverlay(path, lines);
+    },
     read: async (path, maxBytes) =>
       nodeOverlay !== undefined && isInNodeOverlay(path) && !(await isShared('read'))
         ? remote.hostFiles.readBelow(nodeOverlay, path, maxBytes)
@@ -97,6 +99,7 @@ export function routeFilePorts(
     async *walk(path, options) {
       yield* (await getHost(path)).walk(path, options);
     },
+    forMount: () => null,
     getSides: async () => ((await isShared('read')) ? null : { controller: local.hostFiles, node: remote.hostFiles }),
   };
   return { files, plaintextFiles, hostFiles };

@@ -28,6 +28,10 @@ export class CopiedTars implements SnapshotReader {
     this.#freeBytes = freeBytes;
   }
 
+  mayHold({ node }: ResticLocation): boolean {
+    return node === undefined;
+  }
+
   async isAbsent(): Promise<boolean> {
     return !(await this.repository.exists());
   }

@@ -74,6 +74,10 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     return ((await readdir(this.#options.directory).catch(nullIfMissing)) ?? []).map(this.getRepository);
   }
 
+  async isAbsent(): Promise<boolean> {
+    return false;
+  }
+
   mayHold({ node, external }: ResticLocation): boolean {
     return node !== undefined && (external === true || !this.#options.external);
   }

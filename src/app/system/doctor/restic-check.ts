@@ -17,7 +17,7 @@ const CHECK = 'restic';
 /** Returns no result if restic works on this host, or if nothing needs it. */
 export async function checkResticProgram(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
   const { archives } = ctx.deps;
-  const problem = await archives?.findResticProblem?.(signal);
+  const problem = await archives?.findResticProblem(signal);
   if (!archives || !problem) return [];
   const users = await listUsers(ctx);
   const says =
@@ -33,7 +33,7 @@ export async function checkResticProgram(ctx: OperationContext, signal: AbortSig
  */
 export async function checkResticOnNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
   const { archives, state } = ctx.deps;
-  if (!archives || (await archives.findResticProblem?.(signal)) !== null) return [];
+  if (!archives || (await archives.findResticProblem(signal)) !== null) return [];
   const users = (await listUsers(ctx)).filter(({ name }) => state.stack.backupNeeds.get(name)?.hasData !== false);
   const archived = await listStacksInRestic(listAllStores(archives));
   const nodes = await Promise.all([

@@ -13,7 +13,7 @@ type Host = Pick<Dependencies, 'hostFiles' | 'settings' | 'archives'>;
  * such as those in the overlay, on the controller.
  */
 export const getNodePaths = async ({ hostFiles }: Pick<Host, 'hostFiles'>): Promise<HostPaths> =>
-  (await hostFiles.getSides?.())?.node ?? hostFiles;
+  (await hostFiles.getSides())?.node ?? hostFiles;
 
 /** Resolves the links in the part of `path` that exists. Throws if one of them is dangling. */
 export async function resolveRealPath(host: Pick<Host, 'hostFiles'>, path: string): Promise<string> {

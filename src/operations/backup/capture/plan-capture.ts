@@ -103,7 +103,7 @@ export async function planCapture(
   const { locations, volumes } =
     rebuilt.length === 0 ? first : await select(including(input, first.locations, rebuilt));
   const names = locations.map(({ location }) => location);
-  const copied = ctx.deps.source.variant?.(subject.snapshot.revision.commit)?.private;
+  const copied = ctx.deps.source.variant(subject.snapshot.revision.commit)?.private;
   const unmatched = [
     ...findUnmatchedGlobs(settings, names),
     ...findUnmatchedInclusions(

@@ -59,7 +59,7 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
   // Sorting puts a folder before the mounts inside it, which its payload holds too.
   for (const hostPath of hostPaths.toSorted()) {
     const mounted = describePath(input, hostPath, binds);
-    const hostFiles = input.deps.hostFiles.forMount?.(hostPath) ?? input.deps.hostFiles;
+    const hostFiles = input.deps.hostFiles.forMount(hostPath) ?? input.deps.hostFiles;
     if (hostFiles instanceof Fault) {
       locations.set(hostPath, { ...pick(mounted), ...classifyUnlocated(input, mounted, hostFiles) });
       continue;

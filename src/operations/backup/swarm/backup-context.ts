@@ -139,7 +139,7 @@ export async function openSwarmBackup(
     describe(commit, sources) {
       const paths = sources.map(getRouteName).filter(isHostPath);
       const data = [...desired.volumes, ...paths.map((name) => ({ key: toFolderKey(name), name }))];
-      const overridden = ctx.deps.source.variant?.(commit)?.constraints ?? {};
+      const overridden = ctx.deps.source.variant(commit)?.constraints ?? {};
       const nodes = data.flatMap(({ key, name }) => {
         const location = located.volumes.get(name);
         return location && !(location instanceof Fault) ? [[key, getHostname(location.swarmNode)] as const] : [];

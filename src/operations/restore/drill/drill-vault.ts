@@ -28,6 +28,7 @@ export function createDrillVault(clock: Clock, hide: (value: string) => void): V
         const [scope = '', key = ''] = name.split(' ');
         return { key, scope: scope as Scope, updatedAtMs: atMs };
       }),
+    keepAlive: async () => {},
     check: async () => {},
   };
 }

@@ -79,7 +79,7 @@ export async function planOverlayPaths(
   const { hostFiles, store, state, settings } = deps;
   if (origins.length === 0 || hostFiles.overlay === null) return [];
   if (made.enclosed || getProjectName(target) !== getProjectName(stack)) return [];
-  if (!hostFiles.isOverlayOnNode && (await hostFiles.getSides?.())) return [];
+  if (!hostFiles.isOverlayOnNode && (await hostFiles.getSides())) return [];
   const applied = store.applied(target);
   const pins = readPins(state, target);
   const files = listWrittenFiles(store, target);

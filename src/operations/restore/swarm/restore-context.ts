@@ -255,7 +255,7 @@ export async function findMissingBindSource(
     if (!placed) continue;
     for (const { Source } of binds.filter(({ Source }) => isHostPath(Source) && !findVolumeNode(plan, Source))) {
       // A controller in a container does not see every path of its own host.
-      const host = (await ctx.unrouted.forNode(placed.node).deps.hostFiles.getSides?.())?.node;
+      const host = (await ctx.unrouted.forNode(placed.node).deps.hostFiles.getSides())?.node;
       if ((await host?.stat(Source).catch(() => undefined)) === null)
         return `service ${key} mounts ${Source}, which is neither in the archive nor on node ${placed.node}: create it there`;
     }

@@ -50,6 +50,6 @@ export async function reattachVolumes(
 /** The engine refuses to create a container with a folder that is gone. One that cannot be read may still have data. */
 async function mayExist({ deps: { hostFiles } }: ConvergeRun, location: Location): Promise<boolean> {
   if (isVolume(location)) return true;
-  const host = (await hostFiles.getSides?.())?.node ?? hostFiles;
+  const host = (await hostFiles.getSides())?.node ?? hostFiles;
   return (await host.stat(location.path).catch(() => undefined)) !== null;
 }

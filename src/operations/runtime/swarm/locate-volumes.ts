@@ -75,7 +75,7 @@ export async function inspectCopies(
   for (const [id, { deps }] of contexts) {
     if (!deps.payloads) continue;
     if (isHostPath(name)) {
-      const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+      const host = (await deps.hostFiles.getSides())?.node ?? deps.hostFiles;
       const info = await host.inspect(name).catch(() => ({ isEmpty: false }));
       copies.set(id, info === null ? 'missing' : info.isEmpty ? 'empty' : 'filled');
       continue;
