@@ -180,7 +180,12 @@ describe('a flood of statements', () => {
     const tags = async () => {
       throw new Fault('GIT_TOO_LARGE', 'too many tags');
     };
-    const source = { spec: deps.source.spec, tags } as unknown as typeof deps.source;
+    const source = {
+      spec: deps.source.spec,
+      tags,
+      variant: () => null,
+      streamBlobs: () => null,
+    } as unknown as typeof deps.source;
     for (const name of ['tip', 'fetch', 'commit', 'descends', 'list', 'blob', 'object', 'commitsSince'] as const)
       Object.assign(source, { [name]: (deps.source[name] as (...args: unknown[]) => unknown).bind(deps.source) });
     const ctx = new OperationContext({ ...deps, source });
