@@ -109,6 +109,12 @@ export interface ExecInput {
    * end of a long output.
    */
   readonly stdout?: Writable;
+  /**
+   * On an abort, a process is ended only once it has no children. An orphan would pass to the container's first process,
+   * and PostgreSQL takes a killed one for a crash: it drops all connections, and empties its unlogged tables. A script
+   * outlives its killed command, so it must stop at the first error, or only read.
+   */
+  readonly leavesNoOrphans?: boolean;
   readonly signal: AbortSignal;
   readonly onLine: (line: LogLine) => void;
 }

@@ -1,6 +1,6 @@
 // Runs each recipe on real servers: dumps one, and replays it into another that has other passwords and init scripts.
 // WINDLASS_SEEDS selects the generated databases.
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -135,6 +135,23 @@ describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', (
       if (sizeBytes > 100_000) break;
     }
     expect(docker('top', source.containerId, '-o', 'pid,comm')).not.toContain('dump');
+  });
+
+  it('does not crash the server, whenever a dump is cancelled', async () => {
+    for (const delayMs of [50, 100, 150, 200, 300, 450, 600]) {
+      const database = { service: 'db', kind };
+      const server = new DatabaseServer({ engine, clock }, source.containerId, database, AbortSignal.timeout(delayMs));
+      const dumpForEver = async () => {
+        for (;;) await Array.fromAsync(server.dump().stream);
+      };
+      await expect(dumpForEver()).rejects.toMatchObject({ name: 'TimeoutError' });
+    }
+    // The tests above have also cut a dump and a replay short.
+    for (const { containerId } of [source, target]) {
+      const log = spawnSync('docker', ['logs', containerId], { encoding: 'utf8' }).output.join('');
+      expect(log).toMatch(/ready (to accept|for) connections/);
+      expect(log).not.toContain('terminating any other active server processes');
+    }
   });
 
   it.each(SEEDS)('brings back the extreme values and the definitions of seed %i', async (seed) => {

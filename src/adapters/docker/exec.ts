@@ -26,6 +26,18 @@ for d in /proc/[0-9]*; do
 done
 exit $n`;
 
+// Like SIGNAL_SCRIPT, but it spares each process that has a child, even a dead one that it has yet to collect. All are
+// stopped meanwhile, so that none forks after the check, and no reader of a pipe outlives its writer.
+const SIGNAL_CHILDLESS_SCRIPT = `command -v grep >/dev/null 2>&1 || exit 3
+marked=
+for f in $(grep -l "$1" /proc/[0-9]*/environ 2>/dev/null); do f=\${f%/*}; marked="$marked \${f#/proc/}"; done
+[ -n "$marked" ] || exit 0
+for p in $marked; do kill -STOP "$p"; done
+parents=$(echo $(grep -h ^PPid: /proc/[0-9]*/status))
+for p in $marked; do case "$parents " in *" $p "*) ;; *) kill -"$2" "$p" ;; esac; done
+for p in $marked; do kill -CONT "$p"; done
+exit 1`;
+
 interface ExecState {
   readonly Running: boolean;
   readonly ExitCode: number | null;
@@ -63,7 +75,7 @@ export async function execInContainer(
     // Wait for the exec to start, or there would be no process to find yet.
     const killing = opening
       .then(
-        () => killExec(client, clock, id, execId, marker),
+        () => killExec(client, clock, id, execId, marker, input),
         () => {},
       )
       .finally(() => stopReading.abort());
@@ -217,10 +229,27 @@ export async function waitForExit(client: ApiClient, clock: Clock, execId: strin
   }
 }
 
-async function killExec(client: ApiClient, clock: Clock, id: string, execId: string, marker: string): Promise<void> {
+async function killExec(
+  client: ApiClient,
+  clock: Clock,
+  id: string,
+  execId: string,
+  marker: string,
+  { leavesNoOrphans }: ExecInput,
+): Promise<void> {
   const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
+  if (leavesNoOrphans) await endChildrenFirst(client, clock, id, marker);
   await killMarkedInContainer(client, clock, id, marker);
   if ((await waitForExit(client, clock, execId)).Running && state.Pid !== 0) throw createKillFault(id);
+}
+
+/** Gives up on processes that keep starting new children. */
+async function endChildrenFirst(client: ApiClient, clock: Clock, id: string, marker: string): Promise<void> {
+  for (let round = 0; round < MAX_KILL_ROUNDS; round += 1) {
+    const signalName = round < MAX_KILL_ROUNDS / 2 ? 'TERM' : 'KILL';
+    if (await signalMarked(client, clock, id, marker, signalName, SIGNAL_CHILDLESS_SCRIPT)) return;
+    await clock.sleep(100);
+  }
 }
 
 /** Kills the marked processes, even if another Windlass process started them. Throws ENGINE_REFUSED if any survive. */
@@ -253,9 +282,10 @@ async function signalMarked(
   id: string,
   marker: string,
   signalName: string,
+  script = SIGNAL_SCRIPT,
 ): Promise<boolean> {
   const execId = await createExec(client, id, {
-    command: ['/bin/sh', '-c', SIGNAL_SCRIPT, 'sh', marker, signalName],
+    command: ['/bin/sh', '-c', script, 'sh', marker, signalName],
     user: '0',
     environment: [],
     // Unprivileged root cannot read the environment of another user's process.

@@ -74,6 +74,7 @@ export async function copyMounts(
   await deps.engine.exec(containerId, {
     command: ['sh', '-c', SCRIPT, 'windlass', dataDirectory, ...targets],
     stdout,
+    leavesNoOrphans: true,
     signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
     onLine() {},
   });

@@ -346,6 +346,7 @@ done`;
         command: ['sh', '-euc', `${SHELL_FUNCTIONS}${this.#recipe.prelude}\n${script}`, 'windlass', ...args],
         ...(stdin && { stdin }),
         stdout,
+        leavesNoOrphans: true,
         signal: AbortSignal.any([this.#signal, abandon.signal]),
         onLine({ text }) {
           if (takeLine?.(text)) return;
