@@ -148,7 +148,8 @@ export function writeRegistryConfig(folder: string, port: number, users: readonl
   const config = {
     version: 0.1,
     http: { addr: `127.0.0.1:${port}` },
-    storage: { inmemory: {} },
+    // The driver that stores in memory needs minutes of CPU time for a large layer.
+    storage: { filesystem: { rootdirectory: join(folder, 'data') } },
     ...(users.length > 0 && { auth: { htpasswd: { realm: 'tests', path: join(folder, 'users') } } }),
   };
   writeFileSync(join(folder, 'config'), JSON.stringify(config));

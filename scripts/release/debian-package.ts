@@ -76,12 +76,18 @@ function findLibcVersion({ node, restic }: BundledPrograms): string {
   return `2.${Math.max(...minors)}`;
 }
 
+/** The revision is the time of the build. Without it, apt would skip a new build of the version that is installed. */
+function formatPackageVersion(): string {
+  const revision = new Date().toISOString().replace(/\..*|\D/g, '');
+  // Debian sorts a version with a tilde before the release, as npm does one with a hyphen.
+  return `${manifest.version.replaceAll('-', '~')}-${revision}`;
+}
+
 function renderControl(tree: string, programs: BundledPrograms): string {
   const nodeVersion = runProgram(programs.node.path, ['--print', 'process.versions.node']).trim();
   const resticVersion = runProgram(programs.restic.path, ['version']).split(' ')[1];
-  // Debian sorts a version with a tilde before the release, as npm does one with a hyphen.
   return `Package: windlass
-Version: ${manifest.version.replaceAll('-', '~')}
+Version: ${formatPackageVersion()}
 Architecture: ${findArchitecture()}
 Maintainer: The Windlass project
 Section: admin

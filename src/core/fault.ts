@@ -318,7 +318,7 @@ export const FAULTS = {
   ARCHIVE_FAILED: { retry: 'retry', help: 'check the disk and the permissions of the archive store' },
   RESTIC_UNFIT: {
     retry: 'manual',
-    help: "install restic 0.18 or newer on the controller's host (Debian 12 ships 0.14: use the Debian 13 package or the official binary); nothing was changed",
+    help: "install restic 0.18 or newer on the controller's host (Windlass's Debian package brings it; otherwise take it from Debian 13 or https://restic.net); nothing was changed",
   },
   REPOSITORY_REFUSED: {
     retry: 'manual',

@@ -56,6 +56,11 @@ it('has a checksum for each of its files', () => {
   expect(lines).toEqual([`windlass-${VERSION}.tgz: OK`, `${PACKAGE}: OK`, `${IMAGE_FILE}: OK`]);
 });
 
+it('has a package that apt prefers to an earlier build of the same version', () => {
+  const field = execFileSync('dpkg-deb', ['--field', join(release.folder, PACKAGE), 'Version'], { encoding: 'utf8' });
+  expect(field.trim()).toMatch(/-\d{14}$/);
+});
+
 it('has an image that runs from the registry and from its file', () => {
   docker('image', 'rm', pushed, `windlass:${VERSION}`);
   docker('pull', '--quiet', pushed);
@@ -67,7 +72,7 @@ it('has an image that runs from the registry and from its file', () => {
 describe('on Debian 12', { timeout: 900_000 }, () => {
   let host: SystemdHost;
 
-  const install = () => host.run(`apt-get install --yes --reinstall /srv/${PACKAGE}`);
+  const install = () => host.run(`apt-get install --yes --reinstall /srv/${PACKAGE} 2>&1`);
   const readNote = () => host.run('curl -fsS 127.0.0.1:8081/note');
   const writeNote = (text: string) => host.run(`docker exec notes-web-1 sh -c 'echo ${text} >/data/note'`);
   const inspectContainer = () => host.run('docker inspect --format "{{.Id}} {{.State.StartedAt}}" notes-web-1');
@@ -126,11 +131,19 @@ describe('on Debian 12', { timeout: 900_000 }, () => {
   it('restarts the controller in an upgrade, and no container', async () => {
     const container = await inspectContainer();
     const invocation = await showService('InvocationID');
-    await install();
+    expect(await install()).not.toContain('journalctl');
     expect(await findControllerRuntime()).toBe(PACKAGED_NODE);
     expect(await showService('InvocationID')).not.toBe(invocation);
     await host.run('windlass plan');
     expect(await inspectContainer()).toBe(container);
+  });
+
+  it('warns if the new controller refuses the settings', async () => {
+    await host.run('cp /etc/windlass/windlass.yaml /srv; echo "unknownKey: 1" >>/etc/windlass/windlass.yaml');
+    const output = await install();
+    await host.run('cp /srv/windlass.yaml /etc/windlass');
+    await findControllerRuntime();
+    expect(output).toContain('journalctl --unit windlass');
   });
 
   it('does not start a stopped controller in an upgrade', async () => {
@@ -167,8 +180,9 @@ describe('on Debian 12', { timeout: 900_000 }, () => {
     await host.run('rm -r /usr/local/bin/{node,restic,windlass} /usr/local/lib/node_modules; windlass backup notes');
   });
 
-  it('stops a running controller when it is removed', async () => {
-    await host.run('apt-get remove --yes windlass');
+  it('stops a running controller when it is removed, and tells how to keep Docker', async () => {
+    await host.run('apt-mark auto docker.io');
+    expect(await host.run('apt-get remove --yes windlass 2>&1')).toContain('sudo apt install docker.io');
     expect(await showService('ActiveState')).toBe('inactive');
     expect(await readNote()).toBe('milk');
   });
