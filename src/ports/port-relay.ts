@@ -37,9 +37,7 @@ export interface PageRequest {
  * or closed connection, or another protocol.
  */
 export type PageResponse =
-  | { readonly status: number; readonly location: string | null; readonly html: string }
-  | 'silent'
-  | 'other';
+  { readonly status: number; readonly location: string | null; readonly html: string } | 'silent' | 'other';
 
 export interface ContainerRelay {
   /** Lists the TCP ports that listen beyond loopback, lowest first. It is empty on the host's network. */

@@ -14,8 +14,7 @@ import { listActiveStacks, type PlannedRollback } from './plan-outline.ts';
 export type FaultSummary = Pick<Fault, 'code' | 'message'>;
 
 export type SkippedStack =
-  | FaultSummary
-  | { readonly code: 'INVALID_SPEC'; readonly diagnostics: readonly Diagnostic[] };
+  FaultSummary | { readonly code: 'INVALID_SPEC'; readonly diagnostics: readonly Diagnostic[] };
 
 interface ComparedStack extends Pick<StackDiff, 'changes' | 'untouched' | 'warnings'> {
   readonly state: StackDiff['situation'];

@@ -55,9 +55,7 @@ export interface SftpStoreLocation {
 }
 
 export type StoreLocation =
-  | { readonly kind: 'dir'; readonly directory: string | null }
-  | S3StoreLocation
-  | SftpStoreLocation;
+  { readonly kind: 'dir'; readonly directory: string | null } | S3StoreLocation | SftpStoreLocation;
 
 const KEYS_BY_KIND = {
   dir: ['directory'],

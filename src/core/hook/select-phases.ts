@@ -85,15 +85,7 @@ function selectOwedPhases(
 
 /** Operations other than a deploy. Clone and move run `before` on the source stack and `after` on the target. */
 export type NonDeployOperation =
-  | 'uninstall'
-  | 'scale'
-  | 'backup'
-  | 'restore'
-  | 'recover'
-  | 'clone'
-  | 'move'
-  | 'rollback'
-  | 'test';
+  'uninstall' | 'scale' | 'backup' | 'restore' | 'recover' | 'clone' | 'move' | 'rollback' | 'test';
 
 export function selectOperationPhases(operation: NonDeployOperation): DuePhases {
   switch (operation) {

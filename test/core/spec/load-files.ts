@@ -8,10 +8,7 @@ import type { Listing, TreeEntry } from '../../../src/core/state/listing.ts';
 
 /** A file's text; a link is given as `{ link }`, a submodule as `{ submodule }`. */
 export type Content =
-  | string
-  | { readonly link: string }
-  | { readonly submodule: true }
-  | { readonly refused: 'too-large' | 'not-utf8' };
+  string | { readonly link: string } | { readonly submodule: true } | { readonly refused: 'too-large' | 'not-utf8' };
 export type Files = Readonly<Record<string, Content>>;
 
 const sha = (text: string): string => createHash('sha1').update(text).digest('hex');

@@ -137,8 +137,7 @@ function mergeBy<T extends { readonly signatures: readonly Buffer[] }>(
 
 /** The result of checking a signature over key data. `foreign` covers other issuers, other types and bad signatures. */
 type KeySignatureCheck =
-  | { readonly kind: 'valid'; readonly fields: SignatureFields }
-  | { readonly kind: 'foreign' | 'unsupported' };
+  { readonly kind: 'valid'; readonly fields: SignatureFields } | { readonly kind: 'foreign' | 'unsupported' };
 
 /** Set `allowWeakHash` for revocations: ignoring one for its weak hash would reinstate the key. */
 async function checkKeySignature(

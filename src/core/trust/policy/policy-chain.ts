@@ -117,8 +117,7 @@ function findStartingVersion(input: PolicyChainInput): PolicyChain {
 }
 
 type VersionCheck =
-  | { readonly version: PolicyVersion; readonly drift: null }
-  | { readonly version: null; readonly drift: PolicyDrift };
+  { readonly version: PolicyVersion; readonly drift: null } | { readonly version: null; readonly drift: PolicyDrift };
 
 /** Runs the checks that need neither signatures nor other versions. */
 export function checkVersionFile(file: PolicyFile, number: number, anchor: TrustAnchor): VersionCheck {

@@ -5,8 +5,7 @@ import { Refusal } from '../signature/refusal.ts';
 import { parseKeyLine } from '../ssh/allowed-signers.ts';
 
 export type PublicKey =
-  | { readonly kind: 'ssh'; readonly line: string }
-  | { readonly kind: 'openpgp'; readonly armored: string };
+  { readonly kind: 'ssh'; readonly line: string } | { readonly kind: 'openpgp'; readonly armored: string };
 
 export interface StarterAdmin {
   readonly name: string;

@@ -14,8 +14,7 @@ export interface ArmorOptions {
 }
 
 export type Unarmored =
-  | { readonly format: 'ssh'; readonly bytes: Buffer }
-  | { readonly format: 'openpgp'; readonly bytes: Buffer };
+  { readonly format: 'ssh'; readonly bytes: Buffer } | { readonly format: 'openpgp'; readonly bytes: Buffer };
 
 /** Detects the format from the first line, without validating the armor. */
 export function detectSignatureFormat(armor: Buffer): 'ssh' | 'openpgp' | 'none' {
