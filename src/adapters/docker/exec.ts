@@ -32,10 +32,10 @@ const SIGNAL_CHILDLESS_SCRIPT = `command -v grep >/dev/null 2>&1 || exit 3
 marked=
 for f in $(grep -l "$1" /proc/[0-9]*/environ 2>/dev/null); do f=\${f%/*}; marked="$marked \${f#/proc/}"; done
 [ -n "$marked" ] || exit 0
+trap 'for p in $marked; do kill -CONT "$p"; done' EXIT
 for p in $marked; do kill -STOP "$p"; done
 parents=$(echo $(grep -h ^PPid: /proc/[0-9]*/status))
 for p in $marked; do case "$parents " in *" $p "*) ;; *) kill -"$2" "$p" ;; esac; done
-for p in $marked; do kill -CONT "$p"; done
 exit 1`;
 
 interface ExecState {
