@@ -49,7 +49,8 @@ function publishFile(path: string): void {
 /** Unpacks the tarball, and adds the very versions of its dependencies that the tests ran with. */
 function installTarball(tarball: string, work: string): string {
   const installation = join(work, 'package');
-  runProgram('tar', ['--extract', '--file', tarball], work);
+  // npm gives all files one fixed time. Docker would then take a changed file of the same size from an earlier build.
+  runProgram('tar', ['--extract', '--touch', '--file', tarball], work);
   cpSync(join(ROOT, 'package-lock.json'), join(installation, 'package-lock.json'));
   const omitted = ['--omit=dev', '--omit=optional', '--ignore-scripts', '--no-audit', '--no-fund'];
   runProgram('npm', ['ci', '--prefix', installation, '--prefer-offline', ...omitted], installation);

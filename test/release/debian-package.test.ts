@@ -29,6 +29,7 @@ const NOTES = `services:
 volumes: { data: {} }
 `;
 
+const startedAtMs = Date.now();
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-release-base-'));
 let registry: RunningServer;
 let release: BuiltRelease;
@@ -67,6 +68,12 @@ it('has an image that runs from the registry and from its file', () => {
   docker('load', '--input', join(release.folder, IMAGE_FILE));
   for (const image of [pushed, `windlass:${VERSION}`])
     expect(docker('run', '--rm', '--pull=never', '--network=none', image, 'catalog', 'list')).toContain('postgres');
+});
+
+it("dates the image's files by their build, so that Docker takes none from an earlier one", () => {
+  const program = '/opt/windlass/dist/bundle/main.mjs';
+  const seconds = docker('run', '--rm', '--pull=never', '--entrypoint=stat', pushed, '-c', '%Y', program);
+  expect(Number(seconds) * 1_000).toBeGreaterThan(startedAtMs);
 });
 
 describe('on Debian 12', { timeout: 900_000 }, () => {
