@@ -5,6 +5,7 @@ import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { createGzip, gunzip, gzip, zstdCompress } from 'node:zlib';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { withStoreLock } from '../../src/adapters/archive/store-lock.ts';
 import { CatFileReader } from '../../src/adapters/git/objects/cat-file-reader.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { SimEnvironment } from './sim-environment.ts';
@@ -25,6 +26,11 @@ function readGitObject(directory: string): Promise<unknown> {
   return reader.read(git('hash-object', '-w', '--stdin'), 1);
 }
 
+function contendForLock(directory: string): Promise<unknown> {
+  const lock = () => withStoreLock(`${directory}/lock`, 60_000, () => stat(directory));
+  return Promise.all(Array.from({ length: 8 }, lock));
+}
+
 describe.each<[string, (directory: string) => Promise<unknown>]>([
   ['a file call', stat],
   ['key generation', () => crypto.subtle.generateKey('X25519', true, ['deriveBits'])],
@@ -33,6 +39,7 @@ describe.each<[string, (directory: string) => Promise<unknown>]>([
   ['a failing decompression', () => promisify(gunzip)('text').catch(() => {})],
   ['a program', () => run({ ...PROGRAM, program: 'sleep', args: ['0.05'] })],
   ['a read from git', readGitObject],
+  ["a wait for the store's lock", contendForLock],
 ])('%s takes no simulated time', (_name, work) => {
   it.each(['advance', 'run'])('in %s', async (driver) => {
     const sim = new SimEnvironment();

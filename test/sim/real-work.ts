@@ -1,10 +1,11 @@
-// Tells whether this process waits for work that takes real time: files, cryptography, compression or a program.
-// Simulated time stands still meanwhile, or a busy machine would make deadlines expire.
+// Tells whether this process waits for work that takes real time: files, cryptography, compression, a program or
+// an adapter's pause. Simulated time stands still meanwhile, or the machine's speed would decide which deadlines expire.
 // Sockets do not count, because an answer that is slow looks like one that a test withholds.
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
+import { syncBuiltinESMExports } from 'node:module';
 import type { Transform, TransformCallback } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
+import timers, { setTimeout as sleep } from 'node:timers/promises';
 import { getCallSites } from 'node:util';
 import { createGzip } from 'node:zlib';
 import { CatFileReader } from '../../src/adapters/git/objects/cat-file-reader.ts';
@@ -15,11 +16,15 @@ type Work = Set<() => boolean>;
 /** The number of event loop turns that woken code gets to start its next sleep or its next real work. */
 const QUIET_TURNS = 3;
 
-function watchPromises(work: Work, prototype: object, methods: readonly string[]): void {
+/** These adapters pause until other work ends, which may itself be waiting for the clock. */
+const WAITS_FOR_OTHER_WORK = /\/(heartbeat|markers|repository-driver)\.ts$/;
+
+function watchPromises(work: Work, prototype: object, methods: readonly string[], isWork = () => true): void {
   for (const name of methods) {
     const original = Reflect.get(prototype, name);
     Reflect.set(prototype, name, function (this: unknown, ...args: unknown[]) {
       const result: Promise<unknown> = original.apply(this, args);
+      if (!isWork()) return result;
       const isRunning = () => true;
       work.add(isRunning);
       return result.finally(() => work.delete(isRunning));
@@ -63,6 +68,15 @@ function watchPrograms(work: Work): void {
   watchPromises(work, CatFileReader.prototype, ['read']);
 }
 
+/** Adapters have no clock, so they pause in real time, for example between two attempts to lock the archive store. */
+function watchPauses(work: Work): void {
+  watchPromises(work, timers, ['setTimeout'], () => {
+    const caller = getCallSites(3)[2]?.scriptName ?? '';
+    return caller.includes('/src/adapters/') && !WAITS_FOR_OTHER_WORK.test(caller);
+  });
+  syncBuiltinESMExports();
+}
+
 /** Node.js lists its pending file calls, but none of these. */
 function watchWork(): Work {
   const work: Work = new Set();
@@ -70,6 +84,7 @@ function watchWork(): Work {
   watchPromises(work, SubtleCrypto.prototype, subtleMethods);
   watchCompression(work);
   watchPrograms(work);
+  watchPauses(work);
   return work;
 }
 
