@@ -70,7 +70,7 @@ function watchPrograms(work: Work): void {
 
 /** Adapters have no clock, so they pause in real time, for example between two attempts to lock the archive store. */
 function watchPauses(work: Work): void {
-  watchPromises(work, timers, ['setTimeout'], () => {
+  watchPromises(work, timers, ['setTimeout', 'setImmediate'], () => {
     const caller = getCallSites(3)[2]?.scriptName ?? '';
     return caller.includes('/src/adapters/') && !WAITS_FOR_OTHER_WORK.test(caller);
   });
