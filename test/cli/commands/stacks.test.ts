@@ -287,12 +287,10 @@ describe('apply', () => {
     const { store, state, clock } = sim.deps;
     store.putValue('controller', { owner: 'another', sinceMs: clock.nowMs() });
     const nudges = state.openReconcileTriggers();
-    const fakeController = setInterval(() => {
+    void clock.sleep(1_000).then(() => {
       for (const nudge of nudges.listPending()) nudges.acknowledge(nudge, clock.nowMs());
-    }, 5);
-    const { code, err } = await run('reconcile --all --wait --timeout 20s').finally(() =>
-      clearInterval(fakeController),
-    );
+    });
+    const { code, err } = await run('reconcile --all --wait --timeout 20s');
     expect([code, err]).toEqual([5, expect.stringMatching(/triggered.*\nerror\[HISTORY_REWRITTEN\]/)]);
   });
 
