@@ -15,9 +15,14 @@ export function collectBuffers(chunkBytes: number): void {
   pendingBytes += chunkBytes;
   if (pendingBytes < COLLECT_AFTER_BYTES) return;
   pendingBytes = 0;
+  collectGarbage('minor');
+}
+
+/** A major collection also frees what has outlived a minor one. It takes longer, the larger the heap is. */
+export function collectGarbage(type: 'minor' | 'major'): void {
   if (collect === undefined) {
     setFlagsFromString('--expose-gc');
     collect = runInNewContext('gc') as NodeJS.GCFunction;
   }
-  collect({ type: 'minor' });
+  collect({ type });
 }

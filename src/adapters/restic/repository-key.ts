@@ -7,14 +7,16 @@ import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { asList, getAt, parseJsonMap, type UnknownMap } from '../../core/json.ts';
 import type { RepositoryFiles } from '../../ports/trees.ts';
+import { collectGarbage } from '../process/collect-buffers.ts';
 import { withCache } from './cached-files.ts';
 import { type CipherKey, decrypt, encrypt } from './cipher.ts';
 import { ID } from './repository-files.ts';
 
 /** The size limit for a key, a config, a snapshot or a lock. */
 export const MAX_SMALL_FILE_BYTES = 1024 * 1024;
-/** restic starts a new index at 50,000 blobs, which take about 8 MB. */
+/** restic starts a new index after the pack that takes it past 50,000 blobs. Each blob takes about 150 bytes there. */
 const MAX_PLAIN_BYTES = 64 * 1024 * 1024;
+const LARGE_INDEX_BYTES = 1024 * 1024;
 /** The first byte of a file that is compressed. Any other file begins as JSON does. */
 const COMPRESSED = 2;
 const QUICK_COSTS = { N: 16, r: 1, p: 1 };
@@ -59,6 +61,8 @@ export class RepositoryKey {
 
   /** Returns the JSON text of a config, snapshot, index or lock, or null if the file is damaged. */
   unseal(bytes: Uint8Array): string | null {
+    // A parsed index file takes many times its size, and V8 would let several of them pile up.
+    if (bytes.length > LARGE_INDEX_BYTES) collectGarbage('major');
     const plain = decrypt(this.#master, bytes);
     return (plain?.[0] === COMPRESSED ? decompress(plain.subarray(1)) : plain)?.toString() ?? null;
   }
