@@ -3,6 +3,8 @@
 // The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
 // The release suite keeps its results and resumes (see release/main.ts), unless it gets an option that only Vitest knows.
 // Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
+// WINDLASS_DOCKER, `classic` or `newest`, overrides the suite's own pair of engine and Compose (see scripts/engine).
+import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
@@ -19,6 +21,7 @@ import {
 } from '../setup/set-up.mjs';
 
 const OTHER_SUITES = ['slow', 'integration', 'histories', 'release'];
+const SUITES_ON_NEWEST_DOCKER = ['slow', 'integration', 'histories'];
 const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
 
 const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
@@ -32,11 +35,12 @@ const hasSelection = cliArgs.some(
 const isResumable =
   suite === 'release' && cliArgs.every((arg) => !arg.startsWith('-') || /^--(shard(=.*)?|fresh|save-times)$/.test(arg));
 
+const requestedPair = process.env.WINDLASS_DOCKER;
 if (suite === 'release') process.env.WINDLASS_SWEEP = 'full';
 
 await main(async () => {
   // A whole suite needs the engine, whose install does not have to wait for npm's.
-  const engine = cliArgs.length === 0 ? setUpEngine() : null;
+  const engine = cliArgs.length === 0 ? setUpEngine([suite]) : null;
   await ensureDependencies();
   const folder = scratchFolder('test');
   try {
@@ -88,12 +92,16 @@ async function setUp(files, engine) {
   await run('node', ['scripts/setup/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
   // If this fails, the script prints the cure, and the tests that need restic fail.
   if (files.some((file) => getSuite(file) !== 'main')) await run(path.join(root, 'scripts', 'restic'), ['ensure']);
-  if (!engine && files.some(({ projectName }) => /e2e|integration|histories|release/.test(projectName)))
-    await setUpEngine();
+  const onEngine = files.filter(({ projectName }) => /e2e|integration|histories|release/.test(projectName));
+  if (onEngine.length === 0) return;
+  if (!engine) await setUpEngine(suite === 'main' ? onEngine.map(getSuite) : [suite]);
+  checkDockerPair();
 }
 
 /** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */
-async function setUpEngine() {
+async function setUpEngine(suites) {
+  const isNewest = suites.some((name) => SUITES_ON_NEWEST_DOCKER.includes(name));
+  process.env.WINDLASS_DOCKER ||= isNewest ? 'newest' : 'classic';
   try {
     await ensureEngine();
     await ensureImages();
@@ -101,6 +109,23 @@ async function setUpEngine() {
     if (!(error instanceof SetUpError)) throw error;
     log(`${error.message}: the tests that need Docker will fail`);
   }
+}
+
+/** scripts/engine changes only its own engine, and only as root. Any other engine is tested as it is. */
+function checkDockerPair() {
+  const format = '{{.ServerVersion}} {{.DriverStatus}}';
+  const { status, stdout } = spawnSync('docker', ['info', '--format', format], { encoding: 'utf8', timeout: 60_000 });
+  if (status !== 0) return;
+  const pair = stdout.includes('io.containerd.snapshotter') ? 'newest' : 'classic';
+  const found = `Docker ${stdout.split(' ')[0]} with the ${pair === 'newest' ? 'containerd' : 'classic'} image store`;
+  const isRequired = requestedPair || (process.env.CI && SUITES_ON_NEWEST_DOCKER.includes(suite));
+  if (isRequired && pair !== process.env.WINDLASS_DOCKER)
+    throw new SetUpError(
+      `engine: this run needs the ${process.env.WINDLASS_DOCKER} pair, but ${found} answers\n` +
+        `  cure: set DOCKER_HOST to another engine, or WINDLASS_DOCKER=${pair}`,
+      3,
+    );
+  log(`engine: testing on ${found}`);
 }
 
 /** Bundles the CLI for faster starts. If that fails, the suites start it from the sources. */

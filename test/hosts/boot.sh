@@ -1,8 +1,8 @@
 #!/bin/bash
 # Process 1 of a test host: switches to the host's own root file system, then runs sshd and dockerd.
-# Usage: boot.sh DISK CONFIG NAME SSHD, inside new network, mount, PID, IPC and UTS namespaces.
+# Usage: boot.sh DISK CONFIG NAME SSHD [NEWEST_ENGINE], inside new network, mount, PID, IPC and UTS namespaces.
 set -euo pipefail
-disk=$1 config=$2 name=$3 sshd=$4
+disk=$1 config=$2 name=$3 sshd=$4 engine=${5:-}
 
 share() {
   mkdir -p "$disk$2"
@@ -22,6 +22,12 @@ done
 share /etc/alternatives /etc/alternatives
 share "$config" /etc/host
 case $sshd in /usr/*) ;; *) share "${sshd%/*/*}" "${sshd%/*/*}" ;; esac
+if [ -n "$engine" ]; then
+  share "$engine" "$engine"
+  PATH=$engine/usr/sbin:$engine/usr/bin:$PATH
+fi
+compose=$(readlink -e /usr/local/lib/docker/cli-plugins/docker-compose || true)
+case $compose in '' | /usr/*) ;; *) share "${compose%/*}" "${compose%/*}" ;; esac
 for file in ld.so.cache os-release protocols; do [ ! -e "/etc/$file" ] || cp -L "/etc/$file" etc/; done
 printf 'root:*:0:0::/root:/bin/sh\nsshd:*:100:65534::/run/sshd:/bin/false\n' >etc/passwd
 printf 'root:x:0:\ndocker:x:999:\nnogroup:x:65534:\n' >etc/group
@@ -46,6 +52,6 @@ until ip -4 address show eth0 up 2>/dev/null | grep -q inet; do sleep 0.02; done
 
 mkdir /run/sshd
 "$sshd" -D -e -f /etc/host/sshd_config &
-PATH=/etc/host/bin:$PATH dockerd --config-file /etc/host/daemon.json &
+PATH=/etc/host/bin:$PATH dockerd --config-file /etc/host/daemon.json ${engine:+--feature containerd-snapshotter=true} &
 # While it waits, bash also reaps the orphans of this PID namespace.
 wait

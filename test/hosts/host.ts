@@ -5,6 +5,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findServerProgram } from '../servers.ts';
+import { findEngineRoot, isNewestDocker } from '../versions/engine-packages.ts';
 import { DIRECT_SOCKET } from './host-config.ts';
 import { type Link, Network } from './network.ts';
 import {
@@ -146,6 +147,7 @@ export class Host {
     const namespaces = 'unshare --net --uts --ipc --pid --mount --propagation private --kill-child'.split(' ');
     const script = join(import.meta.dirname, 'boot.sh');
     const args = [this.disk, join(this.#folder, 'config'), this.name, findServerProgram('sshd').path];
+    if (isNewestDocker()) args.push(findEngineRoot());
     const child = startProcess(join(this.#folder, 'host'), [...namespaces, 'bash', script, ...args], {
       detached: this.#detached,
     });

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { containersOf, docker, Fleet, inspect, until } from '../e2e/fleet.ts';
-import { installCompose5 } from '../versions/compose5.ts';
+import { installCompose } from '../versions/compose.ts';
 
 const NAME = 'wlt-compose-upgrade';
 const IDLE = 'image: windlass-test/busybox:1, command: sleep 1d, stop_grace_period: 0s';
@@ -15,14 +15,14 @@ beforeEach(() => {
   fleet.owns(NAME);
   fleet.removeLeftovers();
   mkdirSync(join(fleet.dir, 'host'));
-  vi.stubEnv('DOCKER_CONFIG', join(fleet.dir, 'docker'));
+  vi.stubEnv('DOCKER_CONFIG', installCompose(2, join(fleet.dir, 'docker')));
 });
 afterEach(async () => {
   await fleet.dispose();
   vi.unstubAllEnvs();
 });
 
-const upgrade = () => installCompose5(join(fleet.dir, 'docker'));
+const upgrade = () => installCompose(5, join(fleet.dir, 'docker'));
 
 async function apply() {
   const applied = await fleet.windlass('apply', '--yes');

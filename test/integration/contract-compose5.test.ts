@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { findComposeProgram } from '../../src/adapters/docker/compose/find-compose.ts';
 import { listHostAccess } from '../../src/core/host-access/compose-access.ts';
 import { IS_FULL_SWEEP } from '../sweep.ts';
-import { useCompose5 } from '../versions/compose5.ts';
+import { useCompose } from '../versions/compose.ts';
 
-useCompose5();
+useCompose(5);
 
 // conda-forge's build reports its version as `dev`, so the test reads the module path that Go embeds.
 test('runs on Compose 5', async () => {
@@ -41,7 +41,5 @@ test('has a rule for every key of the Compose file', async () => {
   expect(unknown.map(({ key }) => key.join('.'))).toEqual(['services.one.a_later_key']);
 });
 
-// contract-engine28 runs this part with Compose 5 too.
+// The slow suite runs this part with Compose 5 too, but on the newest engine.
 if (IS_FULL_SWEEP) await import('../contract/container-engine.test.ts');
-await import('../contract/resolve.test.ts');
-await import('../contract/insert-labels.test.ts');

@@ -1,10 +1,10 @@
 // Runs the engine contract with Compose 5.5 on Engine 28 or newer with the containerd image store.
 import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { useCompose5 } from '../versions/compose5.ts';
+import { useCompose } from '../versions/compose.ts';
 import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
 
-useCompose5();
+useCompose(5);
 
 let engine: PrivateEngine | undefined;
 beforeAll(async () => {

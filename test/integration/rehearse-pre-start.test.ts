@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
-import { useCompose5 } from '../versions/compose5.ts';
+import { useCompose } from '../versions/compose.ts';
 
 const SHOP = 'wlt-ps-shop';
 const COPY = `${SHOP}-drill`;
@@ -11,7 +11,7 @@ const IMAGE = 'windlass-test/busybox:1';
 const NET_RAW = 1n << 13n;
 let fleet: Fleet;
 
-useCompose5();
+useCompose(5);
 beforeAll(() => {
   fleet = new Fleet({ settle: '100ms', settings: PROTECTED });
   fleet.owns(SHOP, COPY, OLD, `${OLD}-drill`);

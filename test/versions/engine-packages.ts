@@ -11,11 +11,21 @@ const PACKAGES = ['docker.io', 'containerd', 'tini-static'];
 const execute = (program: string, args: readonly string[], cwd = '/'): string =>
   execFileSync(program, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], timeout: 300_000 });
 
-/** Returns the folders that contain the programs, and downloads the packages on first use. */
-export function findEnginePrograms(): readonly string[] {
+/** Returns the folder with the packages' files, and downloads them on first use. */
+export function findEngineRoot(): string {
   const root = join(CACHE, 'dockerd');
   if (!existsSync(root)) unpackPackages(root);
-  return [join(root, 'usr/sbin'), join(root, 'usr/bin')];
+  return root;
+}
+
+export const findEnginePrograms = (): readonly string[] =>
+  ['usr/sbin', 'usr/bin'].map((folder) => join(findEngineRoot(), folder));
+
+/** Tells which pair the tests run on. Outside a suite, the image store of the engine that answers decides. */
+export function isNewestDocker(): boolean {
+  const pair = process.env['WINDLASS_DOCKER'];
+  if (pair) return pair === 'newest';
+  return execute('docker', ['info', '--format', '{{.DriverStatus}}']).includes('io.containerd.snapshotter');
 }
 
 function unpackPackages(root: string): void {
