@@ -1,4 +1,5 @@
-// Decides whether a command talks to a controller's HTTP API, and refuses what cannot work there.
+// Decides whether a command talks to a controller's HTTP API, and refuses what cannot work there, so that
+// nothing acts on this machine by mistake.
 import { UsageError } from '../core/usage-error.ts';
 import { type Command, type Flags, type ServerOptions, textFlag } from './command.ts';
 
@@ -9,6 +10,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
  * chosen itself.
  */
 const LOCAL_FLAGS = ['source', 'ref', 'state', 'overlay', 'config', 'host', 'settle'];
+/** No flag takes the token itself, because other users can see a command's arguments. */
 export const SERVER_FLAGS = ['server', 'token-file', 'ca-file'];
 /**
  * The commands that ignore WINDLASS_SERVER. They only print built-in text, and shell profiles run them with that

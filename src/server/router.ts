@@ -30,6 +30,7 @@ export function createRouter(context: ServerContext, access: Access, options: Ro
   );
 
   router.get('/healthz', (request) => request.text('ok\n'));
+  // An outage of git or a node does not count, so that a proxy keeps serving the dashboard when it is needed.
   router.get('/readyz', (request) =>
     !context.stop.aborted && context.app.system.isControllerReady()
       ? request.text('ok\n')

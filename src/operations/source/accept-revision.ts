@@ -1,5 +1,5 @@
 // Accepts a tip only if it descends from the last accepted commit. The operator must approve a force push or another
-// repository.
+// repository on the controller's host. A pushed signature would not do, because a later force push could replay it.
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { rememberOverlayIfSafe } from '../overlay/setting.ts';
