@@ -1,7 +1,9 @@
 // Lists the generated pages of docs/reference/.
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { renderCommands } from './commands.ts';
 import { renderErrors } from './errors.ts';
+import { insertHookChart } from './hook-chart.ts';
 import { renderSettings } from './settings.ts';
 
 export const REFERENCE_DIR = join(import.meta.dirname, '../../../docs/reference');
@@ -12,5 +14,6 @@ const toPage = (blocks: readonly string[]): string =>
 export const renderPages = (): Readonly<Record<string, string>> => ({
   'commands.md': toPage(renderCommands()),
   'errors.md': toPage(renderErrors()),
+  'hooks.md': insertHookChart(readFileSync(join(REFERENCE_DIR, 'hooks.md'), 'utf8')),
   'settings.md': toPage(renderSettings()),
 });
