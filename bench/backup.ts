@@ -1,5 +1,8 @@
 // Measures the time and memory of a backup and an unchanged backup, against `docker run … tar | zstd`. The service
 // writes nothing, so both read the same bytes. A second benchmark measures the downtime of a service that does write.
+//
+// The baselines flush their output to disk. The downtime runs from the container's `FinishedAt` to its next
+// `StartedAt`.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { closeSync, constants, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';

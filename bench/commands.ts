@@ -1,4 +1,7 @@
 // Times whole commands on one fleet, beside Docker Compose run for four stacks at a time.
+//
+// The floor of a first `apply` is Compose's `config` plus `up` plus the settle time. A no-op `plan` resolves nothing:
+// its time goes to loading the program, reading the Compose files from git, and inspecting the containers.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { BenchFleet, docker } from './fleet.ts';

@@ -1,4 +1,8 @@
 // Measures what open dashboards cost a reconcile pass, and how soon the overview is usable while they are open.
+//
+// A pass is a resync of all stacks, timed as the event loop's busy time per pass over 2 s, and the median of three
+// rounds. In the changing fleet, 10 stacks are suspended or resumed before each pass. The overview is the median of
+// five loads with an empty cache and 50 other open streams, up to the first frame that shows stacks.
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';

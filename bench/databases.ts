@@ -1,5 +1,7 @@
 // Backs up a PostgreSQL and upgrades it from 15 to 18, against the same work by hand. A run at an eighth of the size
 // shows whether the memory of Windlass grows with the database.
+//
+// The downtime runs from the moment when a client loses its connection until the new server accepts connections.
 import { execFile, execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

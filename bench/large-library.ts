@@ -1,6 +1,11 @@
 // Measures backups of many files under `backup.restic` beside plain restic, here and on a node behind sshd, and the
 // memory that a million files take. WINDLASS_BENCH_LIBRARY_MIB, WINDLASS_BENCH_LIBRARY_FILES and
 // WINDLASS_BENCH_SMALL_FILES set the sizes.
+//
+// The files are random, and every hundredth is rewritten before each of three later backups. Plain restic has its
+// cache. In the comparison with the SSH node, it reaches its repository by SFTP through the same sshd, so both programs
+// pay for the connection. For the stop, the service also gets a second volume, in which it keeps rewriting the pages of
+// a file. The node's engine relays the data, and shares its cores with the controller.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
 // Times a heal and a rollback while `windlass backup` runs in another process, against the same without a backup.
+//
+// The service is killed or rolled back at five moments of the backup, and is timed until it has started again. Neither
+// remedy waits for the backup to end, but both share the cores and the disk with it.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

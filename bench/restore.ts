@@ -1,4 +1,7 @@
 // Times `windlass run --once` as it carries out a signed restore request, against `zstd -d | tar -x` and a sync.
+//
+// The floor is openssl, zstd and tar on the host, which take the same digests and read the data back, and the start of
+// one container. It leaves out the start of Windlass and its work on the stack.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,12 @@
 // Counts the requests that are lost behind Traefik and Caddy while a service is updated.
+//
+// Each proxy gets 20 requests a second, half of them POST, from the start of an update until 4 s after the command
+// exits. The client does not retry, and a request is lost unless it gets the app's answer within 5 s. Caddy retries a
+// failed connection for 2 s, which hides most of a short outage.
+//
+// The app has one replica, boots in 1 s, answers in 50 ms and finishes its requests on SIGTERM. One broken version
+// exits, and the other never listens. Both tools get the same Compose file, with `monitor: 2s` and a drain that fails
+// the healthcheck and waits 7 s. Windlass gets more requests because its updates take longer.
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
 // Compares a controller with N stacks to one with a tenth of the stacks and nodes. Linear growth is a factor of ten.
+//
+// A new stack lists all containers of its node once, because it may already run under another name. Deploys that start
+// together on one node share that list, which happens less often among 100 nodes.
 import type { Cost } from './controller-process.ts';
 import type { MemoryRow } from './memory.ts';
 import { compareTimes, type Row } from './rig.ts';

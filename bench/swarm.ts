@@ -1,4 +1,6 @@
 // Measures a no-op `windlass plan` of the built program beside a no-op `docker stack deploy` of each stack.
+//
+// The Swarm has one manager. The baseline asks no registry and does not wait for tasks.
 import { execFileSync } from 'node:child_process';
 import { loadavg } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,8 @@
 // Times `windlass backup` of a stack that mounts 20,000 files from git, against tar on the host and in a container.
+//
+// The files are stored twice: as the project's files, and as the mounted folder, to which a job or the host may have
+// written. The folder is scanned before and after its read. The floor does that with git, find, tar, zstd and openssl.
+// It leaves out the start of Windlass and its work on the stack, which the row with one file shows.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';

@@ -1,4 +1,13 @@
 // Counts what routine work costs at an encrypted S3 or SFTP store. None of it may grow with the number of files or archives.
+//
+// The store is a replica, except for the drill. The downloads are for 10,000 files of 200 bytes. Most of the 300
+// archives are made with restic alone. Each has its own packs and index, and all have the same project files. The
+// archives for the prunes are written straight to the replica and share their data, so a prune starts with a cold
+// cache, and removes manifests and snapshots but no packs.
+//
+// The idle day has 300 archives, a kit and a store check without sampling. It runs the controller's schedules
+// in-process, under a clock that jumps from one poll to the next. The count leaves out SSH's keepalives, and the few
+// reconnections after hours without work.
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
