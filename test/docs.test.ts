@@ -41,8 +41,10 @@ describe('links', () => {
     expect(listLinks(page).filter(isBroken)).toEqual([]);
   });
 
-  it('lead from the index to every page, directly or through the index of its folder', () => {
-    const linked = ['docs/README.md', 'docs/design/README.md'].flatMap(listLinks).map((link) => link.split('#')[0]);
+  it('lead from the README to the index, and from there to every page', () => {
+    const listTargets = (page: string): string[] => listLinks(page).map((link) => link.replace(/#.*/, ''));
+    expect(listTargets('README.md')).toContain('docs/README.md');
+    const linked = listTargets('docs/README.md');
     expect(findFiles('docs/**/*.md').filter((page) => !linked.includes(page))).toEqual(['docs/README.md']);
   });
 

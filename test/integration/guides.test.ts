@@ -28,7 +28,7 @@ const PATHS: readonly (readonly string[])[] = [
   ['getting-started.md'],
   [TRIAL, 'guides/run-a-migration.md'],
   [TRIAL, 'guides/keep-secrets.md'],
-  [TRIAL, 'guides/run-a-job.md', 'guides/schedule-a-job.md'],
+  [TRIAL, 'guides/run-a-job.md'],
   [TRIAL, 'guides/deploy-from-an-apps-repository.md'],
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];

@@ -1,4 +1,7 @@
 // Parses a status document. A valid signature does not make its text safe to print.
+//
+// Every string is escaped here, because one of the many views could forget to. Clones and the controller are upgraded
+// at different times, so unknown fields are accepted. A change that old readers must not accept raises `format`.
 import { findSchemaError } from '../archive/schema-check.ts';
 import { oneLine } from '../escape-text.ts';
 import { StatusDocumentSchema } from '../spec/status-schema.ts';

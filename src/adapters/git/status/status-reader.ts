@@ -1,5 +1,8 @@
 // Fetches the controller's signed status document into the operator's clone, with their own remote and credentials. The
 // fingerprints of the trusted (pinned) signing keys live in the clone's git configuration, which no push can change.
+//
+// Git cannot limit the size of a fetch, so the document's size is checked afterwards. Only a timeout bounds the
+// download.
 import { MAX_STATUS_BYTES } from '../../../core/published/document.ts';
 import type { FetchedStatus, StatusReader } from '../../../ports/status-ref.ts';
 import { ProcessError } from '../../process/run.ts';
