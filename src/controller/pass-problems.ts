@@ -1,4 +1,7 @@
 // Lists what keeps a pass of `windlass run --once` from being a success, from the state that the pass leaves behind.
+//
+// Events would not do. They are published only when something changes, so the second pass in an outage would look like
+// a success.
 
 import { WAITING_REASON } from '../core/request/lifecycle.ts';
 import { FLEET } from '../core/state/stack-id.ts';

@@ -1,4 +1,8 @@
 // Leases allow one writer per stack. This file decides which operations of one process may share them.
+//
+// Work that is part of an operation may join that operation's lease, as the deploy within a restore does. Being in the
+// same process is not enough, because the controller runs many operations at once. An uninstall could otherwise join
+// the lease of a running deploy, and take that deploy's hooks for interrupted ones.
 import { Fault } from '../core/fault.ts';
 import { assertNoActivityInTheWay, isLeaseHeld, type LeaseDependencies, listActivities } from './activities.ts';
 import { describeLock, StackLease } from './stack-lease.ts';

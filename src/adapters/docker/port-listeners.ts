@@ -1,4 +1,6 @@
 // Finds published ports without a listener. Docker still reports a port as published after its proxy has crashed.
+//
+// Connecting to the port would show the crash too, but the service would see those connections.
 import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { ApiContainer, ApiNetwork } from './api/objects.ts';

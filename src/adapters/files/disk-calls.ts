@@ -1,6 +1,9 @@
 // Limits the file calls outside the state directory, where a disk may hang. Such a call cannot be cancelled, and keeps
 // one thread of the pool that all file access, DNS and compression share. So its caller gives up after a time, and the
 // calls for one path, folder and disk get only a part of the threads.
+//
+// The timeout has an error code of its own. Some callers go on without a file that they are not allowed to read. If
+// they treated a timeout alike, they would compute another digest and see a change that nobody made.
 import { setMaxListeners } from 'node:events';
 import type { Dir, Dirent } from 'node:fs';
 import { access } from 'node:fs/promises';

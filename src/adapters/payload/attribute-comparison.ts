@@ -1,5 +1,9 @@
 // Finds the extended attributes and ACLs that written data lacks. A file system may refuse any attribute, and may add
 // its own, such as an SELinux label. Neither is a reason to fail a restore.
+//
+// No attribute is withheld. A file capability gives a container no more than a setuid file in the same archive would.
+// `trusted.overlay.*` acts only when a privileged program mounts the folder as a layer, as Docker in Docker does, and
+// its images would be wrong without it. `backups extract` writes for the host's users, so it sets no attribute.
 import { hash } from 'node:crypto';
 import { fromByteString, toByteString } from '../../core/archive/archive-tree.ts';
 import { normalizeEntryName, type TarEntry } from '../../core/archive/tar-listing.ts';

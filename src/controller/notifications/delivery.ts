@@ -1,4 +1,7 @@
 // Delivers one receiver's outbox in order, with retries. A message leaves the outbox only after the receiver took it.
+//
+// People should not get a hundred messages at once, so a burst is replaced by a summary. That happens at delivery,
+// because only then is it known how many messages wait. Webhooks are read by programs, and get every message.
 import { summarize } from '../../core/notify/summary.ts';
 import { plural } from '../../core/plural.ts';
 import { backoffMs } from '../../core/status/backoff.ts';

@@ -1,4 +1,8 @@
 // The scripts (the "recipes") that inspect, dump and restore a server of the official MariaDB and MySQL images.
+//
+// The dump tools round FLOAT values. A second connection could read the exact values, but not from the dump's snapshot.
+// A backup tests values and not column types, or it would also stop a server whose FLOAT columns hold only short
+// numbers.
 import { MysqlEditor } from './mysql-editor.ts';
 import { MysqlScanner } from './mysql-scanner.ts';
 import type { Recipe } from './recipe.ts';

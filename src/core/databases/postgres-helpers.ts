@@ -1,5 +1,9 @@
 // The temporary functions with which a replay of PostgreSQL builds what a plain dump cannot. They end with the session.
 // The text has no backslash, because a dump may turn `standard_conforming_strings` off.
+//
+// One search path for the whole session would be simpler, but a view could then bind to another function of the same
+// name. More shared memory is no cure for a failed index either: Swarm ignores `shm_size`, and no size is known to be
+// enough.
 import { FAILED_MARK } from './recipe.ts';
 
 /**

@@ -1,5 +1,8 @@
 // Compares the findings, which say what is failing or fine right now, with the known problems, and decides which
 // receiver gets which message.
+//
+// An open problem remembers the receivers that were told of it. They also get its end, even if their `levels` leave out
+// good news, and a receiver that is added later gets the problems that are still open.
 import { matchesStack } from '../state/stack-address.ts';
 import type { Clear, Content, Draft, Failing, Finding, Notice, Problem } from './problem.ts';
 import type { ReceiverFilter } from './receiver-settings.ts';

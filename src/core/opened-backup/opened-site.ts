@@ -1,4 +1,7 @@
 // Keeps a browser in an opened backup whose application knows its public name, and would send it to the live site.
+//
+// Someone could take the live site for the backup, and change it. Each application keeps its public name in another
+// place, so HTTP answers are rewritten instead of settings.
 import { findRedirect } from '../ask/pages.ts';
 
 /** Stands for the copy's address in `findRedirect`, and is the base of relative addresses. */

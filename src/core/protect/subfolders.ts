@@ -1,4 +1,8 @@
 // Guesses which subfolders of a media or download folder can be left out of a backup. In doubt, a subfolder is kept.
+//
+// A wrong guess that keeps a folder costs disk space, and one that leaves it out costs the data. So where a folder
+// holds both media libraries and personal photos, the settings list what to leave out, and a subfolder that appears
+// later is backed up.
 import { type DataKind, findNamedKind, holdsMedia, holdsOwnFiles } from './classify.ts';
 
 /** Leaving out less than this saves too little to risk a wrong guess. */

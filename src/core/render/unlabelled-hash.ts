@@ -1,4 +1,7 @@
 // Hashes a service's definition without the labels from its Compose file, which tells when only those have changed.
+//
+// A rehearsal's temporary stack gets no labels, so rehearsing such a change would prove nothing. The fields that a plan
+// shows are shortened and masked, and cannot prove that nothing else has changed.
 import type { DesiredService } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import { hashRawProject } from './config-hash.ts';

@@ -1,5 +1,9 @@
 // Compares what runs with the last deployed version, and decides whether the stack has an outage. Newer commits in git
 // play no part.
+//
+// Crashes are stored, because Docker forgets an exit code when it restarts the container. The crashes of services that
+// an unfinished deploy has changed count as the failure of that deploy, so that a bad commit gives one alert and not
+// two.
 
 import { listProjectContainers } from '../diff/containers.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';

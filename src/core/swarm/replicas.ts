@@ -1,4 +1,8 @@
 // Works out the state of each replica of a Swarm service from its tasks and their history.
+//
+// The cluster's task list is easy to misread. It still shows the tasks of the previous spec before an update has begun,
+// and a task on a dead node as `running`. A replica therefore counts only if its task has the service's current
+// template and its node is ready.
 import { isHostResource } from '../storage/location.ts';
 import { listConstraints, listEligibleNodes } from './constraints.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask, TaskSpec } from './objects.ts';

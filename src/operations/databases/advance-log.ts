@@ -1,5 +1,9 @@
 // Makes a stopped PostgreSQL server continue its write-ahead log under later file names than any that it may already
 // have archived. PostgreSQL's own log archiving usually fails on a name that exists.
+//
+// Windlass cannot list the log's archive, which may be anywhere. The new position is therefore derived from the clock,
+// and so lies beyond that of every earlier server. A new timeline would give new names too, but it needs a history file
+// that matches the archive. A move of the stopped server keeps its position, because its log has no break.
 import { ADVANCE_LOG, FIND_ARCHIVING_OWNER, nameNextSegment } from '../../core/databases/write-ahead-log.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import type { Desired } from '../../core/state/desired.ts';

@@ -1,5 +1,8 @@
 // Checks that a dump would bring back the tables and sequences that a live server's extensions own. It compares them
 // with a fresh installation of the extensions in an empty server of the same image, and remembers that installation.
+//
+// Every backup checks, because the rows can change while the schema stays the same. Comparing with the replayed server
+// would not do: a replay installs an extension's default version, whose own rows may differ.
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { type ExtensionTable, type LostTable, listLostTables } from '../../core/databases/extension-tables.ts';
 import type { Database } from '../../core/databases/recipe.ts';

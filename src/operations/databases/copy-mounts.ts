@@ -1,5 +1,7 @@
 // Copies the settings, secrets and certificates that a live server mounts, for a second server that mounts nothing of
 // the live one. Even a read-only mount could hold the live server's socket, through which a replay would empty it.
+//
+// Copying also works for the secrets of a Swarm task, which no other container can mount.
 import { posix } from 'node:path';
 import { Writable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';

@@ -1,4 +1,8 @@
 // Finds the deployed stacks that git no longer declares, and decides whether pruning them needs confirmation.
+//
+// The prune limit holds back only the nodes that exceed it. Otherwise the stacks that wait to be removed from a dead
+// node would add up, and block the prunes on all others. A manual run asks as soon as any node exceeds it, because the
+// operator confirms one list for all nodes.
 
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';

@@ -1,5 +1,9 @@
 // Resolves one revision of one stack for the preview of a pull request, with placeholders in place of private values.
 // It also records what remains unknown because the real values were not read.
+//
+// Compose parses ports, sizes and paths, and would reject arbitrary text in their place. Each placeholder therefore has
+// the shape of its value. Booleans and counts have so few values that a literal in the pull request could equal the
+// placeholder by chance, so the uses of such variables are also compared as they are written.
 
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { computeBlobOid } from '../../core/blob-oid.ts';

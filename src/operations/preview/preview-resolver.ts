@@ -1,5 +1,8 @@
 // Resolves stacks for the preview of a pull request. Secrets and host files are not read, but the result can still be
 // compared with the live containers.
+//
+// A restored stack runs a commit that was built from its archive, and that commit contains the stack's host files. The
+// comparison for such a stack therefore starts from its last result from git.
 
 import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';

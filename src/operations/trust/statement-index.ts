@@ -1,5 +1,9 @@
 // Indexes the commits and tags that contain statements, which are signed declarations about a request or policy file,
 // so that an evaluation reads only the relevant objects.
+//
+// An attacker can push any number of such objects, and verifying them all would stall the controller. A request with
+// more than the limit is refused, because an unread statement could be a rejection. Deploys continue, because the
+// policy in effect is stored.
 import { Fault } from '../../core/fault.ts';
 import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
 import { getStatementCommit } from '../../core/trust/statement-commit.ts';

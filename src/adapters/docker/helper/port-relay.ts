@@ -1,5 +1,8 @@
 // Relays TCP connections over the Engine API, through a helper container in the network namespace of their target. The
 // helper listens on no port, so the target cannot use it. It removes itself when its connection to this process closes.
+//
+// The relay is written in bash, because the service's image may have no tools, and Node.js would make the helper image
+// over ten times as large.
 
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';

@@ -1,6 +1,9 @@
 // Validates a declared stack, unless an earlier load has validated the same input. A stack that a commit leaves
 // unchanged keeps its `LoadedStack` object. Loaded commits then share their memory, and the controller sees at once
 // which stacks changed.
+//
+// A cache that is keyed by a `LoadedStack` must not depend on other stacks, because those can change while the object
+// stays the same.
 import type { LoadedStack } from '../loaded.ts';
 import { buildAppStack } from './app-stack.ts';
 import type { Apps } from './apps.ts';

@@ -1,4 +1,7 @@
 // Restores an archive as a drill does, and keeps the copy running beside the live stack until it is closed.
+//
+// Retention learns of an opened archive from the temporary stack's record. A mark on the archive itself would be
+// overwritten when the archive is opened twice.
 
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { listAskedServices } from '../../../core/ask/settings.ts';

@@ -1,4 +1,6 @@
 // Plans every restore of a group recovery up front, each as if its providers had already been recovered.
+//
+// Providers are planned first, because a consumer's files are rendered from their values.
 
 import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';

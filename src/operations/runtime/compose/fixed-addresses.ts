@@ -1,5 +1,9 @@
 // Gets a fixed address back from another container of the same stack. The engine hands the address of a stopped
 // container to any other that it starts, as after a reboot, and so does one Compose call that starts both.
+//
+// Starting the services with fixed addresses first is not enough, because `depends_on` may demand the opposite order.
+// Reconnecting a neighbour would spare it the restart, but a program that has bound to its address, or announced it,
+// would then fail in silence.
 
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { Fault } from '../../../core/fault.ts';

@@ -1,5 +1,7 @@
 // The one way to stop the containers of a Compose service. The reason for the stop decides which steps come before it:
 // the drain command, the drain delay and the `pre_stop` hooks. Callers choose the order and store what they stopped.
+//
+// The hooks cannot be left to Compose, which skips them when it recreates a container.
 
 import { type ComposeHook, parseProject } from '../../../core/compose/project.ts';
 import { hasPreStopHooks } from '../../../core/diff/compose-hooks.ts';

@@ -1,5 +1,8 @@
 // Changes the ingress ports of a service while none of its tasks runs, because Swarm's routing mesh cannot serve two
 // different port lists for one service.
+//
+// A forced update afterwards would open the ports again, but too late for an update that fails or that Swarm rolls
+// back.
 import type { ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
 import { toStoppedSpec } from '../../../core/swarm/stopped.ts';
 import type { Dependencies } from '../../dependencies.ts';

@@ -1,6 +1,12 @@
 // The rules for following `include` and `extends`: what a Compose file refers to, where a path leads, and how many
 // files a project may read. Both the loader, which reads a commit, and the resolver, which prepares a stack for a
 // deploy, follow these rules, each with the variables that it knows.
+//
+// The loader opens no secrets and contacts no node, so it follows the paths without variables first, and may list more
+// files than Compose reads. The resolver visits the files in the order in which Compose merges them. One order for both
+// would be simpler, but the loader's order decides which `x-windlass` setting wins and which paths enter a stack's
+// source digest, and an upgrade must change neither. For the same reason, the loader reads plain settings such as
+// COMPOSE_PROFILES line by line.
 import { posix } from 'node:path';
 import { asList, asMap } from '../../../json.ts';
 import { isWithin } from '../../../paths.ts';
