@@ -153,14 +153,15 @@ export function parseCommandLine(argv: readonly string[], env: Environment, isPi
 /** Finds the command or help page that `argv` selects. Global flags may precede the command name. */
 function routeCommand(argv: readonly string[]): Route {
   const wantsHelp = argv.includes('--help') || argv.includes('-h');
+  const wantsAll = argv.includes('--all');
   const indexes = findPositionalIndexes(argv);
   const [first, second, third] = indexes.map((index) => argv[index] ?? '');
   if (first === undefined) {
-    const unknown = argv.find((arg) => arg.startsWith('-') && !isGlobal(arg));
+    const unknown = argv.find((arg) => arg.startsWith('-') && !isGlobal(arg) && arg !== '--all');
     if (unknown !== undefined) throw new UsageError(describeUnknownFlag(unknown, GLOBAL_FLAGS, 'windlass --help'));
-    return { kind: 'help', text: formatHelp(COMMANDS), code: wantsHelp ? EXIT.done : EXIT.usage };
+    return { kind: 'help', text: formatHelp(COMMANDS, wantsAll), code: wantsHelp ? EXIT.done : EXIT.usage };
   }
-  if (first === 'help') return routeHelp(second, third);
+  if (first === 'help') return routeHelp(second, third, wantsAll);
   const group = COMMANDS.filter((candidate) => listCommandNames(candidate).includes(first));
   const [firstMatch] = group;
   if (firstMatch?.path.length === 1)
@@ -183,8 +184,8 @@ function routeCommand(argv: readonly string[]): Route {
 const describeUnknownCommand = (name: string, intended: string | undefined): string =>
   `unknown command ${name}${intended === undefined ? '' : `; did you mean ${intended}?`}`;
 
-function routeHelp(first: string | undefined, second: string | undefined): Route {
-  if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS), code: EXIT.done };
+function routeHelp(first: string | undefined, second: string | undefined, wantsAll: boolean): Route {
+  if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS, wantsAll), code: EXIT.done };
   if (first === 'flags') return { kind: 'help', text: formatFlagsHelp(), code: EXIT.done };
   const group = COMMANDS.filter((candidate) => listCommandNames(candidate).includes(first));
   const command = group.find((candidate) => candidate.path.length === 1 || candidate.path[1] === second);

@@ -1,9 +1,9 @@
 // Generates help text from the command declarations, so that it always matches the parser.
 
 import type { Command, Flag } from './command.ts';
-import { HELP_SECTIONS, type HelpRow, isInSection } from './help-sections.ts';
+import { DAILY_COMMANDS, groupByTask } from './help-sections.ts';
 import { SERVER_FLAGS } from './remote.ts';
-import { type Definition, formatDefinitions, measureTerms, wrapShellCommand, wrapText } from './views/wrap.ts';
+import { type Definition, formatDefinitions, wrapShellCommand, wrapText } from './views/wrap.ts';
 
 export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
   source: {
@@ -46,33 +46,40 @@ const describeFlag = ([name, flag]: [string, Flag]): Definition => [
   flag.help,
 ];
 
-function describeRow(row: HelpRow, commands: readonly Command[]): Definition {
-  if (typeof row !== 'string') return [row.names.join(', '), row.summary];
-  const command = commands.find(({ path }) => path[0] === row);
-  if (!command) throw new Error(`the help lists the unknown command ${row}`);
-  return [[row, ...(command.aliases ?? [])].join(', '), command.summary];
+const describeCommand = ({ path, aliases = [], summary }: Command): Definition => [
+  [path.join(' '), ...aliases].join(', '),
+  summary,
+];
+
+function listDailyCommands(commands: readonly Command[]): readonly string[] {
+  const daily = DAILY_COMMANDS.flatMap((name) => commands.filter(({ path }) => path.join(' ') === name));
+  const others = new Set(commands.filter((command) => !daily.includes(command)).map(({ path }) => path[0]));
+  return [
+    formatDefinitions('Daily commands', daily.map(describeCommand)),
+    '',
+    'First steps:   init, then setup, then protect',
+    wrapText([...others].sort().join(', '), 'More commands: '),
+  ];
 }
 
-export function formatHelp(commands: readonly Command[]): string {
-  const sections = HELP_SECTIONS.map(({ title, rows }) => ({
-    title,
-    rows: rows.map((row) => describeRow(row, commands)),
-  }));
-  const termWidth = measureTerms(sections.flatMap(({ rows }) => rows));
-  const others = [...new Set(commands.map(({ path }) => path[0] ?? ''))].filter(
-    (name) => !HELP_SECTIONS.some((section) => isInSection(section, name)),
-  );
+const listAllCommands = (commands: readonly Command[]): readonly string[] =>
+  groupByTask(commands).flatMap((section) => [
+    formatDefinitions(section.title, section.commands.map(describeCommand)),
+    '',
+  ]);
+
+export function formatHelp(commands: readonly Command[], showsAll: boolean): string {
   const globalFlags = Object.keys(GLOBAL_FLAGS).map((name) => `--${name}`);
   return [
     'windlass: keeps Compose and Swarm stacks in sync with a git repository',
     'usage: windlass COMMAND [ARGUMENTS] [FLAGS]',
     '',
-    ...sections.flatMap(({ title, rows }) => [formatDefinitions(title, rows, termWidth), '']),
-    wrapText(others.sort().join(', '), 'More commands: '),
+    ...(showsAll ? listAllCommands(commands) : listDailyCommands(commands)),
     wrapText(globalFlags.join(', '), 'Global flags:  '),
     'Exit codes:    0 done, 1 failed, 2 changes present, 3 usage or invalid spec,',
     '               4 declined, 5 refused by trust, 6 locked',
     '',
+    ...(showsAll ? [] : ['Run `windlass help --all` for a description of every command.']),
     'Run `windlass COMMAND --help` for its subcommands, flags and an example.',
   ].join('\n');
 }

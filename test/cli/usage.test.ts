@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, describe, expect, it } from 'vitest';
 import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../../src/cli/explanations.ts';
 import { GLOBAL_FLAGS } from '../../src/cli/help.ts';
+import { DAILY_COMMANDS } from '../../src/cli/help-sections.ts';
 import { COMMANDS } from '../../src/cli/registry.ts';
 import { FAULTS } from '../../src/core/fault.ts';
 import { PROGRAM, warmStart } from '../program.ts';
@@ -55,9 +56,21 @@ describe('help', () => {
     for (const command of COMMANDS) expect(err).toMatch(new RegExp(`(  |[,:] )${command.path[0]}(,|  |\n)`));
   });
 
+  it('starts with the daily commands, one to a line', async () => {
+    const [, section = ''] = (await windlass(null, ['help'])).out.split('\n\n');
+    const rows = section.split('\n').slice(1);
+    expect(rows.map((row) => row.trim().split(/,| {2}/)[0])).toEqual(DAILY_COMMANDS);
+  });
+
+  it.each(['help', '--help'])('with %s --all describes every command', async (word) => {
+    const { code, out } = await windlass(null, [word, '--all']);
+    expect(code).toBe(0);
+    for (const { summary } of COMMANDS) expect(out.replaceAll(/\s+/g, ' ')).toContain(summary);
+  });
+
   it('fits on one screen, and every page fits in 80 columns', async () => {
-    expect((await windlass(null, ['--help'])).out.trimEnd().split('\n').length).toBeLessThanOrEqual(45);
-    for (const path of [[], ...COMMANDS.flatMap(({ path }) => [path, path.slice(0, 1)])]) {
+    expect((await windlass(null, ['--help'])).out.trimEnd().split('\n').length).toBeLessThanOrEqual(35);
+    for (const path of [[], ['--all'], ...COMMANDS.flatMap(({ path }) => [path, path.slice(0, 1)])]) {
       const { out } = await windlass(null, [...path, '--help']);
       expect(out.split('\n').filter((line) => line.length > 80)).toEqual([]);
     }

@@ -2,7 +2,7 @@
 import type { Command, Flag } from '../../../src/cli/command.ts';
 import { EXIT } from '../../../src/cli/exit-codes.ts';
 import { formatFlag, formatUsage, GLOBAL_FLAGS } from '../../../src/cli/help.ts';
-import { HELP_SECTIONS, isInSection } from '../../../src/cli/help-sections.ts';
+import { groupByTask } from '../../../src/cli/help-sections.ts';
 import { COMMANDS } from '../../../src/cli/registry.ts';
 import { code, escapeText, linkToHeading, table } from './markdown.ts';
 import { findSharedRows, hasRow, type Row } from './shared-rows.ts';
@@ -18,8 +18,6 @@ const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> 
   [EXIT.locked]: 'another process holds the lock',
   [EXIT.inconclusive]: 'a rehearsal could not run or had no data to run on, or a drill could check only the data',
 };
-
-const OTHER_TITLE = 'More commands';
 
 const isSigning = ({ path }: Command): boolean =>
   ['request sign', 'approve', 'reject', 'withdraw'].includes(path.join(' '));
@@ -53,14 +51,8 @@ const listFlagsBeyondFamily = (command: Command): Row[] =>
 
 const SHARED_FLAGS = findSharedRows(COMMANDS.map(listFlagsBeyondFamily));
 
-const findSectionTitle = ({ path }: Command): string =>
-  HELP_SECTIONS.find((section) => isInSection(section, path[0] ?? ''))?.title ?? OTHER_TITLE;
-
 export function renderCommands(): string[] {
-  const sections = [...HELP_SECTIONS.map(({ title }) => title), OTHER_TITLE].map((title) => ({
-    title,
-    commands: COMMANDS.filter((command) => findSectionTitle(command) === title),
-  }));
+  const sections = groupByTask(COMMANDS);
   return [
     '# Commands',
     'Results go to standard output; progress and errors go to standard error. Commands accept `-o json` unless noted. `windlass COMMAND --help` shows an example of each.',

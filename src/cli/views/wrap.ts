@@ -31,10 +31,11 @@ export function wrapShellCommand(command: string, label: string): string {
 
 export type Definition = readonly [term: string, description: string];
 
-export const measureTerms = (rows: readonly Definition[]): number =>
+const measureTerms = (rows: readonly Definition[]): number =>
   Math.max(4, ...rows.map(([term]) => term.length).filter((length) => length <= MAX_TERM_WIDTH));
 
-export function formatDefinitions(title: string, rows: readonly Definition[], termWidth = measureTerms(rows)): string {
+export function formatDefinitions(title: string, rows: readonly Definition[]): string {
+  const termWidth = measureTerms(rows);
   const describe = (term: string, description: string): string =>
     wrapText(description, `  ${term.padEnd(termWidth)}  `);
   const lines = rows.map(([term, description]) =>

@@ -10,7 +10,7 @@ const MAX_IDENTITY_BYTES = 64 * 1024;
 
 export const command: Command = {
   path: ['bootstrap'],
-  summary: 'restore a lost controller from its recovery kit',
+  summary: 'replace a lost host, using its recovery kit',
   details:
     'Restores the settings, keys, vault and state to their old paths, or to --config, --state and --overlay. A stack whose data is only in an archive waits for a recovery request. On a terminal, the command offers to clone the checkout, start the service and sign that request, and then follows each stack until it runs. Without a terminal, it changes no container, and prints the next commands. Exits with 1 if a node could not be checked, or a stack that it followed is not back. It is safe to run it again.',
   usage: 'FILE',
