@@ -236,6 +236,10 @@ export const FAULTS = {
     help: 'restore that file from a backup, or move it away with its -wal and -shm files to start afresh; never restore an older ledger.db. Keep the rest of the state directory: it holds the vault, archives and mounted folders',
   },
   STATE_TOO_NEW: { retry: 'manual', help: 'the state directory was written by a newer Windlass; use that version' },
+  CONTROLLER_BUSY: {
+    retry: 'retry',
+    help: "the reconcile stays queued, so follow it with `windlass events --follow`; if nothing happens, read the controller's log",
+  },
   LOCK_HELD: { retry: 'retry', help: 'wait for the other run, or run `windlass unlock` if its process has exited' },
   PLAN_STALE: {
     retry: 'manual',

@@ -36,7 +36,10 @@ export async function triggerReconcile(
   const deadlineMs = clock.nowMs() + timeoutMs;
   while (!triggers.isAcknowledged(trigger)) {
     if (clock.nowMs() > deadlineMs)
-      throw new Fault('ENGINE_TIMEOUT', `the controller did not respond within ${Math.round(timeoutMs / 1000)} s`);
+      throw new Fault(
+        'CONTROLLER_BUSY',
+        `the controller is busy, and has not started the reconcile within ${Math.round(timeoutMs / 1000)} s`,
+      );
     await clock.sleep(50);
   }
   return true;
@@ -51,5 +54,5 @@ export async function notifyController(
   fetch = false,
   by?: string,
 ): Promise<boolean> {
-  return (await triggerReconcile(ctx, stack, fetch, 10_000, by).catch(ignoreCodes('ENGINE_TIMEOUT'))) ?? false;
+  return (await triggerReconcile(ctx, stack, fetch, 10_000, by).catch(ignoreCodes('CONTROLLER_BUSY'))) ?? false;
 }

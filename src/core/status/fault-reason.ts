@@ -73,6 +73,7 @@ export const FAULT_REASONS = {
   FILES_FAILED: 'Failed',
   STATE_CORRUPT: 'Failed',
   STATE_TOO_NEW: 'Failed',
+  CONTROLLER_BUSY: 'Progressing',
   LOCK_HELD: 'Progressing',
   PLAN_STALE: 'Superseded',
   PRUNE_GUARD: 'PruneGuarded',

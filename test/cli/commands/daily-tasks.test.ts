@@ -123,3 +123,13 @@ it.each([
   const installation = { readInstalledAtMs: () => nowMs + installedMs };
   expect(checkProgram({ ...deps, settings, installation } as unknown as Dependencies)).toHaveLength(count);
 });
+
+it('reports a controller that does not take up a reconcile as busy, and keeps the reconcile queued', async () => {
+  await deploy(declare('shop'));
+  const { state, clock } = world.sim.deps;
+  state.controller.heartbeat.put({ owner: 'other', sinceMs: clock.nowMs() });
+  const { code, err } = await run('reconcile shop --timeout 1s');
+  expect(code).toBe(1);
+  expect(err).toContain('error[CONTROLLER_BUSY]');
+  expect(state.controller.pendingTriggers.list()).toMatchObject([{ stack: 'shop' }]);
+});
