@@ -2,6 +2,7 @@
 
 import { join, relative } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
+import { guessDatabase } from '../../core/protect/guess-database.ts';
 import { belongsToHost } from '../../core/protect/system-folders.ts';
 import { type BackupDataSource, isIncludedInBackup, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
 import { type BackupConfig, hasDumpJobs } from '../../core/spec/kinds/backup.ts';
@@ -35,7 +36,7 @@ export function findBackupNeeds(deps: Dependencies, stack: LoadedStack, desired:
   const mounts = listWritableMounts(deps, stack.name, desired).map((mount) => ({
     // A mount is named by its target in the container, because its host path may come from a private variable.
     name: `${mount.target} of ${mount.service}`,
-    verdict: mount.kind === 'volume' ? judgeVolume(settings, desired, mount) : judgePath(deps, stack, desired, mount),
+    verdict: judgeMount(deps, stack, desired, mount),
   }));
   const list = (wanted: Verdict): readonly string[] => [
     ...new Set(mounts.filter(({ verdict }) => verdict === wanted).map(({ name }) => name)),
@@ -54,6 +55,27 @@ export function findBackupNeeds(deps: Dependencies, stack: LoadedStack, desired:
     unallowed: list('unallowed'),
   };
 }
+
+/** Names the services that look like database servers, and whose files are backed up because no dump is declared. */
+export function listUndeclaredDatabases(deps: Dependencies, stack: LoadedStack, desired: Desired): readonly string[] {
+  if (stack.layout.kind === 'app' || hasDumpJobs(getBackupSettings(stack))) return [];
+  const covered = listWritableMounts(deps, stack.name, desired).filter(
+    (mount) => judgeMount(deps, stack, desired, mount) === 'covered',
+  );
+  return desired.services.flatMap(({ name, image, fields }) => {
+    if (stack.databases?.[name]) return [];
+    const targets = covered.filter(({ service }) => service === name).map(({ target }) => target);
+    // The guess needs only the names of the variables.
+    const variables = Object.keys(fields).flatMap((path) => /^environment\.(.+)/.exec(path)?.[1] ?? []);
+    const environment = Object.fromEntries(variables.map((variable) => [variable, '']));
+    return guessDatabase(name, { image, environment }, targets) ? name : [];
+  });
+}
+
+const judgeMount = (deps: Dependencies, stack: LoadedStack, desired: Desired, mount: WritableMount): Verdict =>
+  mount.kind === 'volume'
+    ? judgeVolume(getBackupSettings(stack), desired, mount)
+    : judgePath(deps, stack, desired, mount);
 
 /** Prefers the mounts that were observed on the engine, because they include the volumes that an image declares. */
 function listWritableMounts({ state }: Dependencies, stack: string, desired: Desired): readonly WritableMount[] {

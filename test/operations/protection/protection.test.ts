@@ -76,6 +76,28 @@ describe('a stack without an archive', () => {
   });
 });
 
+it.each([
+  [1, `backup: { ${YEARLY} }`],
+  [0, `backup: { ${YEARLY} }\ndatabases: { db: postgres }`],
+  [0, `backup: { ${YEARLY}, volumes: { exclude: [rows] } }`],
+  [0, 'backup: { schedule: never }'],
+  [0, ''],
+])('doctor has %i warnings about a database that is added with the settings %j', async (count, settings) => {
+  await apply(YEARLY);
+  sim.source.push({
+    'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${settings}\n`,
+    'shop/compose.yaml': `services:
+  web: { image: windlass-test/busybox:1, volumes: ["data:/data"] }
+  db: { image: windlass-test/busybox:1, environment: { POSTGRES_PASSWORD: trial }, volumes: ["rows:/var/lib/postgresql/data"] }
+volumes: { data: {}, rows: {} }
+`,
+  });
+  expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({ code: 0 });
+  const results = (await checkBackups(sim.ctx)).filter(({ check }) => check === 'databases');
+  const warning = { ok: true, warning: true, says: expect.stringContaining('shop: service db') };
+  expect(results).toMatchObject(Array(count).fill(warning));
+});
+
 describe('a stack with an archive', () => {
   it('has a failed drill in every view, and keeps the released state and exit code', async () => {
     await apply(YEARLY);

@@ -1,7 +1,9 @@
 // Reports the protection of every stack's data.
 
 import { plural } from '../../../core/plural.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { groupWarnings } from '../../../core/status/group-warnings.ts';
+import { listUndeclaredDatabases } from '../../../operations/backup/backup-needs.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { getProtection } from '../../../operations/protection/protection.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
@@ -27,6 +29,22 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
     return { check: CHECK, ...(isFailure ? { ok: false } : { ok: true, warning: true }), says: text, help };
   });
   const count = protections.filter(({ state }) => state === 'ok').length;
-  if (results.length > 0 || count === 0) return results;
-  return [{ check: CHECK, ok: true, says: `the data of ${plural(count, 'stack')} is backed up`, help: '' }];
+  if (results.length === 0 && count > 0)
+    results.push({ check: CHECK, ok: true, says: `the data of ${plural(count, 'stack')} is backed up`, help: '' });
+  // A stack without backups has opted out of them, or is already told to run `protect`.
+  const backedUp = protections.filter(({ state }) => state !== 'off' && state !== 'never');
+  return [...results, ...backedUp.flatMap(({ stack }) => checkDatabases(ctx, snapshot?.fleet.stacks.get(stack)))];
+}
+
+/** Names the databases that `protect` has not declared, such as one that was added later. */
+function checkDatabases({ deps }: OperationContext, stack: LoadedStack | undefined): readonly CheckResult[] {
+  const applied = stack && deps.store.applied(stack.name);
+  if (!applied) return [];
+  return listUndeclaredDatabases(deps, stack, applied.desired).map((service) => ({
+    check: 'databases',
+    ok: true,
+    warning: true,
+    says: `${stack.name}: service ${service} looks like a database but is not declared, so backups hold no dump of it and may stop it`,
+    help: `run \`windlass protect ${stack.name}\` in a checkout of the repository; it declares the database, or says why it cannot be dumped`,
+  }));
 }
