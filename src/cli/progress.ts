@@ -1,7 +1,7 @@
 // Shows the progress of a deploy: what each stack is doing, every step with --verbose, or NDJSON.
 
 import { oneLine } from '../core/escape-text.ts';
-import { isRedundantProgress } from '../core/status/compose-progress.ts';
+import { isContainerStart, isRedundantProgress } from '../core/status/compose-progress.ts';
 import type { Observer } from '../engine/observer.ts';
 import type { Flag, Flags } from './command.ts';
 import type { Io } from './io.ts';
@@ -29,6 +29,7 @@ export async function createProgressObserver(io: Io, flags: Flags): Promise<Obse
 /** Prints a line for each thing that a stack does. After a silence, it names the stacks that are still busy. */
 function createActivityObserver(io: Io): Observer {
   const running = new Map<string, { readonly sinceMs: number; lastLine: string }>();
+  const isTerminal = Number.isFinite(io.width);
   let silence: NodeJS.Timeout | undefined;
   const getElapsed = (stack: string): string => formatElapsed(Date.now() - (running.get(stack)?.sinceMs ?? 0));
   const print = (line: string): void => {
@@ -46,6 +47,7 @@ function createActivityObserver(io: Io): Observer {
       const state = running.get(stack);
       // Each replica of a service announces the same change, so a repeated line is dropped.
       if (!state || line === state.lastLine || isRedundantProgress(step, line)) return;
+      if (isTerminal && isContainerStart(line)) return;
       state.lastLine = line;
       print(`${stack}: ${oneLine(line)}`);
     },

@@ -17,6 +17,8 @@ it.each([[['apply', '--yes']], [['reconcile', '--all']]])('%j shows idle steps o
   const quiet = await windlass(createFleet(), argv);
   const verbose = await windlass(createFleet(), [...argv, '--verbose'], { tty: true });
   expect(verbose.err).toContain('shop converge: done');
+  expect(verbose.out + verbose.err).toContain('; digest sha256:');
+  expect(quiet.out + quiet.err).not.toContain('sha256:');
   expect(quiet.err).toMatch(
     /shop: starting web\nshop: Container shop-web-1 Started\n.*\nshop: done in \S+\n1 deployed\n$/,
   );
@@ -48,7 +50,7 @@ it.each([false, true])('announces each change once, with tty %s', async (tty) =>
       .split('\n'),
   ).toEqual([
     'shop: starting web',
-    ...[1, 2, 3].map((replica) => `shop: Container shop-web-${replica} Started`),
+    ...(tty ? [] : [1, 2, 3]).map((replica) => `shop: Container shop-web-${replica} Started`),
     'shop: waiting until the services are stable',
     'shop: done',
     '1 deployed',

@@ -25,7 +25,7 @@ import type { Painter } from '../io.ts';
 import { formatDiagnostic } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
 
-export function formatPlan(io: Painter, view: PlanOutline): string {
+export function formatPlan(io: Painter, view: PlanOutline, { showsDigest = true } = {}): string {
   const lines: string[] = [
     `revision ${formatRevision(view.snapshot.revision)}  ${oneLine(view.snapshot.revision.subject)}`,
     '',
@@ -116,7 +116,7 @@ export function formatPlan(io: Painter, view: PlanOutline): string {
     lines.push(`suspended: ${oneLine(reason)}; not deployed: ${formatNameList(names)}`);
   lines.push(...formatClosedWindows(view).map((line) => io.paint('yellow', line)));
   if (inSync > 0) lines.push(`${inSync} in sync`);
-  lines.push(formatSummary(view));
+  lines.push(formatSummary(view) + (showsDigest && view.digest ? `; digest ${view.digest}` : ''));
   return lines.join('\n');
 }
 
@@ -205,7 +205,7 @@ function formatSummary(view: PlanOutline): string {
   if (withErrors > 0) parts.push(`${withErrors} with errors`);
   const configured = view.reviews?.filter(({ settings }) => settings.length > 0).length ?? 0;
   if (parts.length === 0 && configured > 0) parts.push(`new settings for ${plural(configured, 'stack')}`);
-  return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
+  return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}`;
 }
 
 function formatWaiting(io: Painter, outcome: Waiting | undefined): string[] {

@@ -12,3 +12,6 @@ const BUILD_PROGRESS = /^(?:Step \d+\/\d+ : |#\d+ \[[^\]]*\d+\/\d+\] |building |
  */
 export const isRedundantProgress = (step: string, line: string): boolean =>
   step === 'build-images' ? !BUILD_PROGRESS.test(line) : step === 'converge' && REPEATED_RESOURCE.test(line);
+
+/** A log keeps the start of each container, for scripts. On a terminal, it only repeats the line that announced it. */
+export const isContainerStart = (line: string): boolean => /^Container \S+ Started$/.test(line);

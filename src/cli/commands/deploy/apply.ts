@@ -48,6 +48,7 @@ export const command: Command = {
       throw new UsageError(
         '--accept-loss applies only to named stacks\n  help     run `windlass apply STACK --accept-loss`',
       );
+    const format = { showsDigest: flags['verbose'] === true };
     const app = await openApp();
     const { result, details } = await app.deployments.apply(
       { ...targets, node, acceptsLoss, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
@@ -56,7 +57,7 @@ export const command: Command = {
         progress: await createProgressObserver(io, flags),
         // With -o, stdout is reserved for JSON, so the plan goes to stderr.
         onPreview: (plan) =>
-          flags['output'] ? io.log(formatPlan(io.stderrPainter, plan)) : io.print(formatPlan(io, plan)),
+          flags['output'] ? io.log(formatPlan(io.stderrPainter, plan, format)) : io.print(formatPlan(io, plan, format)),
         confirm: () =>
           requireConfirmation({ io, flags, stop }, 'Apply this plan?', 'review the plan above, then pass --yes'),
       },

@@ -49,7 +49,7 @@ export const command: Command = {
     const { result, details } = await app.deployments.reconcile(input, {
       ...call,
       progress: await createProgressObserver(io, flags),
-      onPreview: (plan) => io.log(formatPlan(io.stderrPainter, plan)),
+      onPreview: (plan) => io.log(formatPlan(io.stderrPainter, plan, { showsDigest: flags['verbose'] === true })),
     });
     if (json) io.json(result);
     if (details) {

@@ -13,6 +13,9 @@ import { formatDetailRow } from '../../views/approval.ts';
 import { openTrustRemote, publishTrustChange, shortenBranch, trustPublishFlags } from './publish-trust.ts';
 
 const MAX_KEY_BYTES = 256 * 1024;
+const NEXT_STEP =
+  "add the block above to windlass.yaml on the controller's host, and restart it before the first request";
+const PUSH_WARNING = 'with deploy: none, anyone who can push can bypass requests; see docs/security.md';
 export const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
 
 export const chooseThreshold = (admins: number): number => Math.min(2, admins);
@@ -21,7 +24,7 @@ export const init: Command = {
   path: ['trust', 'init'],
   summary: 'create the first trust policy and the trust anchor',
   details:
-    "Commits the policy in your clone and prints the anchor for the controller's windlass.yaml. If it is not published yet, the same command with --push or --pr publishes it.",
+    "Commits the policy in your clone and prints the anchor for the controller's windlass.yaml. If it is not published yet, the same command with --push or --pr publishes it. Keep windlass.yaml out of the repository: the controller trusts only the anchor in its own configuration, and trust/anchor.yaml is a hint for the CLI. Signatures that were made before the controller accepted its first commit do not count.",
   usage: '--admin NAME=KEY-FILE…',
   example: 'windlass trust init --admin anna=anna.pub --admin bert=bert.asc --threshold 2 --environment production',
   arity: [0, 0],
@@ -90,26 +93,7 @@ export const init: Command = {
       body: `Adds ${path}. Check that each key belongs to its owner. Any merge method works.`,
     });
     if (json) io.json({ ...result, ...published.fields });
-    io.log(
-      [
-        formatDetailRow(
-          'then',
-          "add the block above to windlass.yaml on the controller's host, never to this repository",
-        ),
-        formatDetailRow(
-          '',
-          'start the controller before the first request: signatures made before it accepts a commit do not count',
-        ),
-        formatDetailRow(
-          'why',
-          'the controller trusts only the anchor in its own configuration; trust/anchor.yaml is a hint for the CLI',
-        ),
-        formatDetailRow(
-          'note',
-          'with deploy: none, anyone who can push can run a container as root and bypass requests; see docs/security.md',
-        ),
-      ].join('\n'),
-    );
+    io.log([formatDetailRow('then', NEXT_STEP), formatDetailRow('note', PUSH_WARNING)].join('\n'));
     return published.hasFailed ? EXIT.failed : EXIT.done;
   },
 };
@@ -121,18 +105,14 @@ function describeQuorum({ peoplePerRequest }: FirstPolicyResult, admins: number,
     peoplePerRequest === 1
       ? '1 person'
       : `${peoplePerRequest} people: the requester and ${approvers} other approver${approvers === 1 ? '' : 's'}`;
-  return [
-    `each request needs ${people}`,
-    `each policy change needs ${threshold} of ${admins} admin${admins === 1 ? '' : 's'}`,
-    ...(allowsSelfApproval
-      ? ['with this few admins, requesters may approve their own requests; add more admins to prevent that']
-      : []),
-    ...(peoplePerRequest === admins
-      ? [
-          `no admin can be spared: if one has no working key, no request can be approved${threshold === admins ? ' and the policy cannot be changed' : ' until the others change the policy'}; list a spare key with a second --admin NAME=FILE`,
-        ]
-      : []),
-  ];
+  const lines = [`each request needs ${people}`];
+  if (admins > 1) lines.push(`each policy change needs ${threshold} of ${admins} admins`);
+  if (allowsSelfApproval) lines.push('with this few admins, requesters may approve their own requests');
+  if (peoplePerRequest === admins) {
+    const blocked = threshold === admins ? 'requests and policy changes' : 'requests';
+    lines.push(`one lost key blocks all ${blocked}; list a spare key with a second --admin NAME=FILE`);
+  }
+  return lines;
 }
 
 async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
