@@ -38,11 +38,15 @@ export interface StoreOptions extends RemoteStoreDependencies {
   readonly stateDir: string;
   /** Wraps the store's own blobs and manifests. */
   readonly wrap?: (store: ArchiveStore) => ArchiveStore;
+  /** Runs before a restic repository is created at `url`, and throws to forbid that. */
+  readonly beforeCreating?: (url: string) => Promise<void>;
+  /** Returns the ID of the disk that last answered. Each disk has its own records of the nodes' repositories. */
+  readonly getDisk?: () => string | null;
 }
 
 export function openArchiveStore(
   place: StorePlace,
-  { stateDir, wrap = (store) => store, ...tools }: StoreOptions,
+  { stateDir, wrap = (store) => store, beforeCreating, getDisk, ...tools }: StoreOptions,
 ): OpenStore {
   const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
     (await (location.node === undefined ? current : nodes).contains(location)) ||
@@ -67,7 +71,7 @@ export function openArchiveStore(
         repositories: [(folder: string) => openFolderFiles(join(place.directory, folder), tools.uploadLimit)] as const,
       }
     : openRemoteStore(place, { ...tools, holdsElsewhere, cache: openStoreCache(stateDir) });
-  const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache') };
+  const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache'), beforeCreating };
   const openCopies = (openFiles: OpenRepositoryFiles): CopiedTars => {
     const files = openFiles(RESTIC_FOLDER);
     return new CopiedTars({
@@ -82,7 +86,9 @@ export function openArchiveStore(
       ...sessions,
       openFiles: (node) => openFiles(`${NODES_FOLDER}${node}/`),
       formatAddress: (node) => (isEncrypted ? null : formatResticAddress(place, NODES_FOLDER + node)),
-      directory: locateResticRecords(stateDir, 'restic-records', openFiles(NODES_FOLDER).url),
+      get directory() {
+        return locateResticRecords(stateDir, 'restic-records', openFiles(NODES_FOLDER).url + (getDisk?.() ?? ''));
+      },
       beforeAdding,
       freeBytes: () => bare.freeBytes(),
     });

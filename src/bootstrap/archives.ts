@@ -8,6 +8,7 @@ import { openStoreHealth } from '../adapters/archive/health/store-health.ts';
 import { addExternalParts, type StoreParts } from '../adapters/archive/health/store-parts.ts';
 import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, type SigningKey, verifyManifestSignature } from '../adapters/archive/signing.ts';
+import { assertRepositoryIsNew, openStoreLosses, readDiskId } from '../adapters/archive/store-losses.ts';
 import { UploadLimit } from '../adapters/archive/upload-limit.ts';
 import { withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
@@ -20,18 +21,31 @@ import { run, spawnStream } from '../adapters/process/run.ts';
 import { ExternalRepository } from '../adapters/restic/external-repository.ts';
 import { findResticProblem } from '../adapters/restic/find-restic.ts';
 import { openExternalRepositories } from '../adapters/restic/in-store/external-folder.ts';
-import { readRange } from '../adapters/restic/repository-files.ts';
+import { openFolderFiles, readRange } from '../adapters/restic/repository-files.ts';
 import { DEFAULT_STORE_CHECK } from '../core/archive/check-budget.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-config.ts';
 import { countBytes } from '../core/async/count-bytes.ts';
+import { ignoreCodes } from '../core/fault.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
-import type { ArchiveBackend } from '../ports/archive-backend.ts';
+import type { ArchiveBackend, StoreLosses } from '../ports/archive-backend.ts';
 import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
+import { enterPlace, getStorePlace } from '../state/store-places.ts';
 import { locateResticRecords, type OpenStore, openArchiveStore } from './archive-store.ts';
 import type { ArchiveOptions } from './options.ts';
 import { withRecordedListing } from './replica-listing.ts';
+
+/** A replica that the settings have moved counts as empty at once, because the status does not contact it. */
+function noteReplicaLocation(state: State, replica: string, location: string): void {
+  if ((getStorePlace(state, replica)?.location ?? location) === location) return;
+  try {
+    enterPlace(state, replica, { location, disk: '' });
+  } catch (error) {
+    // A full state disk must not hide the archives. The next listing tries again.
+    ignoreCodes('FILES_FAILED')(error);
+  }
+}
 
 /** The signing key is read, or created, on first use. */
 export function openArchiveBackend(
@@ -72,6 +86,7 @@ export function openArchiveBackend(
     cacheDirectory: join(stateDir, 'restic-cache'),
     directory: locateResticRecords(stateDir, 'restic-records', folder?.path ?? ''),
     freeBytes: async () => folder && (await new DirStore({ directory: folder.path }).freeBytes()),
+    beforeCreating: (url): Promise<void> => assertRepositoryIsNew(mainParts, url),
   });
   const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
     (await (place.external ? external : repository)?.contains(place)) ?? false;
@@ -80,11 +95,14 @@ export function openArchiveBackend(
     given: StoreLocation | undefined,
     replica?: string,
     uploadBytesPerSecond?: number,
-  ): OpenStore & { readonly parts: StoreParts } => {
+  ): OpenStore & { readonly parts: StoreParts; readonly losses: StoreLosses } => {
     const at =
       given && given.kind !== 'dir' ? given : ({ kind: 'dir', directory: given?.directory ?? directory } as const);
     const location = at.kind === 'dir' ? at.directory : formatRemoteLocation(at);
     const memory = openStoreMemory(state, replica, location);
+    if (replica !== undefined) noteReplicaLocation(state, replica, location);
+    const diskRoot = replica !== undefined && at.kind === 'dir' ? openFolderFiles(join(location, '/')) : null;
+    const identity = { location, replica, readDisk: diskRoot ? () => readDiskId(diskRoot) : undefined };
     const opened = openArchiveStore(at, {
       ...tools,
       recipients,
@@ -92,9 +110,13 @@ export function openArchiveBackend(
       uploadLimit: uploadBytesPerSecond === undefined ? undefined : new UploadLimit(uploadBytesPerSecond),
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
-      wrap: (store) => withRecordedListing(withMemory(store, memory, { location, replica }), state, replica),
+      wrap: (store) => withRecordedListing(withMemory(store, memory, identity), state, replica),
+      beforeCreating: (url) => assertRepositoryIsNew(parts, url, replica),
+      getDisk: memory.getDisk,
     });
-    return { ...opened, parts: { ...opened.parts, memory } };
+    const ownParts = { ...opened.parts, memory };
+    const parts: StoreParts = replica === undefined ? addExternalParts(ownParts, folder && external) : ownParts;
+    return { ...opened, parts, losses: openStoreLosses(parts, diskRoot) };
   };
   const { createCopier: _, parts: mainParts, ...main } = open(place);
   const mainCheck = { ...DEFAULT_STORE_CHECK, ...options.check };
@@ -121,7 +143,7 @@ export function openArchiveBackend(
     ...main,
     store,
     own,
-    health: openStoreHealth(addExternalParts(mainParts, folder && external), mainCheck),
+    health: openStoreHealth(mainParts, mainCheck),
     isRemote: place !== undefined && place.kind !== 'dir',
     ...(place === undefined || place.kind === 'dir' ? { directory } : {}),
     replicas,

@@ -20,6 +20,14 @@ export interface StoreEncryption {
   repairKeys(): Promise<readonly string[]>;
 }
 
+/** What `backups accept` does to one store. */
+export interface StoreLosses {
+  /** Marks the disk that answers now as one of several. Returns false unless the store is a replica in a folder. */
+  addDisk(): Promise<boolean>;
+  /** Stops waiting for the manifests and restic repositories that are missing. Returns false if none is. */
+  giveUpMissing(): Promise<boolean>;
+}
+
 /** A secondary store that receives a copy of each archive. */
 export interface Replica {
   readonly name: string;
@@ -28,6 +36,8 @@ export interface Replica {
   readonly encryption?: StoreEncryption | null;
   /** Absent in a simulation. */
   readonly health?: StoreHealth;
+  /** Absent in a simulation. */
+  readonly losses?: StoreLosses;
   /** How many archives of each stack it keeps. Without it, nothing prunes the replica by itself. */
   readonly keep?: RetentionPolicy;
   /** Copies restic snapshots to the replica. Absent without a restic repository. */
@@ -45,6 +55,8 @@ export interface ArchiveBackend {
   readonly encryption?: StoreEncryption | null;
   /** The health of the main store. Absent in a simulation. */
   readonly health?: StoreHealth;
+  /** Absent in a simulation. */
+  readonly losses?: StoreLosses;
   /** The main store's local directory. Absent for a remote store. */
   readonly directory?: string;
   /** Data that is missing from the main store is read from these. */

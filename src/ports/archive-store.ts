@@ -128,7 +128,7 @@ export interface ArchiveStore {
   removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void>;
   /**
    * Removes the leftovers of crashed writers, and the blobs that no manifest, active writer or digest in `pins`
-   * references.
+   * references. An archive's ID in `pins` keeps its signature while its manifest is away.
    * If a manifest is unreadable, its blobs are unknown, so this throws ARCHIVE_DAMAGED and removes nothing.
    */
   collect(pins?: Iterable<string>): Promise<CollectedBlobs>;
@@ -143,10 +143,25 @@ export interface ArchiveStore {
   close(): Promise<void>;
 }
 
-/** What the controller's state records about one store. */
+export interface StorePlace {
+  /** The folder or URL, without credentials. */
+  readonly location: string;
+  /** The ID that `backups accept` has written to a replica's disk, or empty. */
+  readonly disk: string;
+}
+
+/** What the controller's state records about one store's location, and the disk that last answered there. */
 export interface StoreMemory {
-  /** Lists some archives that the store held when it was last seen, newest first. Empty for a new store. */
-  listArchives(): readonly string[];
+  /** Returns the ID of that disk, or null if the store has last answered at another location or never. */
+  getDisk(): string | null;
+  addDisk(disk: string): void;
+  /** Records that this disk answers now, and has the archives `present`. */
+  enter(disk: string, present: ReadonlySet<string>): void;
+  /**
+   * Lists some archives that the disk held when it was last seen, newest first. Empty for a new store. For a disk that
+   * is unknown or not given, they are those of the disk that last answered.
+   */
+  listArchives(disk?: string): readonly string[];
   putArchives(ids: readonly string[]): void;
   /** Adds `orderMs` to the archives whose order only the state knows. */
   addOrder(listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[];
@@ -155,6 +170,13 @@ export interface StoreMemory {
   /** Lists the archives that this host has stored or checked there, and has not removed. */
   listExpected(): ReadonlySet<string>;
   markExpected(id: string, isExpected: boolean): void;
+  /** Returns the blobs of each archive and the members of each group that this host has seen and not removed. */
+  listNeeds(): ReadonlyMap<string, readonly string[]>;
+  putNeeds(id: string, needs: readonly string[]): void;
+  forgetArchive(id: string): void;
+  /** Lists the archives whose missing restic repository may be replaced by a new one. */
+  listGivenUp(): ReadonlySet<string>;
+  putGivenUp(ids: readonly string[]): void;
   isBlobDamaged(digest: string): boolean;
   markBlob(digest: string, isDamaged: boolean): void;
 }

@@ -29,6 +29,9 @@ export const listUnsavedKeys = ({
     archive.drillClaims,
     // An archive that was removed after the backup must not count as lost.
     archive.expectedArchives,
+    archive.archiveNeeds,
+    archive.storePlaces,
+    archive.setAsideRecords,
     archive.storeChecks,
     archive.storeSamples,
     archive.unfreedSpace,

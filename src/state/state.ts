@@ -6,7 +6,7 @@ import type { StateStore } from '../ports/store.ts';
 import { fenceStore } from './fence.ts';
 import { createHookJournal } from './hook-journal.ts';
 import { ReconcileTriggers } from './reconcile-triggers.ts';
-import { bufferValues } from './repository.ts';
+import { bufferValues, type ValueStore } from './repository.ts';
 import { RunResults } from './run-results.ts';
 import { type ActivityScope, defineActivityScope } from './scopes/activity.ts';
 import { type ArchiveScope, defineArchiveScope } from './scopes/archive.ts';
@@ -96,6 +96,13 @@ export class State {
     this.#store.putConditions(name, []);
     installing.delete(name);
     this.#store.deleteApplied(name);
+  }
+
+  /** Stores all that `change` writes in one transaction. */
+  updateValues(change: (values: ValueStore) => void): void {
+    const written = new Map<string, unknown>();
+    change(bufferValues(this.#store, written));
+    this.#store.putValues(written);
   }
 
   /** Stores all that `change` writes to the given scope in one transaction, or nothing if it throws. */

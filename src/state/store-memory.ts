@@ -1,11 +1,9 @@
-// What the controller remembers of each archive store. A store is known by its name and location together, so one that
-// the settings have moved starts afresh.
+// What the controller remembers of each archive store. Each location and each accepted disk has its own records.
 import type { StoreMemory } from '../ports/archive-store.ts';
 import { addFormerOrder, recordListedOrder } from './archive-order.ts';
+import type { Repository } from './repository.ts';
 import type { State } from './state.ts';
-
-/** Here and below, `replica` is undefined for the main store. */
-const toPrefix = (replica: string | undefined): string => (replica === undefined ? 'main ' : `replica:${replica} `);
+import { enterPlace, getStorePlace, toPlaceId, toStorePrefix } from './store-places.ts';
 
 export const toCopyId = (replica: string, archive: string): string => `${replica}/${archive}`;
 
@@ -15,34 +13,68 @@ export function listKnownCopies(state: State, replica: string): readonly string[
   return [...state.archive.replicaCopies.entries(prefix).keys()].map((id) => id.slice(prefix.length));
 }
 
+const listBelow = <T>(records: Repository<T>, prefix: string): ReadonlyMap<string, T> =>
+  new Map([...records.entries(prefix)].map(([id, value]) => [id.slice(prefix.length), value]));
+
+function deleteIfPresent<T>(records: Repository<T>, id: string): void {
+  if (records.get(id) !== null) records.delete(id);
+}
+
+/** Here and below, `replica` is undefined for the main store. */
 export function openStoreMemory(state: State, replica: string | undefined, location: string): StoreMemory {
-  const { storeArchives, damagedBlobs, expectedArchives } = state.archive;
-  const id = toPrefix(replica) + location;
+  const { storeArchives, damagedBlobs, expectedArchives, archiveNeeds, givenUpArchives } = state.archive;
+  const getDisk = (): string | null => {
+    const place = getStorePlace(state, replica);
+    return place?.location === location ? place.disk : null;
+  };
+  const toId = (disk = getDisk() ?? ''): string => toPlaceId(replica, { location, disk });
+  // The location is left out, because the blobs of a store that is being moved may arrive before its manifests.
+  const toNeedsId = (archive: string): string => `${toStorePrefix(replica)}${getDisk() ?? ''} ${archive}`;
   /** Earlier versions kept no record of a store, but their other records name archives that it held. */
   const deriveArchives = (): readonly string[] => {
-    if (storeArchives.entries(toPrefix(replica)).size > 0) return [];
+    if (storeArchives.entries(toStorePrefix(replica)).size > 0) return [];
     return replica === undefined
       ? state.stack.lastBackups.list().map(({ archive }) => archive)
       : listKnownCopies(state, replica);
   };
-  const isBlobDamaged = (digest: string): boolean => damagedBlobs.get(`${id} ${digest}`) !== null;
+  const listArchives = (): readonly string[] => storeArchives.get(toId()) ?? deriveArchives();
   return {
-    listArchives: () => storeArchives.get(id) ?? deriveArchives(),
+    getDisk,
+    addDisk: (disk) => storeArchives.put(toId(disk), []),
+    enter: (disk, present) => enterPlace(state, replica, { location, disk }, present),
+    listArchives(disk) {
+      const own = storeArchives.get(toId(disk));
+      // An empty mount point has no ID either, so it must not pass for a first disk that was left empty.
+      return own !== null && (disk !== '' || own.length > 0) ? own : listArchives();
+    },
     putArchives(archives) {
-      if (storeArchives.get(id)?.join() !== archives.join()) storeArchives.put(id, archives);
+      if (storeArchives.get(toId())?.join() !== archives.join()) storeArchives.put(toId(), archives);
     },
     addOrder: (listed) => addFormerOrder(state, listed),
     putOrder: (listed) => recordListedOrder(state, replica, listed),
-    listExpected: () => new Set([...expectedArchives.entries(`${id} `).keys()].map((key) => key.slice(id.length + 1))),
+    listExpected: () => new Set(listBelow(expectedArchives, `${toId()} `).keys()),
     markExpected(archive, isExpected) {
-      const key = `${id} ${archive}`;
-      if (isExpected) expectedArchives.put(key, true);
-      else if (expectedArchives.get(key) !== null) expectedArchives.delete(key);
+      if (isExpected) expectedArchives.put(`${toId()} ${archive}`, true);
+      else deleteIfPresent(expectedArchives, `${toId()} ${archive}`);
     },
-    isBlobDamaged,
+    listNeeds: () => listBelow(archiveNeeds, toNeedsId('')),
+    putNeeds: (archive, needs) => archiveNeeds.put(toNeedsId(archive), needs, 'soon'),
+    forgetArchive(archive) {
+      deleteIfPresent(expectedArchives, `${toId()} ${archive}`);
+      deleteIfPresent(archiveNeeds, toNeedsId(archive));
+      const remembered = listArchives();
+      if (remembered.includes(archive))
+        storeArchives.put(
+          toId(),
+          remembered.filter((other) => other !== archive),
+        );
+    },
+    listGivenUp: () => new Set(givenUpArchives.get(toId())),
+    putGivenUp: (archives) => givenUpArchives.put(toId(), archives),
+    isBlobDamaged: (digest) => damagedBlobs.get(`${toId()} ${digest}`) !== null,
     markBlob(digest, isDamaged) {
-      if (isDamaged) damagedBlobs.put(`${id} ${digest}`, true);
-      else if (isBlobDamaged(digest)) damagedBlobs.delete(`${id} ${digest}`);
+      if (isDamaged) damagedBlobs.put(`${toId()} ${digest}`, true);
+      else deleteIfPresent(damagedBlobs, `${toId()} ${digest}`);
     },
   };
 }
@@ -52,7 +84,7 @@ export function forgetStore(
   { archive: { storeArchives, expectedArchives } }: State,
   replica: string | undefined,
 ): void {
-  const prefix = toPrefix(replica);
+  const prefix = toStorePrefix(replica);
   for (const id of expectedArchives.entries(prefix).keys()) expectedArchives.delete(id);
   // Leave an empty record, so that `deriveArchives` does not rebuild the store's list from the records of past backups.
   storeArchives.put(prefix, []);

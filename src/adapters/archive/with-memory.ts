@@ -1,10 +1,13 @@
-// Wraps one archive store with what the controller remembers of it: that it held archives, and which of its blobs are
-// damaged. Nothing in a store could tell that it is gone, because an unmounted disk looks like a store that is new.
-import { Fault } from '../../core/fault.ts';
+// Wraps one archive store with what the controller remembers of it: which archives it held, what they need, and which
+// blobs are damaged. The store itself cannot tell an unmounted disk from a new one, or a manifest that is away from one
+// that was removed.
+import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import type {
   ArchiveIntegrity,
   ArchiveStore,
   ArchiveStoreEntry,
+  CollectedBlobs,
   OnBlobBytes,
   RemovalObserver,
   StoreMemory,
@@ -27,35 +30,58 @@ export interface StoreIdentity {
   readonly location: string;
   /** Absent for the main store. */
   readonly replica?: string | undefined;
+  /** Reads the ID of the disk that answers. Absent where disks cannot take turns. */
+  readonly readDisk?: (() => Promise<string>) | undefined;
 }
 
 const hasCode = (error: unknown, code: Fault['code']): boolean => error instanceof Fault && error.code === code;
 
 /** The methods throw ARCHIVE_STORE_GONE, and write nothing, while the store has none of the remembered archives. */
 export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: StoreIdentity): ArchiveStore {
+  const { readDisk = async () => '' } = identity;
   let checkedAtMs = Number.NEGATIVE_INFINITY;
 
   async function list(): Promise<readonly ArchiveStoreEntry[]> {
-    const before = memory.listArchives();
+    const disk = await readDisk();
+    const before = memory.listArchives(disk);
     const listed = sortArchivesNewestFirst(memory.addOrder(await store.list()));
     // Another process may have added and removed archives during the listing.
-    const after = memory.listArchives();
+    const after = memory.listArchives(disk);
     const isKnown = ({ id }: ArchiveStoreEntry): boolean => before.includes(id) || after.includes(id);
     if (before.length > 0 && after.length > 0 && !listed.some(isKnown)) {
       checkedAtMs = Number.NEGATIVE_INFINITY;
       throw createGoneFault(identity, listed.length);
     }
     try {
+      memory.enter(disk, new Set(listed.map(({ id }) => id)));
       memory.putOrder(listed);
       if (listed.length > 0 && before.join() === after.join())
         memory.putArchives(listed.slice(0, MAX_REMEMBERED).map(({ id }) => id));
+      await learnNeeds(listed);
     } catch {
       // A full state disk must not hide the archives. The earlier record still identifies the store.
     }
     return listed;
   }
 
+  /** Records the needs of the archives that an earlier version or another host has stored. */
+  async function learnNeeds(listed: readonly ArchiveStoreEntry[]): Promise<void> {
+    const known = memory.listNeeds();
+    const unknown = listed.filter(({ kind, id }) => kind !== 'damaged' && !known.has(id));
+    if (unknown.length === 0) return;
+    for (const { id } of unknown) {
+      const stored = await store.manifest(id, 'cached').catch(ignoreFault);
+      if (stored) memory.putNeeds(id, listNeeds(stored.bytes));
+    }
+    // The record of an archive that another process has removed meanwhile would keep its blobs for good.
+    const remaining = new Set((await store.list()).map(({ id }) => id));
+    const expected = memory.listExpected();
+    for (const { id } of unknown) if (!remaining.has(id) && !expected.has(id)) memory.forgetArchive(id);
+  }
+
   async function assertPresent(): Promise<void> {
+    const disk = await readDisk();
+    if (disk !== (memory.getDisk() ?? '')) await list();
     const [newest] = memory.listArchives();
     if (newest !== undefined)
       await store.manifest(newest).catch(async (error: unknown) => {
@@ -102,26 +128,38 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     return integrity;
   }
 
-  function forget(id: string): void {
-    memory.markExpected(id, false);
-    const remembered = memory.listArchives();
-    if (remembered.includes(id)) memory.putArchives(remembered.filter((other) => other !== id));
+  /** Keeps what every remembered archive needs, whether the store lists that archive now or not. */
+  async function collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
+    await assertPresent();
+    const listUnknown = (): ReadonlySet<string> => memory.listExpected().difference(memory.listNeeds());
+    const listed = new Set(listUnknown().size === 0 ? [] : (await list()).map(({ id }) => id));
+    const [away] = listUnknown().difference(listed);
+    if (away === undefined) return await store.collect([...pins, ...[...memory.listNeeds()].flat(2)]);
+    return { blobs: 0, sizeBytes: 0, deferred: describeMissing(away, identity) };
   }
 
   async function removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
     await assertPresent();
+    const needs = [...memory.listNeeds()];
     await store.removeMany(ids, {
       ...observer,
       mayRemove(id) {
+        // The store has already refused the members of the groups that it could read.
+        const [group] = needs.find(([, members]) => members.includes(id)) ?? [];
+        if (group !== undefined) {
+          const message = `cannot remove archive ${id}: it is a member of a group, and ${describeMissing(group, identity)}`;
+          observer.onRefused(id, new Fault('ARCHIVE_IN_USE', message, { data: { archive: id, group } }));
+          return false;
+        }
         if (!observer.mayRemove(id)) return false;
         // The archive is forgotten before it is removed, so that a store whose last archive was removed is never taken
         // for gone, even after a crash.
-        forget(id);
+        memory.forgetArchive(id);
         return true;
       },
       onRemoved(id, existed) {
         // A concurrent listing may have remembered the archive again during the removal.
-        forget(id);
+        memory.forgetArchive(id);
         observer.onRemoved(id, existed);
       },
     });
@@ -142,6 +180,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       await assertPresent();
       const id = await store.putManifest(bytes, signature);
       memory.putArchives([...new Set([id, ...memory.listArchives()])].slice(0, MAX_REMEMBERED));
+      memory.putNeeds(id, listNeeds(bytes));
       memory.markExpected(id, true);
       return id;
     },
@@ -149,20 +188,29 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     list,
     remove: (id) => removeOne({ removeMany }, id),
     removeMany,
-    async collect(pins) {
-      await assertPresent();
-      return await store.collect(pins);
-    },
+    collect,
     verify,
     freeBytes: () => store.freeBytes(),
     close: () => store.close(),
   };
 }
 
+function listNeeds(manifest: Uint8Array): readonly string[] {
+  const parsed = readManifest(manifest);
+  if (parsed.kind === 'group') return parsed.manifest.members.map(({ archive }) => archive);
+  return listManifestBlobs(parsed).map(({ digest }) => digest);
+}
+
+export const formatAcceptCommand = (replica: string | undefined): string =>
+  `windlass backups accept${replica === undefined ? '' : ` --store ${replica}`}`;
+
+const describeMissing = (id: string, { replica }: StoreIdentity): string =>
+  `the manifest of archive ${id.slice(0, 12)} is missing; bring it back, or give it up with \`${formatAcceptCommand(replica)}\``;
+
 function createGoneFault({ location, replica }: StoreIdentity, otherArchives: number): Fault {
   const name = replica === undefined ? 'the archive store' : `replica ${replica}`;
   const found = otherArchives === 0 ? 'is now empty or missing' : 'now holds none of them';
-  const command = `windlass backups accept${replica === undefined ? '' : ` --store ${replica}`}`;
+  const command = formatAcceptCommand(replica);
   return new Fault(
     'ARCHIVE_STORE_GONE',
     `${name} held archives, but ${location} ${found}; bring it back, or start afresh there with \`${command}\``,

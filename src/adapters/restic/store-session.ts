@@ -6,6 +6,8 @@ import { Restic, type ResticOptions, type ResticSource } from './restic.ts';
 
 export type SessionOptions = Pick<ResticOptions, 'programs' | 'program' | 'cacheDirectory'> & {
   readonly files: RepositoryFiles;
+  /** Runs before a repository is created at `url`, and throws to forbid that. */
+  readonly beforeCreating?: ((url: string) => Promise<void>) | undefined;
 };
 
 /**
@@ -100,5 +102,5 @@ export class StoreSession {
 export const unusableRepositoryFault = ({ url }: RepositoryFiles): Fault =>
   new Fault(
     'ARCHIVE_DAMAGED',
-    `the restic repository ${url} has lost its key or its config; move that folder away, and replicate its archives again by their IDs`,
+    `the restic repository ${url} has lost its key or its config; move that folder away, run \`windlass backups accept\` for its store, and replicate its archives again by their IDs`,
   );

@@ -10,14 +10,16 @@ import type { StoreInput } from './list.ts';
 export interface StoreAcceptance {
   /** The replica's name, or null for the main store. */
   readonly store: string | null;
-  /** False if the store still has its archives, so that nothing changed. */
+  /** False if the store still has all its archives and restic repositories, so that nothing changed. */
   readonly wasGone: boolean;
 }
 
 export async function acceptArchiveStore({ deps }: OperationContext, { store }: StoreInput): Promise<StoreAcceptance> {
-  const opened =
-    store === undefined ? getMainStore(requireArchiveTools(deps).archives) : requireReplica(deps, store).store;
-  return { store: store ?? null, wasGone: await acceptStore(deps, opened, store) };
+  const { archives } = requireArchiveTools(deps);
+  const opened = store === undefined ? { ...archives, store: getMainStore(archives) } : requireReplica(deps, store);
+  const isReplaced = await acceptStore(deps, opened, store);
+  const hasGivenUp = (await opened.losses?.giveUpMissing()) ?? false;
+  return { store: store ?? null, wasGone: isReplaced || hasGivenUp };
 }
 
 /**
@@ -27,6 +29,6 @@ export async function acceptArchiveStore({ deps }: OperationContext, { store }: 
 export async function acceptDefaultStore({ deps }: OperationContext, note: Call['note']): Promise<void> {
   const { archives, settings } = deps;
   if (archives?.directory !== join(settings.stateDir, 'archives')) return;
-  if (await acceptStore(deps, getMainStore(archives), undefined))
+  if (await acceptStore(deps, { store: getMainStore(archives) }, undefined))
     note(`warning: the earlier archives in ${archives.directory} are gone, so the store starts afresh`);
 }

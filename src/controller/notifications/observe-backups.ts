@@ -4,9 +4,9 @@ import { describeStack } from '../../core/notify/stack-findings.ts';
 import { getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Protection, WarningKind } from '../../operations/protection/protection.ts';
-import { describeStore } from '../../operations/self-backup/backup-store.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
+import { describeStore } from '../../state/store-places.ts';
 import type { Observation } from './observation.ts';
 
 /** After a downtime, the controller gets this long to start the backups that it missed. */

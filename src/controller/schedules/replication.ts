@@ -10,10 +10,12 @@ import { pruneReplicaIfDue } from '../../operations/archive/prune-replica.ts';
 import { hasOwnRetention, type RetainingReplica } from '../../operations/archive/replica-retention.ts';
 import { canRepairMainStore, isReplicaBehind, listReplicaStatuses } from '../../operations/archive/replica-status.ts';
 import { replicateAndRecord } from '../../operations/archive/replicate.ts';
+import { probeStore } from '../../operations/archive/store-presence.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { hasSeveralDisks } from '../../state/store-places.ts';
 import type { DueRun, DueWork } from './due-loop.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
@@ -60,6 +62,9 @@ export class Replication implements DueWork {
     if (!deps.archives || replicas.length === 0 || signal.aborted) return;
     try {
       const listed = await this.#listMainStore(deps.archives);
+      // If another disk answers, its own records take effect, and show what it lacks.
+      for (const { name, store } of replicas)
+        if (hasSeveralDisks(deps.state, name)) await probeStore(store).catch(ignoreFault);
       const nowMs = deps.clock.nowMs();
       for (const status of listReplicaStatuses(deps)) {
         const replica = replicas.find((candidate) => candidate.name === status.name);

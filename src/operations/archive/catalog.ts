@@ -342,7 +342,7 @@ export class ArchiveCatalog {
           removed.push(id);
           this.#recordRemoval(id, existed, stack, why.join(', '));
         },
-        onRefused: (id) => spared.set(id, 'a group archive created during the prune'),
+        onRefused: (id) => spared.set(id, 'a group archive that is new, or whose manifest is missing'),
       });
     } finally {
       if (this.#retaining && removed.length > 0) recordPrunedCopies(this.#deps.state, this.#retaining, removed);

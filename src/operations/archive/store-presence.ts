@@ -2,9 +2,10 @@
 
 import { toStream } from '../../core/async/to-stream.ts';
 import { ignoreCodes } from '../../core/fault.ts';
-import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import { forgetStore, listKnownCopies, toCopyId } from '../../state/store-memory.ts';
+import { forgetStore } from '../../state/store-memory.ts';
+import { dropRecords } from '../../state/store-places.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** An ID that no archive has. */
@@ -38,19 +39,12 @@ export async function probeWrite(store: ArchiveStore, signal: AbortSignal): Prom
  */
 export async function acceptStore(
   { state }: Dependencies,
-  store: ArchiveStore,
+  { store, losses }: Pick<Replica, 'store' | 'losses'>,
   replica: string | undefined,
 ): Promise<boolean> {
   if ((await store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) !== null) return false;
-  forgetStore(state, replica);
-  const present = new Set((await store.list()).map(({ id }) => id));
-  if (replica === undefined) {
-    for (const records of [state.stack.lastBackups, state.stack.lastPassedDrills])
-      for (const [stack, { archive }] of records.entries()) if (!present.has(archive)) records.delete(stack);
-  } else {
-    for (const id of listKnownCopies(state, replica)) state.archive.replicaCopies.delete(toCopyId(replica, id));
-    const failing = state.archive.replicaFailures.get(replica);
-    if (failing) state.archive.replicaFailures.put(replica, { ...failing, nextMs: 0 });
-  }
+  // A replica's former disk stays known, because it may have its turn again.
+  if (!(await losses?.addDisk())) forgetStore(state, replica);
+  dropRecords(state, replica, new Set((await store.list()).map(({ id }) => id)));
   return true;
 }

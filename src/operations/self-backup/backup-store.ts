@@ -12,10 +12,8 @@ import {
   selectExpired,
 } from '../../core/self-backup/entry.ts';
 import type { BackupPlace, BackupSeal } from '../../ports/installation.ts';
+import { describeStore } from '../../state/store-places.ts';
 import { readArchiveBlob } from '../archive/read-archive.ts';
-
-export const describeStore = (replica: string | undefined): string =>
-  replica === undefined ? 'the main store' : `replica ${replica}`;
 
 export class BackupStore {
   readonly place: BackupPlace;
@@ -99,11 +97,24 @@ export class BackupStore {
     }
   }
 
-  /** Removes the expired and the damaged backups. Call it after `list` and `put`, which collect the entries. */
-  async prune(): Promise<void> {
-    const expired = selectExpired([...this.#known.values()].sort((a, b) => compareRanks(b, a)));
+  /**
+   * Removes the expired and the damaged backups, once the newest has been read back. Call it after `list` and `put`,
+   * which collect the entries.
+   */
+  async prune(signal: AbortSignal): Promise<void> {
+    const { store } = this.place;
+    const entries = [...this.#known.values()].sort((a, b) => compareRanks(b, a));
+    const expired = selectExpired(entries).map(({ id }) => id);
     if (expired.length === 0) return;
-    for (const id of [...expired.map(({ id }) => id), ...this.#unusable]) await this.place.store.remove(id);
-    await this.place.store.collect();
+    const newest = entries.find(({ blob }) => blob !== null);
+    if (newest?.blob) {
+      await store.manifest(newest.id);
+      await readArchiveBlob(store, newest.blob.digest, newest.blob.sizeBytes, signal);
+    }
+    // One read may have been wrong, and one listing incomplete, so a second listing must agree with each removal.
+    const suspects = this.#unusable;
+    const kept = [...entries, ...(await this.list())].filter(({ id }) => !expired.includes(id));
+    for (const id of [...expired, ...suspects.filter((id) => this.#unusable.includes(id))]) await store.remove(id);
+    await store.collect(kept.flatMap(({ id, blob }) => (blob ? [id, blob.digest] : id)));
   }
 }

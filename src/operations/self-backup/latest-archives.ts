@@ -8,9 +8,9 @@ import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.
 import { listLastRestores, toDataOrigin } from '../../state/last-restore.ts';
 import { recordReplicaEntries } from '../../state/replica-entries.ts';
 import { forgetStore, toCopyId } from '../../state/store-memory.ts';
+import { describeStore } from '../../state/store-places.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { describeStore } from './backup-store.ts';
 
 export interface LatestArchive {
   readonly id: string;

@@ -156,7 +156,7 @@ export class SelfBackup {
       // Date the backup after all earlier ones, even if the clock has been set back.
       const madeAtMs = Math.max(Math.floor(clock.nowMs()), ...entries.map((entry) => entry.madeAtMs + 1));
       await store.put({ generation: state.controller.selfBackup.get()?.generation ?? 0, madeAtMs }, sealed, signal);
-      const pruned = await store.prune().then(
+      const pruned = await store.prune(signal).then(
         () => ({}),
         (error: unknown) => ({ pruneFailure: redact(asFault(error, 'ARCHIVE_FAILED').message) }),
       );

@@ -1,6 +1,6 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
-import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { ArchiveStoreEntry, StorePlace } from '../../ports/archive-store.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type {
   FailingReplica,
@@ -33,6 +33,14 @@ export function defineArchiveScope(store: StateStore) {
 
     /** When damage was found in the stack's restic data, by stack. A backup that reads back intact deletes it. */
     resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),
+    /** Where each store last answered. The ID is `main` or `replica:NAME`. */
+    storePlaces: new Repository<StorePlace>(store, 'store-place/'),
+    /** The records of the places and disks that do not answer now. See store-places.ts. */
+    setAsideRecords: new Repository<unknown>(store, 'store-aside/'),
+    /** The digests of an archive's blobs, or the IDs of a group's members. The ID is `STORE DISK ARCHIVE`. */
+    archiveNeeds: new Repository<readonly string[]>(store, 'store-needs/'),
+    /** The archives whose missing restic repository the operator has given up. The ID is `STORE LOCATION`. */
+    givenUpArchives: new Repository<readonly string[]>(store, 'store-given-up/'),
     /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */
     storeArchives: new Repository<readonly string[]>(store, 'store-held/'),
     /** The blobs and manifests that were found damaged. The ID is `STORE LOCATION DIGEST`. */

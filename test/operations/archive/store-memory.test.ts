@@ -17,13 +17,14 @@ import { listTimelines } from '../../../src/app/backups/timeline.ts';
 import { findLatestArchive } from '../../../src/app/clone/known-archives.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { Replication } from '../../../src/controller/schedules/replication.ts';
+import { encodeGroup } from '../../../src/core/archive/manifest.ts';
 import { formatRemoteLocation, parseStoreLocation } from '../../../src/core/archive/store-config.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { confirmResticPayloads } from '../../../src/operations/backup/confirm-restic.ts';
 import { collectStatus } from '../../../src/operations/published/collect-status.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
-import { payloadOf } from '../../core/archive/sample.ts';
+import { payloadOf, sampleGroup } from '../../core/archive/sample.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -34,9 +35,9 @@ let disk: SimArchives;
 const pathOf = (name: string) => join(sim.dir, name);
 
 /** Opens the stores as a new process would. */
-function open(main = 'main') {
+function open(main = 'main', replica = 'offsite') {
   const folder = (name: string) => ({ kind: 'dir', directory: pathOf(name) }) as const;
-  const options = { place: folder(main), replicas: [{ name: 'offsite', place: folder('offsite') }] };
+  const options = { place: folder(main), replicas: [{ name: 'offsite', place: folder(replica) }] };
   disk.open({ archives: openArchiveBackend(sim.deps.settings.stateDir, options, {} as never, sim.deps.state) });
 }
 
@@ -60,6 +61,7 @@ const run = (...args: string[]) => windlass(sim, args);
 const readJson = async (...args: string[]) => JSON.parse((await run(...args, '-o', 'json')).out);
 const findCheck = async (name: string) =>
   (await readJson('doctor')).find(({ check }: { check: string }) => check === name);
+const replicateDue = () => sim.run(new Replication({ deps: sim.deps, emit() {}, log() {}, signal }).runDue());
 const GONE = { code: 1, err: expect.stringContaining('ARCHIVE_STORE_GONE') };
 
 async function backUp(): Promise<string> {
@@ -224,9 +226,120 @@ describe('a store that held archives', () => {
   });
 });
 
-describe('damage', () => {
-  const replicateDue = () => sim.run(new Replication({ deps: sim.deps, emit() {}, log() {}, signal }).runDue());
+describe('another place or disk', () => {
+  function swapDisks() {
+    mkdirSync(pathOf('shelf'), { recursive: true });
+    renameSync(pathOf('offsite'), pathOf('hand'));
+    renameSync(pathOf('shelf'), pathOf('offsite'));
+    renameSync(pathOf('hand'), pathOf('shelf'));
+  }
+  const hasCopy = (id: string, folder = 'offsite') => existsSync(pathOf(`${folder}/manifests/${id}.json`));
 
+  it('takes its turn as a replica after one `accept`, although the disks share no archive', async () => {
+    let last = await backUp();
+    await replicateDue();
+    for (const turn of [1, 2, 3]) {
+      for (const store of ['main', 'offsite']) expect(readdirSync(pathOf(`${store}/incoming`))).toEqual([]);
+      swapDisks();
+      if (turn === 1) await run('backups', 'accept', '--store', 'offsite');
+      await run('backups', 'remove', last, '--yes');
+      last = await backUp();
+      await replicateDue();
+      expect(hasCopy(last)).toBe(true);
+    }
+    swapDisks();
+    await replicateDue();
+    expect(hasCopy(last)).toBe(true);
+    await unmount('offsite');
+    expect(await readJson('backups', 'replicate')).toMatchObject([{ fault: { code: 'ARCHIVE_STORE_GONE' } }]);
+  });
+
+  it('has its own damage', async () => {
+    const id = await backUp();
+    await replicateDue();
+    await damage('offsite', id);
+    await run('backups', 'verify', id, '--store', 'offsite');
+    swapDisks();
+    await run('backups', 'accept', '--store', 'offsite');
+    await replicateDue();
+    expect(await findCheck('replica offsite')).toMatchObject({ ok: true });
+    swapDisks();
+    expect(await readJson('backups', 'list', '--store', 'offsite')).toMatchObject([
+      { damagedAtMs: expect.any(Number) },
+    ]);
+  });
+
+  it('does not inherit the copies of a replica with the same name', async () => {
+    const id = await backUp();
+    await replicateDue();
+    open('main', 'moved');
+    expect(await readJson('backups', 'list')).toMatchObject([{ replicas: [] }]);
+    await replicateDue();
+    expect(hasCopy(id, 'moved')).toBe(true);
+  });
+
+  it('has no last backup as the main store, and keeps the blobs that arrive before their manifests', async () => {
+    const id = await backUp();
+    cpSync(pathOf('main/blobs'), pathOf('moved/blobs'), { recursive: true });
+    open('moved');
+    await run('backups', 'prune', '--yes');
+    expect(sim.deps.state.stack.lastBackups.get('shop')).toBeNull();
+    cpSync(pathOf('main/manifests'), pathOf('moved/manifests'), { recursive: true });
+    expect((await run('backups', 'verify', id)).code).toBe(0);
+  });
+});
+
+describe.each([
+  ['main', []],
+  ['offsite', ['--store', 'offsite']],
+])('a manifest of the store %s', (name, flags) => {
+  const getStore = () => (name === 'main' ? sim.deps.archives!.own! : sim.deps.archives!.replicas![0]!.store);
+  let id: string;
+  beforeEach(async () => {
+    id = await backUp();
+    disk.volumes.set('shop_data', { rows: 'two' });
+    await backUp();
+    if (name === 'offsite') await replicateDue();
+  });
+
+  /** Returns a function that ends the trouble. */
+  function disturb(archive: string, content?: string): () => void {
+    const path = pathOf(`${name}/manifests/${archive}.json`);
+    renameSync(path, pathOf('away'));
+    if (content) writeFileSync(path, content);
+    return () => renameSync(pathOf('away'), path);
+  }
+
+  it.each([
+    ['is away', undefined],
+    ['reads wrong', '{}'],
+  ])('keeps its blobs and its signature while it %s', async (_, content) => {
+    const end = disturb(id, content);
+    for (const command of [['prune', '--yes', ...flags], ['check'], ['prune', '--yes', ...flags]])
+      await run('backups', ...command);
+    end();
+    expect(await getStore().verify(id)).toMatchObject({ wrong: [] });
+  });
+
+  it('that an earlier version stored stops the collection while it is away, until it is given up', async () => {
+    const { archiveNeeds } = sim.deps.state.archive;
+    for (const key of archiveNeeds.ids()) archiveNeeds.delete(key);
+    disturb(id);
+    expect(await getStore().collect()).toMatchObject({ blobs: 0, deferred: expect.stringContaining(id.slice(0, 12)) });
+    expect(await readJson('backups', 'accept', ...flags)).toMatchObject({ wasGone: true });
+    expect(await getStore().collect()).toMatchObject({ blobs: 1 });
+  });
+
+  it('keeps the members of its group while it is away', async () => {
+    const { bytes } = encodeGroup(sampleGroup([{ stack: 'shop', archive: id }]));
+    disturb(await getStore().putManifest(bytes, sim.deps.archives!.sign(bytes)));
+    await expect(getStore().remove(id)).rejects.toMatchObject({ code: 'ARCHIVE_IN_USE' });
+    await run('backups', 'accept', ...flags);
+    expect(await getStore().remove(id)).toBe(true);
+  });
+});
+
+describe('damage', () => {
   it.each([
     ['offsite', ['--store', 'offsite'], 'replica offsite'],
     ['main', [], 'archives'],

@@ -81,13 +81,15 @@ export class DirStore implements ArchiveStore {
    * Caches manifest summaries by archive ID. An entry is valid while the file's inode, size and ctime are unchanged.
    */
   readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
-  #layoutReady: Promise<void> | null = null;
 
   constructor(options: DirStoreOptions) {
     this.#directory = options.directory;
     this.#blobs = join(options.directory, 'blobs', 'sha256');
     this.#manifests = join(options.directory, 'manifests');
-    this.#writer = new WriterFolder(join(options.directory, 'incoming'), (work) => this.#withLock(work));
+    this.#writer = new WriterFolder(join(options.directory, 'incoming'), async (work) => {
+      await this.#ensureLayout();
+      return await this.#withLock(work);
+    });
     this.#beforeAdding = options.beforeAdding;
     this.#uploadLimit = options.uploadLimit;
     this.#nowMs = options.nowMs ?? Date.now;
@@ -99,10 +101,8 @@ export class DirStore implements ArchiveStore {
   async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
     throwIfCancelled(signal);
     await this.#beforeAdding?.();
-    const tempPath = await this.#mapErrors('cannot create a blob in the archive store', async () => {
-      await this.#beginWriting();
-      return await this.#writer.createTempPath();
-    });
+    await this.#mapErrors('cannot create a blob in the archive store', () => this.#writer.enter());
+    const tempPath = await this.#writer.createTempPath();
     try {
       const chunks = this.#uploadLimit?.pace(source) ?? source;
       const blob = await writeBlobFile(tempPath, chunks, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
@@ -120,6 +120,7 @@ export class DirStore implements ArchiveStore {
       return blob;
     } finally {
       await rm(tempPath, { force: true }).catch(() => {});
+      await this.#writer.leave();
     }
   }
 
@@ -128,8 +129,7 @@ export class DirStore implements ArchiveStore {
     return await this.#mapErrors(`cannot look up blob ${digest}`, async () => {
       if (!(await isFile(path, sizeBytes))) return false;
       try {
-        await this.#beginWriting();
-        return await this.#withLock(async () => {
+        return await this.#asWriter(async () => {
           if (!(await isFile(path, sizeBytes))) return false;
           await this.#writer.retain(digest);
           return true;
@@ -157,8 +157,7 @@ export class DirStore implements ArchiveStore {
     const parsed = parseSignedManifest(bytes, signature);
     await this.#beforeAdding?.();
     await this.#mapErrors(`cannot store the manifest of archive ${parsed.id}`, async () => {
-      await this.#beginWriting();
-      await this.#withLock(async () => {
+      await this.#asWriter(async () => {
         await assertReferencesExist(parsed, {
           hasBlob: ({ digest, sizeBytes }) => isFile(this.#blobPath(digest), sizeBytes),
           holdsElsewhere: this.#isInRepository,
@@ -237,7 +236,7 @@ export class DirStore implements ArchiveStore {
         const ids = await this.#listIds();
         for (const id of ids)
           for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
-        await this.#removeOrphanedSignatures(new Set(ids));
+        await this.#removeOrphanedSignatures(new Set([...ids, ...needed]));
         return await this.#removeUnreferencedBlobs(needed);
       });
     });
@@ -279,21 +278,15 @@ export class DirStore implements ArchiveStore {
     }
   }
 
-  #ensureLayout(): Promise<void> {
-    const createFolders = async () => {
-      for (const folder of [this.#blobs, this.#manifests, join(this.#directory, 'incoming')])
-        await createFolderDurably(folder);
-    };
-    this.#layoutReady ??= createFolders().catch((error: unknown) => {
-      this.#layoutReady = null;
-      throw error;
-    });
-    return this.#layoutReady;
+  async #ensureLayout(): Promise<void> {
+    for (const folder of [this.#blobs, this.#manifests, join(this.#directory, 'incoming')])
+      await createFolderDurably(folder);
   }
 
-  async #beginWriting(): Promise<void> {
-    await this.#ensureLayout();
-    await this.#writer.ensureCreated();
+  /** Runs `work` under the store's lock, while this writer has its folder. */
+  async #asWriter<T>(work: () => Promise<T>): Promise<T> {
+    await this.#writer.enter();
+    return await this.#withLock(work).finally(() => this.#writer.leave());
   }
 
   #withLock<T>(work: () => Promise<T>): Promise<T> {

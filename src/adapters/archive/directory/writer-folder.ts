@@ -1,6 +1,6 @@
 // A writer's private folder in a directory store. It holds temporary files, and an empty marker file for each blob that
 // no manifest references yet. The writer keeps a lock in it, which distinguishes active folders from those of crashed
-// processes.
+// processes. An idle writer has no folder, because the open lock would keep the disk from being unmounted.
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,24 +16,36 @@ const MARKER_TTL_MS = 7 * 86_400_000;
 export class WriterFolder {
   readonly #incoming: string;
   readonly #withLock: <T>(work: () => Promise<T>) => Promise<T>;
+  readonly #retained = new Set<string>();
+  #activeWrites = 0;
   #created: Promise<{ readonly folder: string; readonly lock: HeldLock }> | null = null;
 
-  /** `withLock` runs its callback under the store's lock. */
+  /** `withLock` creates the store's folders, and runs its callback under the store's lock. */
   constructor(incoming: string, withLock: <T>(work: () => Promise<T>) => Promise<T>) {
     this.#incoming = incoming;
     this.#withLock = withLock;
   }
 
   /**
-   * Creates the writer's folder. Await this call before writing, and outside the store's lock, because it takes that
-   * lock itself.
+   * Begins a write, which `leave` must end unless this call throws. Call it outside the store's lock, because creating
+   * the writer's folder takes that lock.
    */
-  async ensureCreated(): Promise<void> {
+  async enter(): Promise<void> {
+    this.#activeWrites += 1;
     this.#created ??= this.#withLock(() => this.#create()).catch((error: unknown) => {
       this.#created = null;
       throw error;
     });
-    await this.#created;
+    await this.#created.catch((error: unknown) => {
+      this.#activeWrites -= 1;
+      throw error;
+    });
+  }
+
+  async leave(): Promise<void> {
+    this.#activeWrites -= 1;
+    // A folder that cannot be removed now is unlocked, so the next writer removes it.
+    if (this.#activeWrites + this.#retained.size === 0) await this.close().catch(() => {});
   }
 
   /** Returns an unused path for a temporary file. */
@@ -43,13 +55,20 @@ export class WriterFolder {
 
   async retain(digest: string): Promise<void> {
     const file = await open(join(await this.#folder(), digest), 'w', 0o600);
+    this.#retained.add(digest);
     await file.close();
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    if (this.#created === null) return;
-    const folder = await this.#folder();
-    for (const digest of digests) await removeIfExists(unlink(join(folder, digest)));
+    const released = digests.filter((digest) => this.#retained.delete(digest));
+    if (released.length === 0) return;
+    await this.enter();
+    try {
+      const folder = await this.#folder();
+      for (const digest of released) await removeIfExists(unlink(join(folder, digest)));
+    } finally {
+      await this.leave();
+    }
   }
 
   /**
@@ -76,7 +95,8 @@ export class WriterFolder {
     for (const name of await listFolder(this.#incoming)) {
       if (!FOLDER_NAME.test(name)) continue;
       const folder = join(this.#incoming, name);
-      const lock = await tryLock(join(folder, LOCK_FILE));
+      // A writer that has become idle may be removing its folder at this moment.
+      const lock = await tryLock(join(folder, LOCK_FILE)).catch(() => null);
       if (lock === null) continue;
       lock.release();
       await rm(folder, { recursive: true, force: true });
@@ -84,21 +104,22 @@ export class WriterFolder {
   }
 
   async close(): Promise<void> {
-    if (this.#created === null) return;
-    const { folder, lock } = await this.#created;
+    const created = this.#created;
+    if (created === null) return;
     this.#created = null;
+    this.#retained.clear();
+    const { folder, lock } = await created;
     lock.release();
     await rm(folder, { recursive: true, force: true });
   }
 
   async #folder(): Promise<string> {
-    if (this.#created === null) throw new Error('the writer folder was used before ensureCreated()');
+    if (this.#created === null) throw new Error('the writer folder was used before enter()');
     return (await this.#created).folder;
   }
 
   /** Runs under the store's lock, so that no other process sees the folder unlocked and removes it as abandoned. */
   async #create(): Promise<{ readonly folder: string; readonly lock: HeldLock }> {
-    await mkdir(this.#incoming, { recursive: true, mode: 0o700 });
     await this.removeAbandoned();
     const folder = join(this.#incoming, `w-${randomBytes(12).toString('hex')}`);
     await mkdir(folder, { mode: 0o700 });

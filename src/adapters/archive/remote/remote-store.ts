@@ -322,7 +322,11 @@ export class RemoteStore implements ArchiveStore {
         sizeBytes += size;
       });
       if (!isMarked && blobs > 0) return { blobs, sizeBytes, isDone: false };
-      await this.#removeLeftovers(strayKeys, mayDelete);
+      const pinnedKeys = new Set(pinned.values().map(signatureKey));
+      await this.#removeLeftovers(
+        strayKeys.filter((key) => !pinnedKeys.has(key)),
+        mayDelete,
+      );
       return { blobs, sizeBytes, isDone: mayDelete() };
     });
   }

@@ -16,6 +16,7 @@ export async function createRepository(
 ): Promise<void> {
   const { files } = options;
   if ((await files.list('data/')).length > 0) throw unusableRepositoryFault(files);
+  await options.beforeCreating?.(files.url);
   const contents = new Map<string, Uint8Array>();
   const draft = { ...options, cacheDirectory: null, files: openMemoryFiles(files.url, contents) };
   const init = (source?: ResticSource) => StoreSession.use(draft, signal, ({ restic }) => restic.init(signal, source));

@@ -21,7 +21,10 @@ export interface ExternalFolder {
   readonly repository: ExternalRepository;
 }
 
-type SharedOptions = Pick<StoreRepositoriesOptions, 'programs' | 'cacheDirectory' | 'directory' | 'freeBytes'>;
+type SharedOptions = Pick<
+  StoreRepositoriesOptions,
+  'programs' | 'cacheDirectory' | 'directory' | 'freeBytes' | 'beforeCreating'
+>;
 
 /** Without a folder, reading a snapshot that was stored in one throws REPOSITORY_REFUSED. */
 export function openExternalRepositories(folder: ExternalFolder | null, options: SharedOptions): StoreRepositories {
@@ -69,6 +72,12 @@ export function openExternalRepositories(folder: ExternalFolder | null, options:
     openFiles,
     formatAddress: locate,
     beforeAdding: async (signal) => void (await requireFolder().repository.prepare(signal)),
-    external: { passwordFile: folder?.passwordFile ?? null, create: (node, signal) => openRestic(node).init(signal) },
+    external: {
+      passwordFile: folder?.passwordFile ?? null,
+      async create(node, signal) {
+        await options.beforeCreating?.(openFiles(node).url);
+        await openRestic(node).init(signal);
+      },
+    },
   });
 }

@@ -58,10 +58,11 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   }
 
   readonly getRepository = (node: string): NodeRepository => {
-    const { openFiles, directory, programs, cacheDirectory, external } = this.#options;
+    const { openFiles, directory, programs, cacheDirectory, beforeCreating, external } = this.#options;
     return new NodeRepository({
       programs,
       cacheDirectory,
+      beforeCreating,
       files: openFiles(node),
       directory: join(directory, node),
       create: external && ((signal) => external.create(node, signal)),

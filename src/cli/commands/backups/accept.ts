@@ -8,7 +8,7 @@ export const acceptStore: Command = {
   path: ['backups', 'accept'],
   summary: 'accept an archive store that was emptied or replaced',
   details:
-    'Windlass refuses a store that has lost all its archives, because its disk may not be mounted. This makes it use whatever is there now. It deletes no archive.',
+    'Windlass refuses a store that has lost all its archives or a restic repository, because its disk may not be mounted. This makes it use whatever is there now. It deletes no archive, but the next prune frees the blobs of missing manifests.',
   usage: '',
   example: 'windlass backups accept --store offsite',
   arity: [0, 0],
