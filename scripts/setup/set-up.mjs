@@ -2,6 +2,7 @@
 // This file runs before `npm ci`, so it must work on Node.js 20 without dependencies.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import path from 'node:path';
@@ -12,6 +13,11 @@ export const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '
 const modules = path.join(root, 'node_modules');
 const stamp = path.join(modules, '.windlass-lock');
 const lockFile = path.join(root, 'package-lock.json');
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
+/** How long the processes of an interrupted step may take to clean up. */
+const GRACE_MS = 10_000;
+const interruption = new AbortController();
 
 /** The Node.js in node_modules, which may be newer than the system's. */
 export const projectNode = path.join(modules, 'node', 'bin', 'node');
@@ -53,10 +59,9 @@ export function run(
       lastMs = performance.now();
       child.kill(signal);
     };
-    const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'];
-    for (const signal of signals) process.on(signal, forward);
+    for (const signal of SIGNALS) process.on(signal, forward);
     const stopForwarding = () => {
-      for (const signal of signals) process.off(signal, forward);
+      for (const signal of SIGNALS) process.off(signal, forward);
     };
     child.on('error', (error) => {
       stopForwarding();
@@ -64,9 +69,46 @@ export function run(
     });
     child.on('exit', (code, signal) => {
       stopForwarding();
-      resolve(signal === null ? (code ?? 1) : 128 + constants.signals[signal]);
+      resolve(toExitCode(code, signal));
     });
   });
+}
+
+const toExitCode = (code, signal) => (signal === null ? (code ?? 1) : 128 + constants.signals[signal]);
+
+/**
+ * Runs one step of a script, and resolves to its exit code. A signal ends the step's whole process group, because a
+ * shell does not pass signals on. This step and all later ones then throw, and `main` exits with the signal's code.
+ */
+export async function runStep(command, args, { env = projectEnvironment(), stdio = ['ignore', 1, 2] } = {}) {
+  interruption.signal.throwIfAborted();
+  let ended;
+  const interrupt = (signal) => {
+    interruption.abort(signal);
+    ended ??= endProcessGroup(child.pid);
+  };
+  for (const signal of SIGNALS) process.on(signal, interrupt);
+  const child = spawn(command, args, { cwd: root, env, stdio, detached: true });
+  try {
+    const [code, signal] = await once(child, 'exit');
+    await ended;
+    interruption.signal.throwIfAborted();
+    return toExitCode(code, signal);
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupt);
+  }
+}
+
+async function endProcessGroup(leader) {
+  const deadlineMs = performance.now() + GRACE_MS;
+  try {
+    // The background jobs of a shell script ignore SIGINT.
+    process.kill(-leader, 'SIGTERM');
+    while (isAlive(-leader) && performance.now() < deadlineMs) await sleep(50);
+    process.kill(-leader, 'SIGKILL');
+  } catch (error) {
+    if (error.code !== 'ESRCH') throw error;
+  }
 }
 
 /** Installs the dependencies unless node_modules already matches package-lock.json. */
@@ -122,7 +164,7 @@ async function install() {
   args.push('--global=false', '--location=project', '--dry-run=false');
   const env = { ...process.env, WINDLASS_INSTALLING_DEPENDENCIES: '1' };
   try {
-    const code = await run(command, args, { env, stdio: ['ignore', 2, 2] });
+    const code = await runStep(command, args, { env, stdio: ['ignore', 2, 2] });
     if (code !== 0) throw new SetUpError(`dependencies: npm ci failed with exit code ${code}`, code);
   } finally {
     clearInterval(heartbeat);
@@ -147,6 +189,7 @@ async function takeInstallLock() {
     }
     if (!waited) log('dependencies: another run is installing them; waiting for it');
     await sleep(200);
+    interruption.signal.throwIfAborted();
   }
 }
 
@@ -177,13 +220,13 @@ export class SetUpError extends Error {
 }
 
 export async function ensureEngine() {
-  const code = await run(path.join(root, 'scripts', 'engine'), ['ensure']);
-  if (code !== 0) throw new SetUpError('engine: not ready', code);
+  const code = await runStep(path.join(root, 'scripts', 'engine'), ['ensure']);
+  if (code !== 0) throw new SetUpError('no Docker engine is ready; `scripts/engine` says why', code);
 }
 
 export async function ensureImages(...names) {
-  const code = await run(path.join(root, 'scripts', 'images'), names);
-  if (code !== 0) throw new SetUpError('images: not ready', code);
+  const code = await runStep(path.join(root, 'scripts', 'images'), names);
+  if (code !== 0) throw new SetUpError('the test images cannot be built; `scripts/images` says why', code);
 }
 
 /** Runs a script and uses its result as the exit code. */
@@ -191,6 +234,10 @@ export async function main(work) {
   try {
     process.exitCode = await work();
   } catch (error) {
+    if (interruption.signal.aborted) {
+      process.exitCode = toExitCode(null, interruption.signal.reason);
+      return;
+    }
     if (!(error instanceof SetUpError)) throw error;
     log(error.message);
     process.exitCode = error.exitCode;

@@ -1,6 +1,7 @@
 // Runs a test suite after its set-up: `npm test`, or with --slow, --integration, --histories or --release that suite.
 // Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
 // The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
+// Without an engine, `npm test` leaves out the tests that need one and says so, unless CI is set.
 // The release suite keeps its results and resumes (see release/main.ts), unless it gets an option that only Vitest knows.
 // Suites that run one after another on the same sources can share what they build in the folder WINDLASS_TEST_BUILDS.
 // WINDLASS_DOCKER, `classic` or `newest`, overrides the suite's own pair of engine and Compose (see scripts/engine).
@@ -15,7 +16,7 @@ import {
   log,
   main,
   root,
-  run,
+  runStep,
   SetUpError,
   scratchFolder,
 } from '../setup/set-up.mjs';
@@ -23,6 +24,8 @@ import {
 const OTHER_SUITES = ['slow', 'integration', 'histories', 'release'];
 const SUITES_ON_NEWEST_DOCKER = ['slow', 'integration', 'histories'];
 const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
+const needsEngine = ({ projectName }) => /e2e|integration|histories|release/.test(projectName);
+const toProjectFlags = (files) => new Set(files.map(({ projectName }) => `--project=${projectName}`));
 
 const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
 const cliArgs = process.argv.slice(suite === 'main' ? 2 : 3);
@@ -36,11 +39,16 @@ const isResumable =
   suite === 'release' && cliArgs.every((arg) => !arg.startsWith('-') || /^--(shard(=.*)?|fresh|save-times)$/.test(arg));
 
 const requestedPair = process.env.WINDLASS_DOCKER;
+// Whoever names a suite, a Vitest project or a pair asks for the engine's tests.
+const isEngineOptional =
+  suite === 'main' && !process.env.CI && !requestedPair && !cliArgs.some((arg) => arg.startsWith('--project'));
 if (suite === 'release') process.env.WINDLASS_SWEEP = 'full';
 
 await main(async () => {
   // A whole suite needs the engine, whose install does not have to wait for npm's.
   const engine = cliArgs.length === 0 ? setUpEngine([suite]) : null;
+  // A signal can reject this promise before `setUp` awaits it.
+  engine?.catch(() => {});
   await ensureDependencies();
   const folder = scratchFolder('test');
   try {
@@ -50,22 +58,27 @@ await main(async () => {
     // Tests start the CLI hundreds of times. Without the cache, every start recompiles all modules.
     process.env.NODE_COMPILE_CACHE ??= path.join(builds, 'compiled');
     const files = await selectFiles(folder);
-    const [checked] = await Promise.all([
-      suite === 'main' && cliArgs.length === 0 ? run('node', ['scripts/test/check.mjs']) : 0,
+    const [checked, engineProblem] = await Promise.all([
+      suite === 'main' && cliArgs.length === 0 ? runStep('node', ['scripts/test/check.mjs']) : 0,
       setUp(files, engine),
       isResumable || bundle(builds),
     ]);
     // Node.js parses these certificates on every start, and no test leaves the machine, except to run npm.
     process.env.WINDLASS_NPM_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS ?? '';
     delete process.env.NODE_EXTRA_CA_CERTS;
-    if (isResumable) return await run('node', ['scripts/test/release/main.ts', ...cliArgs]);
+    if (isResumable) return await runStep('node', ['scripts/test/release/main.ts', ...cliArgs]);
     const results = path.resolve(process.env.WINDLASS_TEST_REPORTS || folder, `${suite}.json`);
     rmSync(results, { force: true });
     const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${results}`];
-    const projects = new Set(files.map(({ projectName }) => `--project=${projectName}`));
-    const tested = await run('vitest', ['run', ...reporters, ...projects, ...cliArgs]);
+    const leftOut = engineProblem && isEngineOptional ? files.filter(needsEngine) : [];
+    if (leftOut.length === files.length)
+      throw new SetUpError(`all selected tests need Docker, but ${engineProblem}`, 3);
+    const projects = toProjectFlags(files.filter((file) => !leftOut.includes(file)));
+    const tested = await runStep('vitest', ['run', ...reporters, ...projects, ...cliArgs]);
     if (checked !== 0) console.log('the checks before the tests failed, see above');
-    const failed = printCount(results);
+    const note =
+      leftOut.length > 0 && `${await countTests(leftOut, folder)} left out: they need Docker, but ${engineProblem}`;
+    const failed = printCount(results, note);
     return checked || tested || (failed > 0 ? 1 : 0);
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -75,7 +88,7 @@ await main(async () => {
 /** Returns the files that will run, each with the name of its project. */
 async function selectFiles(folder) {
   const list = path.join(folder, 'files.json');
-  const code = await run('vitest', ['list', '--filesOnly', `--json=${list}`, ...(isResumable ? [] : cliArgs)]);
+  const code = await runStep('vitest', ['list', '--filesOnly', `--json=${list}`, ...(isResumable ? [] : cliArgs)]);
   if (code !== 0) throw new SetUpError('vitest could not list the test files', code);
   const files = JSON.parse(readFileSync(list, 'utf8')).filter(
     // For a full sweep, Vitest lists only the files of the release suite.
@@ -85,29 +98,42 @@ async function selectFiles(folder) {
   return files;
 }
 
+/** Counts the tests in the sources, because loading their files takes an engine. A table of cases counts once. */
+async function countTests(files, folder) {
+  const list = path.join(folder, 'tests.json');
+  const names = files.map(({ file }) => file);
+  const code = await runStep('vitest', ['list', ...names, '--staticParse', `--json=${list}`, ...toProjectFlags(files)]);
+  if (code !== 0) throw new SetUpError('vitest could not list the tests that need Docker', code);
+  return JSON.parse(readFileSync(list, 'utf8')).length;
+}
+
+/** Returns why the files that need an engine cannot run, or null. */
 async function setUp(files, engine) {
   // Only one apt can run at a time.
   await engine;
   const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
-  await run('node', ['scripts/setup/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
+  await runStep('node', ['scripts/setup/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
   // If this fails, the script prints the cure, and the tests that need restic fail.
-  if (files.some((file) => getSuite(file) !== 'main')) await run(path.join(root, 'scripts', 'restic'), ['ensure']);
-  const onEngine = files.filter(({ projectName }) => /e2e|integration|histories|release/.test(projectName));
-  if (onEngine.length === 0) return;
-  if (!engine) await setUpEngine(suite === 'main' ? onEngine.map(getSuite) : [suite]);
+  if (files.some((file) => getSuite(file) !== 'main')) await runStep(path.join(root, 'scripts', 'restic'), ['ensure']);
+  const onEngine = files.filter(needsEngine);
+  if (onEngine.length === 0) return null;
+  const problem = await (engine ?? setUpEngine(suite === 'main' ? onEngine.map(getSuite) : [suite]));
   checkDockerPair();
+  return problem;
 }
 
-/** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */
+/** Returns what is missing, or null. That is not fatal here, because the tests without Docker can still run. */
 async function setUpEngine(suites) {
   const isNewest = suites.some((name) => SUITES_ON_NEWEST_DOCKER.includes(name));
   process.env.WINDLASS_DOCKER ||= isNewest ? 'newest' : 'classic';
   try {
     await ensureEngine();
     await ensureImages();
+    return null;
   } catch (error) {
     if (!(error instanceof SetUpError)) throw error;
-    log(`${error.message}: the tests that need Docker will fail`);
+    log(`the tests that need Docker will ${isEngineOptional ? 'be left out' : 'fail'}: ${error.message}`);
+    return error.message;
   }
 }
 
@@ -135,7 +161,7 @@ async function bundle(folder) {
     const unfinished = mkdtempSync(`${to}-`);
     // Some tests start the program as another user.
     chmodSync(unfinished, 0o755);
-    if ((await run('node', ['scripts/build/bundle.mjs', unfinished])) !== 0)
+    if ((await runStep('node', ['scripts/build/bundle.mjs', unfinished])) !== 0)
       return log('the program could not be bundled: the suites start it from the sources');
     // Another run that shares the folder may have finished first.
     if (!existsSync(to)) renameSync(unfinished, to);
@@ -153,7 +179,7 @@ function listFailures({ name, status, message, assertionResults }) {
 }
 
 /** Prints the failures and the totals. */
-function printCount(results) {
+function printCount(results, note) {
   let report;
   try {
     report = JSON.parse(readFileSync(results, 'utf8'));
@@ -166,6 +192,7 @@ function printCount(results) {
   const failed = failures.length;
   const notRun = report.numPendingTests + report.numTodoTests;
   if (notRun > 0) console.log(`${notRun} not run (skipped, todo or left out by a name filter)`);
+  if (note) console.log(note);
   console.log(`${report.numPassedTests} passed, ${failed} failed`);
   return failed;
 }

@@ -1,4 +1,4 @@
-// Fails every test file that needs a Docker engine when none is reachable. Such tests are never skipped.
+// Fails every test file that needs a Docker engine when none is reachable. Only run.mjs may leave them out.
 import { execFileSync } from 'node:child_process';
 
 try {
