@@ -21,7 +21,7 @@ import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
 import type { StoreEncryption } from '../ports/archive-backend.ts';
 import type { ArchiveStore } from '../ports/archive-store.ts';
-import type { SnapshotBlob, SnapshotCopier } from '../ports/blob-repository.ts';
+import type { SnapshotBlob, SnapshotCopier, SnapshotReader } from '../ports/blob-repository.ts';
 
 type StorePlace = S3StoreLocation | SftpStoreLocation | { readonly kind: 'dir'; readonly directory: string };
 
@@ -99,7 +99,18 @@ export function openArchiveStore(
   const formerNodes = formerFiles.map((openFiles) => openNodes(openFiles, false));
   const copies = [current, ...formerCopies].map(({ repository }) => repository);
   const allNodes = [nodes, ...formerNodes];
-  const store = [current, nodes, ...formerCopies, ...formerNodes].reduce(withRepository, wrapped);
+  const readers = [current, nodes, ...formerCopies, ...formerNodes];
+  const holdsBeside = async (own: SnapshotReader, location: ResticLocation): Promise<boolean> => {
+    for (const reader of readers)
+      if (reader !== own && reader.mayHold(location) && (await reader.contains(location))) return true;
+    const isExternal = location.external === true || location.node === undefined;
+    // An archive of `archives.restic` must not stop the store's own prunes while that repository is out of reach.
+    return isExternal && (await tools.holdsElsewhere?.(location).catch(() => true)) === true;
+  };
+  const store = readers.reduce(
+    (inner, reader) => withRepository(inner, reader, (location) => holdsBeside(reader, location)),
+    wrapped,
+  );
   return {
     ...rest,
     // `hasBlob` ignores restic snapshots. Archives can share a blob, but a snapshot belongs to one archive, so another

@@ -22,6 +22,20 @@ export interface NodeWriter {
   noteDamage(): Promise<void>;
 }
 
+/** A snapshot that an archive's manifest names. */
+export interface SnapshotReference {
+  readonly archive: string;
+  readonly stack: string;
+  readonly madeAtMs: number;
+  readonly payload: PayloadRecord;
+  readonly location: ResticLocation;
+}
+
+export interface KeptSnapshot extends SnapshotReference {
+  /** Whether the store has the payload as a blob, or in another of its repositories. */
+  isElsewhere(): Promise<boolean>;
+}
+
 export interface SnapshotAddress {
   /** The value for restic's `-r`, or null if the repository's files are encrypted with age. */
   readonly repository: string | null;
@@ -129,9 +143,12 @@ export interface BlobRepository {
   /**
    * Removes only the snapshots that were marked unreferenced or were never referenced, and keeps any that
    * `listReferenced` returns. Returns how many it removed. Throws REPOSITORY_LOCKED while another process uses the
-   * repository. `onDeferred` learns why some space is left for a later call.
+   * repository, and ARCHIVE_DAMAGED while a kept snapshot lacks data. `onDeferred` learns why some space is left for a later call.
    */
-  collect(listReferenced: () => Promise<ReadonlySet<string>>, onDeferred?: (reason: string) => void): Promise<number>;
+  collect(
+    listReferenced: () => Promise<readonly KeptSnapshot[]>,
+    onDeferred?: (reason: string) => void,
+  ): Promise<number>;
 }
 
 /** What an archive store needs of a repository that holds some of its payloads. */

@@ -1,7 +1,7 @@
-// Tests with the real restic that a prune frees its space despite a full disk, damage and what a crash has left.
+// Tests with the real restic that a prune frees its space despite a full disk or a crash, and frees none in doubt.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -105,36 +105,87 @@ it('deletes whole packs from a store that is over its quota, and reports what it
   expect(measureFolder(repository)).toBeLessThan(2.1 * MIB);
 });
 
-it('prunes beside an archive that has lost a pack, and keeps the rest of that archive', async () => {
-  const { store, repository, backUp, check } = setUp();
-  const first = await backUp({ surviving: 100_000, changing: MIB });
-  const damaged = await backUp({ changing: 2 * MIB });
-  const second = await backUp({ surviving: 10, changing: MIB });
+/** Each trouble returns the function that ends it. */
+const TROUBLES = {
+  away(path: string) {
+    renameSync(path, `${path}.away`);
+    return () => renameSync(`${path}.away`, path);
+  },
+  wrong(path: string) {
+    flipByte(path, 20);
+    return () => flipByte(path, 20);
+  },
+};
+
+/** Makes three archives and removes the first. Returns the second with its files in a folder, the largest first. */
+async function expireFirst({ store, repository, backUp }: ReturnType<typeof setUp>) {
+  const first = await backUp({ changing: MIB });
+  const before = listFiles(repository);
+  const kept = await backUp({ changing: 100_000 });
+  const own = listFiles(repository).filter((path) => !before.includes(path));
   await backUp({ changing: 10 });
-  rmSync(listFiles(repository)[0]!);
-  for (const { id } of [first, second]) {
-    await store.remove(id);
-    await store.collect();
-  }
-  expect(measureFolder(repository)).toBeLessThan(130_000);
-  expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(2);
-  expect(await readArchivedFile(store, damaged, 'surviving')).toHaveLength(100_000);
-  await store.remove(damaged.id);
+  await store.remove(first.id);
+  return { kept, listOwn: (folder: string) => own.filter((path) => path.startsWith(repository + folder)) };
+}
+
+it.each(['away', 'wrong'] as const)('deletes no pack while the trees of a kept archive are %s', async (trouble) => {
+  const world = setUp();
+  const { store, repository, check } = world;
+  const { kept, listOwn } = await expireFirst(world);
+  const packs = listFiles(join(repository, 'data'));
+  const end = TROUBLES[trouble](listOwn('data')[1]!);
+  await expect(store.collect()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED', data: { archive: kept.id } });
+  await world.backUp({ changing: 20 });
+  end();
+  expect(listFiles(repository)).toEqual(expect.arrayContaining(packs));
+  expect(await readArchivedFile(store, kept, 'changing')).toHaveLength(100_000);
+  await store.collect();
+  expect(measureFolder(repository)).toBeLessThan(MIB / 2);
+  check();
+});
+
+it('prunes once a damaged archive is given up, also after its snapshot file has returned', async () => {
+  const world = setUp();
+  const { store, repository, check } = world;
+  const { kept, listOwn } = await expireFirst(world);
+  rmSync(listOwn('data')[1]!);
+  const end = TROUBLES.away(listOwn('snapshots')[0]!);
+  await expect(store.collect()).rejects.toMatchObject({ data: { archive: kept.id } });
+  await store.remove(kept.id);
+  await store.collect();
+  expect(measureFolder(repository)).toBeLessThan(50_000);
+  end();
+  await store.remove((await world.backUp({ changing: 20 })).id);
   await store.collect();
   check();
 });
 
-it.each(['snapshots', 'index', 'data'])('prunes after a wrong byte in the folder %s', async (folder) => {
-  const { store, repository, backUp } = setUp();
-  const old = await backUp({ kept: 2 * MIB, changing: MIB });
-  const [path = ''] = listFiles(join(repository, folder));
-  const newest = await backUp({ changing: 10 });
+it.each(['away', 'wrong'] as const)('rebuilds a snapshot and an index that are %s, and prunes', async (trouble) => {
+  const world = setUp();
+  const { store, repository, check } = world;
+  const { kept, listOwn } = await expireFirst(world);
+  for (const folder of ['snapshots', 'index']) TROUBLES[trouble](listOwn(folder)[0]!);
   await store.collect();
-  flipByte(path);
-  await store.remove(old.id);
+  expect(measureFolder(repository)).toBeLessThan(MIB / 2);
+  expect(await readArchivedFile(store, kept, 'changing')).toHaveLength(100_000);
+  check();
+});
+
+it('keeps a pack that reads wrong until its replacement reads right', async () => {
+  const { store, repository, backUp, check } = setUp();
+  const first = await backUp({ photo: 100_000 });
+  const [pack = ''] = listFiles(repository);
+  flipByte(pack);
+  await store.verify(first.id);
+  await backUp({});
+  const end = TROUBLES.wrong(listFiles(repository).find((path) => path !== pack)!);
+  await store.remove(first.id);
+  await expect(store.collect()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+  expect(listFiles(repository)).toContain(pack);
+  end();
   await store.collect();
-  expect(measureFolder(repository)).toBeLessThan(2.1 * MIB);
-  expect(await readArchivedFile(store, newest, 'changing')).toHaveLength(10);
+  expect(listFiles(repository)).not.toContain(pack);
+  check();
 });
 
 it('prunes despite empty records and dead locks, but not while a lock may be alive', async () => {

@@ -194,7 +194,7 @@ describe('an archive with data in restic', { timeout: TIMEOUT_MS }, () => {
     chmodSync(path, 0o600);
     writeFileSync(path, 'spoiled');
     expect(await catchFaultCode(store.collect())).toBe('ARCHIVE_DAMAGED');
-    expect(snapshots()).toBe(1);
+    expect(snapshots()).toBe(2);
     await open(openRepository(), join(world.dir, 'unmounted')).collect();
     // Only the snapshot of the explicitly removed archive may be deleted.
     expect(JSON.stringify(JSON.parse(world.restic('snapshots', '--json')))).toContain(second.payload.restic!.snapshot);

@@ -167,7 +167,8 @@ it.each([
   flipByte(pack);
   await expect(external.verify(payload, 'full')).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
   await (await external.open('sso', signal)).close();
-  expect(existsSync(pack)).toBe(!isRepaired);
+  expect(existsSync(pack)).toBe(true);
+  expect(await external.getRepository('local').health.isDamaged()).toBe(!isRepaired);
 });
 
 it('keeps what is left of a damaged archive if the imported file is damaged too', TIMEOUT, async () => {
@@ -192,7 +193,8 @@ it('does not index the packs that another prune is about to delete', TIMEOUT, as
   const files = openFolderFiles(repository);
   const lock = (await RepositoryKey.open(files)).seal({ time: new Date().toISOString(), exclusive: true });
   await files.write(`locks/${sha256Hex(lock)}`, lock);
-  const indexing = indexLeftoverPacks({ programs, cacheDirectory: null, files }, signal);
+  const packs = (await files.list('data/')).map(({ name }) => name);
+  const indexing = indexLeftoverPacks({ programs, cacheDirectory: null, files }, packs, signal);
   await expect(indexing).rejects.toMatchObject({ code: 'REPOSITORY_LOCKED' });
   expect(await files.list('index/')).toEqual([]);
 });

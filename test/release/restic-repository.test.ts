@@ -24,7 +24,11 @@ import { catchFaultText, readAll } from '../adapters/archive/store-fixture.ts';
 import { fakeRestic, makeWorld, PASSWORD, type ResticWorld } from '../adapters/restic/real-restic.ts';
 
 const signal = new AbortController().signal;
-const none = async (): Promise<ReadonlySet<string>> => new Set();
+const keep =
+  (...locations: object[]) =>
+  async () =>
+    locations.map((location) => ({ location })) as never;
+const none = keep();
 
 let world: ResticWorld;
 afterEach(() => world.dispose());
@@ -432,7 +436,7 @@ describe('an interrupted backup', () => {
     for (let tries = 0; world.restic('list', 'locks', '--no-lock').trim() !== '' && tries < 150; tries++)
       await sleep(200);
     expect(listCleanupRecords().length).toBe(3);
-    await open().collect(async () => new Set([before.restic.snapshot, after.restic.snapshot]));
+    await open().collect(keep(before.restic, after.restic));
     expect(listSnapshotIds().sort()).toEqual([before.restic.snapshot, after.restic.snapshot].sort());
     expect(listCleanupRecords()).toEqual([]);
     expect((await readAll(open().read(after.restic, after.blob))).toString()).toBe('after');
@@ -465,7 +469,7 @@ describe('garbage collection', () => {
     expect(listCleanupRecords()).toEqual([]);
     await repository.markUnreferenced([gone.restic, named.restic]);
     const before = sizeBelow(world.repository);
-    expect(await repository.collect(async () => new Set([named.restic.snapshot]))).toBe(1);
+    expect(await repository.collect(keep(named.restic))).toBe(1);
     expect(listSnapshotIds()).toEqual([named.restic.snapshot]);
     expect(before - sizeBelow(world.repository)).toBeGreaterThan(3_000_000);
     expect(listCleanupRecords()).toEqual([]);

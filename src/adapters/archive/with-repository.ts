@@ -5,7 +5,14 @@ import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.t
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore, CollectedBlobs } from '../../ports/archive-store.ts';
-import type { OnBytes, SnapshotCheck, SnapshotReader, VerificationDepth } from '../../ports/blob-repository.ts';
+import type {
+  KeptSnapshot,
+  OnBytes,
+  SnapshotCheck,
+  SnapshotReader,
+  SnapshotReference,
+  VerificationDepth,
+} from '../../ports/blob-repository.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
 import { listArchivePayloads, removeOne } from './store-rules.ts';
 
@@ -16,8 +23,15 @@ interface RepositoryBlob {
   readonly places: readonly ResticLocation[];
 }
 
-/** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
-export function withRepository(store: ArchiveStore, repository: SnapshotReader | null): ArchiveStore {
+/**
+ * If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. `holdsElsewhere` asks
+ * the store's other repositories for a snapshot.
+ */
+export function withRepository(
+  store: ArchiveStore,
+  repository: SnapshotReader | null,
+  holdsElsewhere = async (location: ResticLocation): Promise<boolean> => Boolean(await store.trees?.locate(location)),
+): ArchiveStore {
   const isOwn = ({ restic }: PayloadRecord): boolean =>
     restic !== undefined && (repository?.mayHold(restic) ?? restic.node === undefined);
   const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
@@ -162,21 +176,20 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
     await repository?.markUnreferenced(places);
   };
 
-  async function listReferenced(): Promise<ReadonlySet<string>> {
-    const snapshots = new Set<string>();
+  async function listReferenced(): Promise<readonly KeptSnapshot[]> {
+    const snapshots: KeptSnapshot[] = [];
     for (const listed of await store.list()) {
-      // The snapshots of a damaged manifest stay, like those of a lost one, because no removal has marked them.
-      if (listed.kind === 'damaged' && listed.code === 'ARCHIVE_DAMAGED') continue;
       if (listed.kind === 'damaged')
         throw new Fault(
           'ARCHIVE_DAMAGED',
           `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
           { data: { archive: listed.id } },
         );
-      const parsed = await loadManifest(listed.id);
-      // All snapshots count, because the folder of `archives.restic` holds those of two layouts.
-      if (parsed.kind === 'archive')
-        for (const { restic } of parsed.manifest.payloads) if (restic) snapshots.add(restic.snapshot);
+      for (const reference of listSnapshotReferences(listed.id, await loadManifest(listed.id))) {
+        const { payload, location } = reference;
+        const isElsewhere = async () => (await store.hasBlob(payload.blob.digest)) || (await holdsElsewhere(location));
+        snapshots.push({ ...reference, isElsewhere });
+      }
     }
     return snapshots;
   }
@@ -219,6 +232,14 @@ export function withRepository(store: ArchiveStore, repository: SnapshotReader |
 }
 
 type ParsedManifest = ReturnType<typeof readManifest>;
+
+export function listSnapshotReferences(archive: string, parsed: ParsedManifest | null): readonly SnapshotReference[] {
+  if (parsed?.kind !== 'archive') return [];
+  const { stack, madeAtMs, payloads } = parsed.manifest;
+  return payloads.flatMap((payload) =>
+    payload.restic ? { archive, stack, madeAtMs, payload, location: payload.restic } : [],
+  );
+}
 
 function addRepositoryBlobs(index: Map<string, RepositoryBlob>, payloads: readonly PayloadRecord[]): void {
   for (const { format, blob, restic } of payloads) {

@@ -166,7 +166,7 @@ export class ExternalRepository extends RepositoryDriver implements BlobReposito
     await this.records.adopt(this.#idDirectory);
     return this.#options.isFolder
       ? 0
-      : await pruneRepository(this, { listReferenced, onDeferred, freeBytes: async () => null });
+      : await pruneRepository(this, { listReferenced, mayHold: this.mayHold, onDeferred, freeBytes: async () => null });
   }
 
   // --- internals

@@ -11,8 +11,6 @@ import type { Restic, ResticSnapshot } from './restic.ts';
 
 /** A backup can wait this long for a prune, because it has stopped no service yet. */
 const SHARE_TIMEOUT_MS = 6 * 3600_000;
-/** A repair gives up sooner, because it runs again later. */
-export const REPAIR_LOCK_TIMEOUT_MS = 60_000;
 const POLL_MS = 200;
 
 export interface DriverSession {
@@ -54,15 +52,6 @@ export abstract class RepositoryDriver<Session extends DriverSession = DriverSes
     if (lock === null) return false;
     await work().finally(() => lock.release());
     return true;
-  }
-
-  /** Like `holdAlone`, for work that needs one session of restic. */
-  useAlone(
-    waitMs: number,
-    signal: AbortSignal | undefined,
-    work: (session: Session) => Promise<void>,
-  ): Promise<boolean> {
-    return this.holdAlone(waitMs, signal, () => this.runAlone(signal, work));
   }
 
   /** Removes snapshots, and checks that they are gone, because restic also succeeds if it could not delete them. */

@@ -329,16 +329,6 @@ export class Restic {
     this.#assertSuccess(result, 'cannot repair restic packs');
   }
 
-  /** Replaces the snapshots by new ones, which leave out the data that is lost. */
-  async repairSnapshots(snapshots: readonly string[], signal: AbortSignal): Promise<void> {
-    for (let offset = 0; offset < snapshots.length; offset += SNAPSHOTS_PER_CALL) {
-      const ids = snapshots.slice(offset, offset + SNAPSHOTS_PER_CALL).map(requireSnapshotId);
-      const args = ['repair', 'snapshots', '--quiet', '--forget', ...ids];
-      const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS });
-      this.#assertSuccess(result, 'cannot read the damaged restic snapshots');
-    }
-  }
-
   async forget(snapshots: readonly string[], signal: AbortSignal): Promise<void> {
     for (let offset = 0; offset < snapshots.length; offset += SNAPSHOTS_PER_CALL) {
       const ids = snapshots.slice(offset, offset + SNAPSHOTS_PER_CALL).map(requireSnapshotId);

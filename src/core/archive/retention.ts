@@ -117,10 +117,13 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
   const addReason = (id: string, reason: string) => reasons.get(id)?.push(reason);
 
   const counted = archives.filter((archive) => archive.purpose === 'backup' && archive.isDamaged !== true);
-  // A damaged archive may be the only copy of some data, and remounting a disk may make it readable again.
-  for (const archive of archives)
-    if (archive.isDamaged === true)
+  // A damaged archive may become readable again, so it stays for as long as an intact one would in its place.
+  const intact = archives.filter(({ isDamaged }) => isDamaged !== true);
+  for (const archive of archives.filter(({ isDamaged }) => isDamaged)) {
+    const ifIntact = decideRetention({ ...input, archives: [...intact, { ...archive, isDamaged: false }] });
+    if (ifIntact.some(({ id, isKept }) => id === archive.id && isKept))
       addReason(archive.id, 'DAMAGED, does not count toward `keep`; delete it with `windlass backups remove`');
+  }
   for (const [id, reason] of applyPolicy(keep, counted)) addReason(id, reason);
   for (const { keep: formerKeep, endedAtMs, untilMs } of input.former ?? []) {
     const existing = untilMs > earliestNowMs ? counted.filter((archive) => getOrderMs(archive) < endedAtMs) : [];

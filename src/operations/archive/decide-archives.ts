@@ -45,7 +45,7 @@ export async function decideArchives(
 ): Promise<readonly RetentionDecision[]> {
   const { state } = deps;
   const candidates: RetentionCandidate[] = [];
-  const backups: (Manifest & { readonly id: string })[] = [];
+  const backups: (Manifest & { readonly id: string; readonly isDamaged: boolean })[] = [];
   const foreign: RetentionDecision[] = [];
   const spare = (id: string, signer: string): void =>
     void foreign.push({ id, isKept: true, why: [`signed by ${signer}, does not count toward \`keep\``] });
@@ -63,8 +63,8 @@ export async function decideArchives(
       const isDamaged = findDamage(state, id, replica) !== null;
       const [verifiedAtMs, readAtMs] = [state.archive.drilledAtMs.get(id), state.archive.verifiedAtMs.get(id)];
       candidates.push({ id, madeAtMs, orderMs, purpose, verifiedAtMs, readAtMs, isDamaged });
-      if (read.kind === 'archive' && purpose === 'backup' && !isDamaged)
-        backups.push({ id, ...read.manifest, ...markOrder(archive) });
+      if (read.kind === 'archive' && purpose === 'backup')
+        backups.push({ id, isDamaged, ...read.manifest, ...markOrder(archive) });
     } catch (error) {
       const { code } = asFault(error, 'ARCHIVE_FAILED');
       if (code === 'ARCHIVE_UNTRUSTED') spare(id, 'a key that this controller does not trust');
@@ -72,13 +72,15 @@ export async function decideArchives(
       else if (code !== 'ARCHIVE_MISSING') throw error;
     }
   }
-  const losses = rules.keep === null ? new Map<string, string>() : findLastBeforeLoss(backups);
   const proofs = listDumpProofs(state, backups[0]?.stack ?? '');
-  const lastGood = rules.keep === null ? null : findLastGoodArchives(backups, proofs);
+  // Damage may pass or last, so the archives that matter in either case stay.
+  const outcomes = rules.keep === null ? [] : [backups, backups.filter(({ isDamaged }) => !isDamaged)];
+  const losses = new Map(outcomes.flatMap((readable) => [...findLastBeforeLoss(readable)]));
+  const lastGood = new Map(outcomes.flatMap((readable) => [...findLastGoodArchives(readable, proofs)]));
   const archives = candidates.map((candidate) => ({
     ...candidate,
     loss: losses.get(candidate.id),
-    lastGoodOf: lastGood?.get(candidate.id),
+    lastGoodOf: lastGood.get(candidate.id),
   }));
   return [...decideRetention({ ...rules, archives, otherTimesMs: readOtherTimes(deps) }), ...foreign];
 }

@@ -39,6 +39,13 @@ describe('retention', () => {
     expect(why).toEqual([expect.stringMatching(/^DAMAGED/)]);
   });
 
+  it('expires a damaged archive once intact ones have taken its place', () => {
+    const damage = (...places: number[]) =>
+      days(3).map((archive, place) => ({ ...archive, isDamaged: places.includes(place) }));
+    expect(kept(damage(2), { last: 2 })).toEqual(['2026-12-01', '2026-11-30']);
+    expect(kept(damage(0, 1, 2), { last: 1 })).toHaveLength(3);
+  });
+
   it('keeps the newest of each day', () => {
     const archives = [
       createArchive('2026-11-30T01:00'),

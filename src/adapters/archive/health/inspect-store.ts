@@ -1,16 +1,21 @@
 // Finds the archives that a store cannot return, from its listings and from the damage that reads have found.
+
 import { listManifestBlobs, type ParsedArchive } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
+import { ignoreFault } from '../../../core/fault.ts';
+import type { SnapshotReference } from '../../../ports/blob-repository.ts';
 import type { ArchiveDamage, StoreInspection } from '../../../ports/store-health.ts';
 import { judgeSnapshots } from '../../restic/health/judge-snapshots.ts';
+import { rebuildSnapshots } from '../../restic/health/rebuild-snapshots.ts';
 import { listSizes } from '../../restic/health/stored-file.ts';
 import type { NodeRepository } from '../../restic/in-store/node-repository.ts';
+import { listSnapshotReferences } from '../with-repository.ts';
 import { checkManifest, readContents, type StoreParts } from './store-parts.ts';
 
 interface Holdings {
   readonly blobSizes: ReadonlyMap<string, number>;
   /** Whether each snapshot is whole, by the URL of the repository and then by the ID of the snapshot. */
-  readonly snapshots: ReadonlyMap<string, ReadonlyMap<string, boolean>>;
+  readonly snapshots: ReadonlyMap<string, Map<string, boolean>>;
 }
 
 export async function inspectStore(parts: StoreParts, signal: AbortSignal): Promise<StoreInspection> {
@@ -19,12 +24,9 @@ export async function inspectStore(parts: StoreParts, signal: AbortSignal): Prom
   const { archives, repositories } = await readContents(parts, signal);
   const names = new Set((await parts.manifests.list('')).map(({ name }) => name));
   for (const id of archives.keys()) if (!names.has(`${id}.sig`)) await checkManifest(parts, id);
-  const snapshots = new Map<string, ReadonlyMap<string, boolean>>();
-  const unreported = new Map<NodeRepository, readonly string[]>();
-  for (const { repository, locations } of repositories) {
-    snapshots.set(repository.url, await judgeSnapshots(repository, locations, signal));
-    unreported.set(repository, (await repository.health.readRecord()).unreported);
-  }
+  const snapshots = new Map<string, Map<string, boolean>>();
+  for (const { repository, locations } of repositories)
+    snapshots.set(repository.url, new Map(await judgeSnapshots(repository, locations, signal)));
   const holdings = { blobSizes: await listSizes(parts.blobs, ''), snapshots };
 
   const unknown = [...archives.keys()].filter((id) => !expected.has(id));
@@ -32,6 +34,21 @@ export async function inspectStore(parts: StoreParts, signal: AbortSignal): Prom
   // An archive that has been pruned meanwhile has rightly lost its data. This listing also throws if the store is gone.
   const listed = new Set((await store.list()).map(({ id }) => id));
   for (const id of unknown) if (!listed.has(id)) memory.markExpected(id, false);
+
+  const vanished = [...memory.listExpected()].filter((id) => expected.has(id) && !listed.has(id));
+  const references = [...listed].flatMap((id) => listSnapshotReferences(id, archives.get(id) ?? null));
+  const knowsAllArchives = vanished.length === 0 && listed.values().every((id) => archives.get(id));
+  const unreported = new Map<NodeRepository, readonly string[]>();
+  for (const { repository } of repositories) {
+    const { health, isExternal } = repository;
+    // A store that takes no writes must still be judged.
+    const hasAllSnapshots = await rebuildLostSnapshots(parts, holdings, repository, references, signal).catch(
+      ignoreFault,
+    );
+    if (hasAllSnapshots && knowsAllArchives && !isExternal)
+      await health.discardDamaged('snapshots/').catch(ignoreFault);
+    unreported.set(repository, (await health.readRecord()).unreported);
+  }
 
   const damaged: ArchiveDamage[] = [];
   for (const [id, parsed] of archives) {
@@ -48,12 +65,32 @@ export async function inspectStore(parts: StoreParts, signal: AbortSignal): Prom
   return {
     listed,
     damaged,
-    vanished: [...memory.listExpected()].filter((id) => expected.has(id) && !listed.has(id)),
+    vanished,
     newFiles: [...unreported].flatMap(([{ url }, paths]) => paths.map((path) => url + path)),
     async acknowledge() {
       for (const [{ health }, paths] of unreported) await health.markReported(paths);
     },
   };
+}
+
+/** Adds the rebuilt snapshots to `holdings`, and returns whether the repository now has all that belong in it. */
+async function rebuildLostSnapshots(
+  parts: StoreParts,
+  { blobSizes, snapshots }: Holdings,
+  repository: NodeRepository,
+  references: readonly SnapshotReference[],
+  signal: AbortSignal,
+): Promise<boolean> {
+  const lost = references.filter(({ location, payload }) => {
+    if (blobSizes.has(payload.blob.digest) || parts.isOutOfReach(location)) return false;
+    const urls = parts.findRepositories(location).map(({ url }) => url);
+    return urls.includes(repository.url) && !urls.some((url) => snapshots.get(url)?.has(location.snapshot));
+  });
+  if (lost.length === 0) return true;
+  const lock = await repository.share(signal);
+  const rebuilt = await rebuildSnapshots(repository, lost, signal).finally(() => lock.release());
+  for (const { location } of rebuilt) snapshots.get(repository.url)?.set(location.snapshot, true);
+  return rebuilt.length === lost.length;
 }
 
 function listLostDigests(parts: StoreParts, { blobSizes, snapshots }: Holdings, parsed: ParsedArchive): string[] {

@@ -8,7 +8,7 @@ import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { toFilePath } from '../repository-files.ts';
 import type { RepositoryKey } from '../repository-key.ts';
 import { type IndexedPack, readIndex } from './read-index.ts';
-import { listSizes } from './stored-file.ts';
+import { listSizes, readStoredFile } from './stored-file.ts';
 
 const CONCURRENT_READS = 3;
 const MAX_ATTEMPTS = 3;
@@ -30,17 +30,21 @@ export interface IndexComparison {
   readonly unindexedPacks: readonly string[];
 }
 
-/** `cachePath` is a local file for the summaries of the index files. */
+/** `cachePath` is a local file for the summaries of the index files. The index files in `damaged` are read again. */
 export async function compareIndex(
   files: RepositoryFiles,
   key: RepositoryKey,
   cachePath: string,
+  damaged: readonly string[],
   signal: AbortSignal,
 ): Promise<IndexComparison> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     // The index is listed first, because restic writes a pack before the index file that names it.
     const indexes = await listSizes(files, 'index/');
     const summaries = await summarizeIndexes(files, key, indexes, cachePath, signal);
+    for (const id of indexes.keys())
+      if (damaged.includes(`index/${id}`) && (await readStoredFile(files, `index/${id}`)) === 'damaged')
+        summaries.delete(id);
     const packs = await listSizes(files, 'data/');
     const expected = new Map([...summaries.values()].flatMap((summary) => Object.entries(summary.packs)));
     const doubtfulPacks = [...expected]
@@ -65,7 +69,7 @@ async function summarizeIndexes(
   sizes: ReadonlyMap<string, number>,
   cachePath: string,
   signal: AbortSignal,
-): Promise<ReadonlyMap<string, IndexSummary>> {
+): Promise<Map<string, IndexSummary>> {
   const before = await readFile(cachePath, 'utf8').catch(() => '');
   const cached = (parseJsonMap(before) ?? {}) as Readonly<Record<string, IndexSummary>>;
   const summaries = new Map(Object.entries(cached).filter(([id]) => sizes.has(id)));

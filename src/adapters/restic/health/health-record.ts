@@ -15,7 +15,7 @@ export interface HealthRecord {
   readonly damaged: readonly string[];
   /** The paths of the lost or damaged files, repaired or not, whose archives have not been looked for yet. */
   readonly unreported: readonly string[];
-  /** The IDs of the packs that no index lists, and that restic has failed to add to one. */
+  /** The IDs of the packs that no index lists, because they read wrong. */
   readonly strayPacks: readonly string[];
   /** The root trees of the snapshots that lacked data at the last inspection. */
   readonly brokenTrees: readonly string[];

@@ -20,10 +20,10 @@ export async function judgeSnapshots(
   const lock = await repository.share(signal);
   try {
     // A check has just listed the packs to mend the repository, and that takes many requests over SFTP.
-    const { damaged } = await health.examine(key, signal, withCache(repository.options.files));
+    await health.examine(key, signal, withCache(repository.options.files));
     const trees = new Map<string, string>();
     for (const { id, original, tree } of await repository.listSnapshots(signal))
-      if (!damaged.includes(`snapshots/${id}`)) trees.set(id, tree).set(original, tree);
+      trees.set(id, tree).set(original, tree);
     const listed = locations.filter(({ snapshot, tree }) => trees.get(snapshot) === tree);
     const roots = listed.map(({ tree }) => tree);
     const broken = await health.selectBroken(key, roots, signal);

@@ -16,7 +16,7 @@ export async function refillSnapshot(
   const { options, health } = repository;
   const lock = await repository.shareForWriting(signal, source.files);
   try {
-    if ((await health.readRecord()).damaged.length > 0)
+    if ((await health.listDamaged('data/')).length > 0)
       throw new Fault('REPOSITORY_LOCKED', `cannot repair ${repository.url}: it is in use, or nothing may be deleted`);
     // If the snapshot is still unreadable afterwards, it has other damage, which must be looked for.
     await health.markBroken(new Set());

@@ -12,7 +12,7 @@ import { findBrokenTrees } from './broken-trees.ts';
 import { compareIndex } from './compare-index.ts';
 import { type HealthRecord, readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { restoreFromSpares, storeSpares } from './spare-files.ts';
-import { listSizes, readStoredFile } from './stored-file.ts';
+import { listSizes, readStoredFile, toFileId } from './stored-file.ts';
 
 export interface Examination {
   /** The paths of the files that are lost or damaged, and on which restic would still rely. */
@@ -50,7 +50,7 @@ export class RepositoryHealth {
     if ((await opening.catch(ignoreCodes('ARCHIVE_DAMAGED'))) || !this.#hasSpares) return await opening;
     const restored = await restoreFromSpares(this.#files);
     if (restored.length === 0) return await opening;
-    await updateHealthRecord(this.#records, ({ unreported }) => ({ unreported: unite(unreported, restored) }));
+    await this.markUnreported(restored);
     return await open();
   }
 
@@ -81,7 +81,13 @@ export class RepositoryHealth {
   async examine(key: RepositoryKey, signal: AbortSignal, files = this.#files): Promise<Examination> {
     const before = await this.readRecord();
     const cachePath = await this.#records.preparePath('index-summaries.json');
-    const { doubtfulPacks, doubtfulIndexes, unindexedPacks } = await compareIndex(files, key, cachePath, signal);
+    const { doubtfulPacks, doubtfulIndexes, unindexedPacks } = await compareIndex(
+      files,
+      key,
+      cachePath,
+      before.damaged,
+      signal,
+    );
     const damaged: string[] = [];
     const confirm = async (paths: readonly string[]): Promise<void> => {
       for (const path of paths) {
@@ -90,10 +96,12 @@ export class RepositoryHealth {
         if (found === 'damaged' || (found === 'missing' && doubtfulPacks.includes(path))) damaged.push(path);
       }
     };
-    await confirm(unite(before.damaged, doubtfulPacks, doubtfulIndexes));
+    // An index file that was away may list a pack that has been set aside meanwhile.
+    const relisted = subtract(before.strayPacks, unindexedPacks).map(toPackPath);
+    await confirm(unite(before.damaged, doubtfulPacks, doubtfulIndexes, relisted));
     const isSuspected = await this.#isSuspected();
     if (isSuspected && subtract(damaged, before.damaged).length === 0)
-      await confirm(subtract([...(await this.listFiles()).keys()], damaged));
+      await confirm(subtract([...(await this.listFiles()).keys()], [...damaged, ...before.strayPacks.map(toPackPath)]));
     // A disk that has been unmounted meanwhile looks as if it had lost every file.
     if (damaged.length + before.damaged.length > 0 && (await this.#files.getSize('config')) === null)
       throw new Fault('ARCHIVE_UNREACHABLE', `${this.#files.url} disappeared while it was being checked`);
@@ -118,8 +126,10 @@ export class RepositoryHealth {
   /** Reads one file, and records it if it is damaged. That needs no lock, because a pruned file is not damaged. */
   async checkFile(path: string): Promise<void> {
     if ((await readStoredFile(this.#files, path)) !== 'damaged') return;
-    await updateHealthRecord(this.#records, ({ damaged, unreported }) =>
-      damaged.includes(path) ? {} : { damaged: [...damaged, path], unreported: unite(unreported, [path]) },
+    await updateHealthRecord(this.#records, ({ damaged, unreported, strayPacks }) =>
+      damaged.includes(path) || strayPacks.includes(toFileId(path))
+        ? {}
+        : { damaged: [...damaged, path], unreported: unite(unreported, [path]) },
     );
   }
 
@@ -127,8 +137,8 @@ export class RepositoryHealth {
   async selectBroken(key: RepositoryKey, roots: readonly string[], signal: AbortSignal): Promise<ReadonlySet<string>> {
     const { files, cacheDirectory } = this.#options;
     const { damaged } = await this.readRecord();
-    // restic reads nothing while one of the index files is damaged.
-    if (damaged.some((path) => path.startsWith('index/'))) return new Set(roots);
+    // restic reads nothing while one of the index files is damaged, and only a store hides such a file from it.
+    if (!this.#hasSpares && damaged.some((path) => path.startsWith('index/'))) return new Set(roots);
     const cache = cacheDirectory === null ? null : openFolderFiles(join(cacheDirectory, await key.readId(), '/'));
     const source = { files, cache, key, damaged: new Set(damaged), signal };
     const { broken, doubtful } = await findBrokenTrees(source, roots);
@@ -150,14 +160,45 @@ export class RepositoryHealth {
     await updateHealthRecord(this.#records, ({ unreported }) => ({ unreported: subtract(unreported, paths) }));
   }
 
+  async markUnreported(paths: readonly string[]): Promise<void> {
+    await updateHealthRecord(this.#records, ({ unreported }) => ({ unreported: unite(unreported, paths) }));
+  }
+
   async markStray(packs: readonly string[]): Promise<void> {
-    await updateHealthRecord(this.#records, ({ strayPacks }) => ({ strayPacks: unite(strayPacks, packs) }));
+    await updateHealthRecord(this.#records, ({ strayPacks, damaged }) => ({
+      strayPacks: unite(strayPacks, packs),
+      damaged: subtract(damaged, packs.map(toPackPath)),
+    }));
+  }
+
+  /** Reads the packs that are set aside, so that the next repair indexes those that read right again. */
+  async retryStrayPacks(signal: AbortSignal): Promise<void> {
+    for (const id of (await this.readRecord()).strayPacks) {
+      signal.throwIfAborted();
+      if (typeof (await readStoredFile(this.#files, toPackPath(id))) === 'string') continue;
+      await updateHealthRecord(this.#records, ({ strayPacks }) => ({ strayPacks: subtract(strayPacks, [id]) }));
+    }
+  }
+
+  /** Returns the paths of the files in the folder that are known to be lost or damaged. */
+  async listDamaged(folder: 'data/' | 'index/' | 'snapshots/'): Promise<readonly string[]> {
+    return (await this.readRecord()).damaged.filter((path) => path.startsWith(folder));
+  }
+
+  /** Deletes the folder's damaged files. The caller has seen that their content is stored again, or is not needed. */
+  async discardDamaged(folder: 'index/' | 'snapshots/'): Promise<void> {
+    for (const path of await this.listDamaged(folder)) {
+      if ((await readStoredFile(this.#files, path)) === 'damaged') await this.#files.remove(path);
+      await updateHealthRecord(this.#records, ({ damaged }) => ({ damaged: subtract(damaged, [path]) }));
+    }
   }
 
   async #isSuspected(): Promise<boolean> {
     return (await this.#records.read('flag', 'damaged')) !== null;
   }
 }
+
+export const toPackPath = (id: string): string => toFilePath('data/', id);
 
 const unite = (...lists: readonly (readonly string[])[]): readonly string[] => [...new Set(lists.flat())];
 

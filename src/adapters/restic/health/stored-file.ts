@@ -1,6 +1,6 @@
 // Judges one file of a restic repository by its name, which ends in the SHA-256 of its content.
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
-import { ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
 import { ID, MAX_FILE_BYTES } from '../repository-files.ts';
@@ -21,6 +21,13 @@ export async function readStoredFile(
     ignoreCodes('ARCHIVE_DAMAGED')(error);
     return 'damaged';
   }
+}
+
+export async function writeAndReadBack(files: RepositoryFiles, path: string, bytes: Uint8Array): Promise<void> {
+  await files.write(path, bytes);
+  const found = await readStoredFile(files, path);
+  if (typeof found === 'string')
+    throw new Fault('ARCHIVE_DAMAGED', `${files.url}${path} is ${found} right after it was written`);
 }
 
 /** Returns the size of each of restic's files in the folder, by ID. */

@@ -5,9 +5,9 @@ import type { BlobRef } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { CopiedSnapshots, SnapshotBlob, SnapshotReader } from '../../../ports/blob-repository.ts';
+import { hideSnapshots } from '../health/refill-snapshot.ts';
 import { type PruneInput, pruneRepository } from '../prune/prune-repository.ts';
 import { readSnapshot } from '../read-snapshot.ts';
-import { REPAIR_LOCK_TIMEOUT_MS } from '../repository-driver.ts';
 import type { ResticSource } from '../restic.ts';
 import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { isSnapshotAt, NodeRepository } from './node-repository.ts';
@@ -44,7 +44,7 @@ export class CopiedTars implements SnapshotReader {
 
   async *read(location: ResticLocation, blob: BlobRef, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const { repository } = this;
-    const lock = await repository.share(signal);
+    const lock = await repository.shareForReading(location, signal);
     let session: StoreSession | undefined;
     try {
       const id = await repository.find(location, signal);
@@ -63,7 +63,7 @@ export class CopiedTars implements SnapshotReader {
   }
 
   /**
-   * Copies the wanted snapshots from `source`, which must have them. With `repair`, it reads them back and replaces the
+   * Copies the wanted snapshots from `source`, which must have them. With `repair`, it reads them back and refills the
    * damaged ones. The result leaves out those that are still damaged, so that the caller stores their tars whole.
    */
   async copyFrom(
@@ -77,12 +77,9 @@ export class CopiedTars implements SnapshotReader {
     const unreadable = wanted.filter(({ blob }) => !first?.digests.has(blob.digest));
     if (unreadable.length === 0) return first;
     first?.release();
-    // A damaged snapshot is replaced only if the source's is intact, because part of it may still be readable.
-    await this.#dropDamaged(await selectIntact(source, unreadable, signal), signal).catch(
-      ignoreCodes('ARCHIVE_DAMAGED'),
-    );
+    const refilledBytes = await this.#refill(source, unreadable, signal).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     const second = await attempt();
-    return second && { ...second, sizeBytes: second.sizeBytes + (first?.sizeBytes ?? 0) };
+    return second && { ...second, sizeBytes: second.sizeBytes + (first?.sizeBytes ?? 0) + (refilledBytes ?? 0) };
   }
 
   async markReferenced(locations: readonly ResticLocation[]): Promise<void> {
@@ -97,7 +94,12 @@ export class CopiedTars implements SnapshotReader {
   async collect(listReferenced: PruneInput['listReferenced'], onDeferred?: PruneInput['onDeferred']): Promise<number> {
     const { records } = this.repository;
     await records.adopt(records.directory);
-    return await pruneRepository(this.repository, { listReferenced, freeBytes: this.#freeBytes, onDeferred });
+    return await pruneRepository(this.repository, {
+      listReferenced,
+      mayHold: this.mayHold,
+      freeBytes: this.#freeBytes,
+      onDeferred,
+    });
   }
 
   /** A snapshot counts as stored only if the repository lists it afterwards. */
@@ -127,18 +129,14 @@ export class CopiedTars implements SnapshotReader {
     }
   }
 
-  async #dropDamaged(damaged: readonly SnapshotBlob[], signal: AbortSignal): Promise<void> {
-    const { repository } = this;
-    if (damaged.length === 0 || (await this.isAbsent())) return;
-    await repository.health.suspect();
-    await repository.useAlone(REPAIR_LOCK_TIMEOUT_MS, signal, async (session) => {
-      await repository.mend(session);
-      // The damaged snapshots are forgotten, because restic skips a snapshot that it has copied before.
-      const ids = (await repository.listSnapshots(signal))
-        .filter((copy) => damaged.some(({ location }) => isSnapshotAt(copy, location)))
-        .map(({ id }) => id);
-      await repository.forget(session, ids);
-    });
+  /** Sends the data that the snapshots have lost, and returns how many bytes that was. */
+  async #refill(source: CopySource, damaged: readonly SnapshotBlob[], signal: AbortSignal): Promise<number> {
+    const { options, health } = this.repository;
+    const ids = damaged.map(({ location }) => location.snapshot);
+    await health.suspect();
+    const lock = await this.repository.shareForWriting(signal);
+    const view = { ...options, files: hideSnapshots(options.files) };
+    return await StoreSession.use(view, signal, (session) => send(session, source, ids)).finally(() => lock.release());
   }
 }
 

@@ -2,13 +2,14 @@
 // `archives.restic`. Windlass can therefore also read those files itself, and clean up after a crash.
 
 import type { ResticLocation } from '../../../core/archive/payload.ts';
-import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import type { ListingFreshness } from '../../../ports/file-cache.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
 import { withCache, withPackListing } from '../cached-files.ts';
-import { type Examination, RepositoryHealth } from '../health/repository-health.ts';
-import { repairRepository } from '../repair-repository.ts';
+import { type Examination, RepositoryHealth, toPackPath } from '../health/repository-health.ts';
+import { type RunOnView, setAsidePacks } from '../health/set-aside-packs.ts';
+import { listSizes } from '../health/stored-file.ts';
 import { RepositoryDriver } from '../repository-driver.ts';
 import { ID, TEMP_FOLDER } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
@@ -44,14 +45,14 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
   readonly health: RepositoryHealth;
   readonly #files: RepositoryFiles;
   readonly #createOther: NodeOptions['create'];
-  readonly #isExternal: boolean;
+  readonly isExternal: boolean;
 
   constructor({ directory, create, isExternal, ...options }: NodeOptions) {
     super(options.files.url, directory);
-    this.#isExternal = isExternal;
+    this.isExternal = isExternal;
     this.#createOther = create;
     this.#files = options.files;
-    this.options = { ...options, files: this.#recordLocks('shared-lock') };
+    this.options = { ...options, files: this.#recordLocks('shared-lock', this.#hideDamaged()) };
     this.health = new RepositoryHealth(options, this.records, !isExternal);
   }
 
@@ -69,11 +70,21 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
       return null;
     });
     if (own?.tree === location.tree) return own.id;
-    return (await key.listSnapshots(signal)).find((snapshot) => isSnapshotAt(snapshot, location))?.id ?? null;
+    return (await this.listSnapshots(signal, key)).find((snapshot) => isSnapshotAt(snapshot, location))?.id ?? null;
   }
 
-  async listSnapshots(signal?: AbortSignal): Promise<readonly ResticSnapshot[]> {
-    return await (await RepositoryKey.open(this.#files)).listSnapshots(signal);
+  /** Leaves out the snapshots whose files read wrong. */
+  async listSnapshots(signal?: AbortSignal, key?: RepositoryKey): Promise<readonly ResticSnapshot[]> {
+    const damaged = await this.health.listDamaged('snapshots/');
+    const snapshots = await (key ?? (await RepositoryKey.open(this.#files))).listSnapshots(signal);
+    return snapshots.filter(({ id }) => !damaged.includes(`snapshots/${id}`));
+  }
+
+  /** Takes the shared lock for a reader. If the snapshot has lacked data, it first looks whether that data is back. */
+  async shareForReading({ tree }: ResticLocation, signal = new AbortController().signal): Promise<HeldLock> {
+    if ((await this.health.readRecord()).brokenTrees.includes(tree))
+      await this.tend(signal, 'fresh').catch(ignoreFault);
+    return await this.share(signal);
   }
 
   /**
@@ -116,25 +127,47 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     const key = await this.health.openKey();
     if (key === null) return;
     await removeDeadLocks(this.options.files, this.records, 'exclusive');
+    await this.health.retryStrayPacks(signal);
     await this.#tend(key, withPackListing(this.#files, freshness), signal);
   }
 
   /**
-   * Adds the packs that exist to the index and takes lost and damaged ones out of it, because restic reuses exactly the
-   * data that its index lists. `session` must come from `useAlone`.
+   * Adds the intact packs to the index and takes lost and damaged ones out of it, because restic reuses exactly the
+   * data that its index lists. It deletes no pack. The caller must be inside `holdAlone`.
    */
-  async mend(session: StoreSession): Promise<void> {
+  async mend(signal: AbortSignal, run: RunOnView = (work, view) => this.runAlone(signal, work, view)): Promise<void> {
     const { health, options, records } = this;
-    const { signal } = session;
     const key = await RepositoryKey.open(this.#files);
     const runs = await this.#listUnindexedRuns();
-    const work = await this.#chooseRepair(await health.examine(key, signal), signal);
+    let found = await health.examine(key, signal);
+    // Only an examination that knows of a damaged index file counts its packs as unindexed.
+    if (found.damaged.some((path) => path.startsWith('index/'))) found = await health.examine(key, signal);
+    const work = await this.#chooseRepair(found, signal);
     if (work !== null) {
-      if (work.length > 0) await repairRepository(session, options, work, await records.preparePath('damaged-packs'));
-      else await indexLeftoverPacks(options, signal);
+      await this.#removeOwnLocks('exclusive-lock');
+      await indexLeftoverPacks(options, found.unindexedPacks, signal);
       await health.markStray((await health.examine(key, signal)).unindexedPacks);
+      if (work.length > 0) await this.#setAsideDamage(key, run, signal);
     }
-    for (const run of runs) await records.put('indexed', run);
+    for (const id of runs) await records.put('indexed', id);
+  }
+
+  async #setAsideDamage(key: RepositoryKey, run: RunOnView, signal: AbortSignal): Promise<void> {
+    const { health, records } = this;
+    const stray = (await health.readRecord()).strayPacks.map(toPackPath);
+    // If intact index files list every pack, they have all that a damaged one could say.
+    if (stray.length === 0) await health.discardDamaged('index/');
+    const packs = await health.listDamaged('data/');
+    if (packs.length === 0) return;
+    if ((await records.read('flag', 'older-packs')) === null)
+      await records.put(
+        'flag',
+        'older-packs',
+        [...(await listSizes(withCache(this.#files), 'data/')).keys()].join('\n'),
+      );
+    const unusable = [...stray, ...(await health.listDamaged('index/'))];
+    await setAsidePacks(run, packs, unusable, await records.preparePath('damaged-packs'));
+    await health.markStray((await health.examine(key, signal)).unindexedPacks);
   }
 
   /** Throws ARCHIVE_DAMAGED if the snapshot needs data that is known to be lost. The caller holds the shared lock. */
@@ -142,7 +175,7 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     const [damaged] = (await this.health.readRecord()).damaged;
     if (damaged === undefined) return;
     if ((await this.health.selectBroken(await RepositoryKey.open(this.#files), [tree], signal)).size === 0) return;
-    const cure = this.#isExternal
+    const cure = this.isExternal
       ? 'run `restic check --read-data` there, and make the repairs that it names'
       : 'run `windlass backups check` with credentials that may delete, while no backup is running';
     const message = `the snapshot needs data that ${this.url} has lost, such as ${damaged}`;
@@ -157,7 +190,7 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     if (work === null) return;
     // Unindexed packs are not worth a wait, because they usually belong to a backup that is running.
     const waitMs = work.length > 0 ? REPAIR_WAIT_MS : 0;
-    if (!(await this.useAlone(waitMs, signal, (session) => this.mend(session))) && work.length > 0)
+    if (!(await this.holdAlone(waitMs, signal, () => this.mend(signal))) && work.length > 0)
       throw new Fault('REPOSITORY_LOCKED', `cannot repair ${this.url} while a backup or a restore uses it`);
   }
 
@@ -166,17 +199,18 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     { damaged, unindexedPacks }: Examination,
     signal: AbortSignal,
   ): Promise<readonly string[] | null> {
-    if (damaged.length + unindexedPacks.length === 0) return null;
-    if (await this.#mayRepair(signal)) return damaged;
+    const work = damaged.filter((path) => !path.startsWith('snapshots/'));
+    if (work.length + unindexedPacks.length === 0) return null;
+    if (await this.#mayRepair(signal)) return work;
     return (await this.#listUnindexedRuns()).length > 0 ? [] : null;
   }
 
   /**
-   * A repair deletes damaged files, from which their owner might still have saved something. It is therefore left to
+   * A repair rewrites the index, on which other programs may rely. It is therefore left to
    * the operator if the repository has a snapshot that Windlass did not make, or one that cannot be read to find out.
    */
   async #mayRepair(signal: AbortSignal): Promise<boolean> {
-    if (!this.#isExternal) return true;
+    if (!this.isExternal) return true;
     const key = await RepositoryKey.open(this.#files);
     for (const { name } of await this.#files.list('snapshots/')) {
       signal.throwIfAborted();
@@ -199,11 +233,23 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     await this.health.storeSpares(await RepositoryKey.open(this.#files));
   }
 
+  /** restic gives up at an index or snapshot file that reads wrong, so backups, copies and reads are not shown one. */
+  #hideDamaged(): RepositoryFiles {
+    if (this.isExternal) return this.#files;
+    return {
+      ...this.#files,
+      list: async (folder) => {
+        const { damaged } = await this.health.readRecord();
+        return (await this.#files.list(folder)).filter(({ name }) => !damaged.includes(folder + name));
+      },
+    };
+  }
+
   /**
    * Wraps the repository's files to record each lock that restic writes, so that it can be removed after a crash.
    * restic would respect the lock of a killed process for half an hour, unless the lock has the same host name.
    */
-  #recordLocks(kind: 'shared-lock' | 'exclusive-lock', files = this.#files): RepositoryFiles {
+  #recordLocks(kind: 'shared-lock' | 'exclusive-lock', files: RepositoryFiles): RepositoryFiles {
     const toLockId = (path: string): string | undefined => /^locks\/(.+)/.exec(path)?.[1];
     return {
       ...files,

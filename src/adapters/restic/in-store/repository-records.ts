@@ -11,16 +11,19 @@ import { nullIfMissing } from '../../files/errno.ts';
  * - `finished`: one that has, with the snapshots that the manifest names. The run may have left others.
  * - `indexed`: a run that was interrupted, and whose packs have been added to the index since.
  * - `unneeded`: a snapshot whose archive was removed, or has not been stored yet.
+ * - `missed`: a snapshot whose file was away when its archive was removed, and may still return.
  * - `shared-lock` and `exclusive-lock`: a lock file that this controller has written to the repository.
  * - `released-lock`: a shared lock that is no longer held, but which the store's credentials may not delete.
  * - `seen-lock`: a lock of another process, with the time when this controller first saw it.
- * - `flag`: `damaged` until the cause is found, `unpruned` until the next prune, and `sample` with the part to verify next.
+ * - `flag`: `damaged` until the cause is found, `unpruned` until the next prune, `sample` with the part to verify next,
+ *   and `older-packs` with the packs from before a repair, until a prune has read back the later ones.
  */
 type RecordKind =
   | 'running'
   | 'finished'
   | 'indexed'
   | 'unneeded'
+  | 'missed'
   | 'shared-lock'
   | 'exclusive-lock'
   | 'released-lock'

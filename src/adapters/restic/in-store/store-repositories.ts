@@ -8,6 +8,7 @@ import type { BlobRef } from '../../../core/archive/manifest.ts';
 import type { NodePayload, PayloadRecord, ResticLocation } from '../../../core/archive/payload.ts';
 import type { TarEntry } from '../../../core/archive/tar-listing.ts';
 import { Fault } from '../../../core/fault.ts';
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { EntryVisitor } from '../../../ports/archived-files.ts';
 import type {
   BlobWriter,
@@ -101,7 +102,8 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     for (const [node, ofNode] of Map.groupBy(locations, (location) => location.node)) {
       if (node === undefined) continue;
       const records = this.#openRecords(node);
-      for (const { snapshot } of ofNode) await records.delete('unneeded', snapshot);
+      for (const { snapshot } of ofNode)
+        for (const kind of ['unneeded', 'missed'] as const) await records.delete(kind, snapshot);
       // Earlier attempts to back up the stack count as finished too. The next prune removes the data that was not
       // reused.
       const runs: string[] = [];
@@ -124,17 +126,19 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
         for (const { snapshot } of ofNode) await this.#openRecords(node).put('unneeded', snapshot);
   }
 
-  async collect(
-    listReferenced: () => Promise<ReadonlySet<string>>,
-    onDeferred?: (reason: string) => void,
-  ): Promise<number> {
-    const { directory, freeBytes } = this.#options;
+  async collect(...[listReferenced, onDeferred]: Parameters<SnapshotReader['collect']>): Promise<number> {
+    const { directory, freeBytes, external } = this.#options;
     let count = 0;
     const errors: unknown[] = [];
     // A damaged repository must not keep the others from being pruned.
     for (const node of (await readdir(directory).catch(nullIfMissing)) ?? [])
       try {
-        count += await pruneRepository(this.getRepository(node), { listReferenced, freeBytes, onDeferred });
+        // The folder of `archives.restic` also has the tars of earlier releases, which name no node.
+        const mayHold = (location: ResticLocation): boolean =>
+          location.node === undefined
+            ? external !== undefined && node === LOCAL_NODE
+            : location.node === node && this.mayHold(location);
+        count += await pruneRepository(this.getRepository(node), { listReferenced, mayHold, freeBytes, onDeferred });
       } catch (error) {
         errors.push(error);
       }
@@ -243,7 +247,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     if (location === undefined || node === undefined)
       throw new Fault('ARCHIVE_MISSING', 'the payload is in no restic repository of the archive store');
     const repository = this.getRepository(node);
-    const lock = await repository.share(signal);
+    const lock = await repository.shareForReading(location, signal);
     try {
       const snapshot = await repository.find(location, signal);
       if (snapshot !== null) return { repository, snapshot, node, release: () => lock.release() };

@@ -4,8 +4,8 @@
 // lists unneeded packs that are gone, which the next backup or prune corrects.
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
+import { overlayFiles } from '../overlay-files.ts';
 import { ID } from '../repository-files.ts';
-import { overlayFiles } from './overlay-files.ts';
 
 export interface FullStoreLimits {
   /** How much the new packs may take, so that a prune does not fill the disk itself. */

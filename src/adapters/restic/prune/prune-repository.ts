@@ -1,10 +1,12 @@
 // Frees the space of removed archives in one repository. A snapshot is removed only if this controller has recorded it as
 // its own, because a manifest that names it may be in a store that this controller cannot see.
 
+import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { ignoreFault } from '../../../core/fault.ts';
+import type { KeptSnapshot } from '../../../ports/blob-repository.ts';
 import type { RepositoryDriver } from '../repository-driver.ts';
 import { OWN_TAG, type ResticSnapshot } from '../restic.ts';
-import { formatRunTag, formatStackTag } from '../snapshot-tags.ts';
+import { formatRunTag, formatStackTag, REBUILT_TAG } from '../snapshot-tags.ts';
 import { freeUnusedData } from './free-unused-data.ts';
 import { openPruneTarget } from './prune-target.ts';
 import { LOW_SPACE_BYTES } from './reserve.ts';
@@ -16,7 +18,9 @@ const PROGRESS_KEPT_MS = 14 * 86_400_000;
 
 export interface PruneInput {
   /** Lists the snapshots that the store's manifests name. */
-  readonly listReferenced: () => Promise<ReadonlySet<string>>;
+  readonly listReferenced: () => Promise<readonly KeptSnapshot[]>;
+  /** Whether a snapshot may belong in this repository. */
+  readonly mayHold: (location: ResticLocation) => boolean;
   /** Returns the store's free space, or null if that is unknown. */
   readonly freeBytes: () => Promise<number | null>;
   /** Learns why some space is left for a later prune. */
@@ -44,7 +48,9 @@ async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Prom
   // still recorded as `running` was interrupted.
   const [interrupted, finished] = [await records.list('running'), await records.list('finished')];
   const unneeded = new Set(await records.list('unneeded'));
-  const needed = await input.listReferenced();
+  const removed = unneeded.union(new Set(await records.list('missed')));
+  const referenced = await input.listReferenced();
+  const needed = new Set(referenced.map(({ location }) => location.snapshot));
   const snapshots = await repository.listSnapshots();
   const isNeeded = ({ id, original }: ResticSnapshot): boolean => needed.has(id) || needed.has(original);
   const resumable = await listResumableRuns(repository, interrupted, snapshots.filter(isNeeded), input);
@@ -54,7 +60,7 @@ async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Prom
   const archived = new Set<string>();
   for (const run of finished)
     for (const id of (await records.read('finished', run))?.text.split('\n') ?? []) archived.add(id);
-  const isRemoved = ({ id, original }: ResticSnapshot): boolean => unneeded.has(id) || unneeded.has(original);
+  const isRemoved = ({ id, original }: ResticSnapshot): boolean => removed.has(id) || removed.has(original);
   const isLeftOver = ({ id, tags }: ResticSnapshot): boolean =>
     !archived.has(id) && tags.some((tag) => endedTags.has(tag));
   const obsolete = snapshots.filter((snapshot) => !isNeeded(snapshot) && (isRemoved(snapshot) || isLeftOver(snapshot)));
@@ -63,7 +69,15 @@ async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Prom
   if (hasRemovals || obsolete.length + abandoned.length > 0) await records.put('flag', 'unpruned');
   const ids = obsolete.map(({ id }) => id);
   const isShared = snapshots.some(({ tags }) => !tags.includes(OWN_TAG));
-  const target = openPruneTarget(repository, input.freeBytes, isShared);
+  const kept = referenced.filter(({ location }) => input.mayHold(location));
+  const target = openPruneTarget(repository, { freeBytes: input.freeBytes, isShared, kept });
+  // A snapshot file that returned after its data was pruned would otherwise stop all later prunes.
+  const seen = new Set(
+    snapshots.flatMap(({ id, original, tags }) => (tags.includes(REBUILT_TAG) ? [] : [id, original])),
+  );
+  for (const id of removed)
+    if (needed.has(id)) await records.delete('missed', id);
+    else if (unneeded.has(id) && !seen.has(id)) await records.put('missed', id);
   if (ids.length > 0) await target.forget(ids);
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])

@@ -1,14 +1,17 @@
-// Runs the restic commands of one prune. Where Windlass serves the repository's files, it also helps restic past a full
-// disk and past damage. On the server of `archives.restic`, restic is on its own.
+// Runs the restic commands of one prune, once it is known what the kept archives need. Where Windlass serves the
+// repository's files, it also helps restic past a full disk.
+
 import { ignoreCodes } from '../../../core/fault.ts';
+import type { KeptSnapshot } from '../../../ports/blob-repository.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { NodeRepository } from '../in-store/node-repository.ts';
 import type { DriverSession, RepositoryDriver } from '../repository-driver.ts';
 import { TEMP_FOLDER } from '../repository-files.ts';
+import type { ResticSnapshot } from '../restic.ts';
 import type { StoreSession } from '../store-session.ts';
 import { FullStoreView } from './full-store.ts';
+import { assertNoneLost, assertWhole, isInDoubt, listLostSnapshots, requireSnapshots } from './kept-snapshots.ts';
 import { releaseReserve, renewReserve } from './reserve.ts';
-import { planSubstitution } from './substitute-snapshots.ts';
 
 /** The share of the free space that new packs may take. The rest is for the new index, and for other programs. */
 const PACK_SHARE = 0.75;
@@ -26,18 +29,23 @@ export interface PruneTarget {
   finish(): Promise<void>;
 }
 
-/** The caller must be inside `holdAlone`. `isShared` says that the repository has snapshots that Windlass did not make. */
-export function openPruneTarget(
-  repository: RepositoryDriver,
-  freeBytes: PruneTarget['freeBytes'],
-  isShared: boolean,
-): PruneTarget {
-  if (repository instanceof NodeRepository) return new ServedTarget(repository, freeBytes, isShared);
+interface PruneFacts extends Pick<PruneTarget, 'freeBytes'> {
+  /** Set if the repository has snapshots that Windlass did not make. */
+  readonly isShared: boolean;
+  readonly kept: readonly KeptSnapshot[];
+}
+
+/** The caller must be inside `holdAlone`. */
+export function openPruneTarget(repository: RepositoryDriver, facts: PruneFacts): PruneTarget {
+  if (repository instanceof NodeRepository) return new ServedTarget(repository, facts);
   return {
     url: repository.url,
-    freeBytes,
+    freeBytes: facts.freeBytes,
     forget: (snapshots) => repository.runAlone(undefined, (session) => repository.forget(session, snapshots)),
-    run: (work) => repository.runAlone(undefined, work),
+    async run(work) {
+      assertNoneLost(repository, await listLostSnapshots(await repository.listSnapshots(), facts.kept));
+      await repository.runAlone(undefined, work);
+    },
     makeRoom: async () => {},
     finish: async () => {},
   };
@@ -49,8 +57,10 @@ class ServedTarget implements PruneTarget {
   readonly #repository: NodeRepository;
   readonly #files: RepositoryFiles;
   readonly #isShared: boolean;
+  readonly #kept: readonly KeptSnapshot[];
 
-  constructor(repository: NodeRepository, freeBytes: PruneTarget['freeBytes'], isShared: boolean) {
+  constructor(repository: NodeRepository, { freeBytes, isShared, kept }: PruneFacts) {
+    this.#kept = kept;
     this.url = repository.url;
     this.freeBytes = freeBytes;
     this.#repository = repository;
@@ -59,15 +69,26 @@ class ServedTarget implements PruneTarget {
   }
 
   async forget(snapshots: readonly string[]): Promise<void> {
-    const forget = () => this.#runSession((session) => this.#repository.forget(session, snapshots));
-    await this.#runPastDamage(forget, forget);
+    const forgetting = this.#runSession((session) => this.#repository.forget(session, snapshots));
+    // restic does not remove a snapshot that it cannot read.
+    if ((await forgetting.catch(ignoreCodes('ARCHIVE_DAMAGED'))) === null)
+      for (const id of snapshots) await this.#files.remove(`snapshots/${id}`);
   }
 
+  /** If restic refuses, the cause is looked for, because it may be a file that no kept archive needs. */
   async run(work: (session: DriverSession) => Promise<void>): Promise<void> {
-    await this.#runPastDamage(
-      () => this.#runSession(work, { mayDelayIndex: !this.#isShared }),
-      () => this.#runWithSubstitutes(work),
-    );
+    const repository = this.#repository;
+    const prune = (snapshots: readonly ResticSnapshot[]): Promise<void> =>
+      this.#runSession(work, (files) => requireSnapshots(files, snapshots), !this.#isShared);
+    const examine = () => assertWhole(repository, this.#kept, (repair, view) => this.#runSession(repair, view));
+    const listed = await repository.listSnapshots();
+    const isRoutine = !(await isInDoubt(repository)) && (await listLostSnapshots(listed, this.#kept)).length === 0;
+    if (isRoutine && (await prune(listed).catch(ignoreCodes('ARCHIVE_DAMAGED'))) !== null) return;
+    const pruning = prune(await examine());
+    // Reading all of a repository that has the operator's own snapshots is left to the operator.
+    if ((await pruning.catch(ignoreCodes('ARCHIVE_DAMAGED'))) !== null || this.#isShared) return await pruning;
+    await repository.health.suspect();
+    await prune(await examine());
   }
 
   async makeRoom(): Promise<void> {
@@ -80,35 +101,10 @@ class ServedTarget implements PruneTarget {
     await renewReserve(this.#files, await this.freeBytes());
   }
 
-  /** Damage is looked for cheaply at first, and then by reading every file. */
-  async #runPastDamage(first: () => Promise<void>, again: () => Promise<void>): Promise<void> {
-    const { health } = this.#repository;
-    // The repair of a repository that has the operator's own snapshots is left to the operator.
-    if (this.#isShared) return await first();
-    if ((await first().catch(ignoreCodes('ARCHIVE_DAMAGED'))) !== null) return;
-    const mend = () => this.#runSession((session) => this.#repository.mend(session));
-    if ((await mend().then(again).catch(ignoreCodes('ARCHIVE_DAMAGED'))) !== null) return;
-    await health.suspect();
-    await mend();
-    await again();
-  }
-
-  async #runWithSubstitutes(work: (session: DriverSession) => Promise<void>): Promise<void> {
-    const { snapshots, view } = await planSubstitution(this.#files);
-    await this.#runSession(
-      async (session) => {
-        const { uncached: restic, signal } = session;
-        await restic.repairSnapshots(snapshots, signal);
-        await work(session);
-        if (snapshots.length > 0) await restic.repairIndex(signal);
-      },
-      { view },
-    );
-  }
-
   async #runSession(
     work: (session: StoreSession) => Promise<void>,
-    { mayDelayIndex = false, view = (files: RepositoryFiles): RepositoryFiles => files } = {},
+    view = (files: RepositoryFiles): RepositoryFiles => files,
+    mayDelayIndex = false,
   ): Promise<void> {
     const maxPackBytes = ((await this.freeBytes()) ?? Number.POSITIVE_INFINITY) * PACK_SHARE;
     let store: FullStoreView | undefined;

@@ -1,7 +1,7 @@
 // Shows restic a repository with some files added from memory and others hidden. Writes still go to the repository.
-import type { RepositoryFiles } from '../../../ports/trees.ts';
-import { openMemoryFiles } from '../in-store/memory-files.ts';
-import { toFilePath } from '../repository-files.ts';
+import type { RepositoryFiles } from '../../ports/trees.ts';
+import { openMemoryFiles } from './in-store/memory-files.ts';
+import { toFilePath } from './repository-files.ts';
 
 /** `added` and `hidden` go by path, and may change while the result is in use. */
 export function overlayFiles(
