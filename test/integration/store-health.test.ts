@@ -38,9 +38,16 @@ const locate = (store: StoreName, path: string): string =>
   store === 'main' ? join(sim.dir, 'main', path) : sftp.pathOf(join('archives/age-v1', path));
 const listStored = (store: StoreName, folder: string): string[] => listFiles(locate(store, folder));
 const REPOSITORY = 'restic-nodes/local';
+/** A damaged pack stays in the store until a prune, but no archive uses it any more. */
+const harmed = new Set<string>();
+function takePack(store: StoreName, rank: number): string {
+  const path = listStored(store, `${REPOSITORY}/data`).filter((pack) => !harmed.has(pack))[rank]!;
+  harmed.add(path);
+  return path;
+}
 const FILES: Record<string, (store: StoreName) => string | undefined> = {
-  'data pack': (store) => listStored(store, `${REPOSITORY}/data`)[0],
-  'tree pack': (store) => listStored(store, `${REPOSITORY}/data`)[1],
+  'data pack': (store) => takePack(store, 0),
+  'tree pack': (store) => takePack(store, 1),
   index: (store) => listStored(store, `${REPOSITORY}/index`)[0],
   snapshot: (store) => listStored(store, `${REPOSITORY}/snapshots`)[0],
   key: (store) => listStored(store, `${REPOSITORY}/keys`)[0],

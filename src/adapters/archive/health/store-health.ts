@@ -24,6 +24,10 @@ export function openStoreHealth(parts: StoreParts, settings: StoreCheckSettings)
       // One repository that cannot be repaired must not hold up the others.
       for (const { repository } of (await readContents(parts, signal)).repositories)
         await repository.tend(signal, freshness).catch((error: unknown) => errors.push(error));
+      // A blob that reads right again need not wait for its turn in the sample. A routine check spares that download.
+      if (freshness === 'fresh')
+        for (const digest of (await listSizes(parts.blobs, '')).keys())
+          if (parts.memory.isBlobDamaged(digest)) await checkBlob(parts.store, digest, signal);
       if (errors.length > 0) throw errors[0];
     },
     inspect: (signal) => inspectStore(parts, signal),
