@@ -1,10 +1,10 @@
-// Compares what the controller says of its stores with what plain restic gets out of them. Each function returns the
+// Compares what the controller says of its stores with what plain restic or tar gets out of them. Each function returns the
 // faults that it finds.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { measureFolder } from './disk.ts';
 import { PlainStore } from './plain-store.ts';
-import { isGood, type ListedArchive, STORES, type StoreName, type StoreWorld } from './world.ts';
+import { isGood, type ListedArchive, type StoreName, type StoreWorld } from './world.ts';
 
 export type GoodArchives = Record<StoreName, ReadonlySet<string>>;
 
@@ -32,7 +32,7 @@ export class StoreJudge {
       offsite: toIds([...listed.offsite.filter(isGood), ...calledCopied]),
     };
     const faults: string[] = [];
-    for (const store of STORES) {
+    for (const store of world.stores) {
       for (const id of [...world.contents.keys()].slice(-2))
         if (!this.#good[store].has(id)) faults.push(`${store} lacks a good copy of the recent archive ${id}`);
       const order = listed[store].filter(isGood).map(({ id }) => id);
@@ -52,14 +52,31 @@ export class StoreJudge {
     return faults;
   }
 
+  /** After a trouble has passed, every archive that a store lists or should keep restores equal, and has no mark. */
+  async judgeNothingLost(keepLast: number): Promise<string[]> {
+    const world = this.#world;
+    const faults: string[] = [];
+    for (const store of world.stores) {
+      const listed = await world.listArchives(store);
+      const recent = [...world.contents.keys()].slice(-keepLast);
+      // The trouble may have kept the newest archives from the replica, but it must still have those that it had.
+      const owed = store === 'main' ? recent : recent.filter((id) => this.#good[store].has(id));
+      this.#good[store] = toIds(listed).union(new Set(owed));
+      for (const archive of listed) if (!isGood(archive)) faults.push(`${archive.id} is still marked in ${store}`);
+      faults.push(...(await this.#restoreAll(store)));
+    }
+    return faults;
+  }
+
   async #restoreAll(store: StoreName): Promise<string[]> {
     const plain = await PlainStore.download(this.#world, store);
+    const faults: string[] = [];
     for (const id of this.#good[store]) {
       const content = await plain.restore(id).catch((error: Error) => error.message);
       if (content !== this.#world.contents.get(id))
-        return [`${id} is called good in ${store}, but does not restore equal: ${content.slice(0, 600)}`];
+        faults.push(`${id} does not restore equal from ${store}: ${content.slice(0, 600)}`);
     }
-    return [];
+    return faults;
   }
 
   /** The stack's name must stand for the archive that was made last. */
@@ -76,7 +93,7 @@ export class StoreJudge {
     const kept = [...this.#good[store]];
     const freshBytes = await (await PlainStore.download(this.#world, store)).measureFresh(kept);
     const percent = Math.ceil((100 * measureFolder(disks[store].store)) / freshBytes);
-    const summary = `${store} keeps ${kept.length} of ${contents.size} archives in ${percent} % of a fresh repository`;
+    const summary = `${store} keeps ${kept.length} of ${contents.size} archives in ${percent} % of a fresh store`;
     note(summary);
     return percent > MAX_SIZE_PERCENT || kept.length > contents.size / 2 ? [summary] : [];
   }

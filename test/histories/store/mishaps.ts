@@ -37,20 +37,26 @@ const HARMS = {
   },
 } satisfies Record<string, (file: string, content: Buffer) => void>;
 
-const damageFile = (store: StoreName, kind: keyof typeof FILE_KINDS): Mishap => ({
+export type FileKind = keyof typeof FILE_KINDS;
+
+/** Names are random, so the files are sorted by age, which lets a seed pick the same one again. */
+export function listFilesOfKind(world: StoreWorld, store: StoreName, kind: FileKind): string[] {
+  const folder = world.disks[store].store;
+  const found = listFiles(folder)
+    .filter((path) => store === 'main' || path.startsWith('age-v1/'))
+    .map((path) => ({ path, stat: statSync(join(folder, path)) }))
+    .filter(({ path, stat }) => FILE_KINDS[kind](path, stat.size))
+    .sort((left, right) => left.stat.mtimeMs - right.stat.mtimeMs);
+  if (found.length === 0) throw new Error(`the store ${store} has no ${kind}`);
+  return found.map(({ path }) => join(folder, path));
+}
+
+const damageFile = (store: StoreName, kind: FileKind): Mishap => ({
   kind: 'damage',
   async play(world, choices) {
-    const folder = world.disks[store].store;
-    // Names are random, so the files' ages let a seed pick the same one again.
-    const candidates = listFiles(folder)
-      .filter((path) => store === 'main' || path.startsWith('age-v1/'))
-      .map((path) => ({ path, stat: statSync(join(folder, path)) }))
-      .filter(({ path, stat }) => FILE_KINDS[kind](path, stat.size))
-      .sort((left, right) => left.stat.mtimeMs - right.stat.mtimeMs);
-    if (candidates.length === 0) throw new Error(`the store ${store} has no ${kind}`);
-    const { path } = choices.pick(candidates);
+    const path = choices.pick(listFilesOfKind(world, store, kind));
     const [harm, inflict] = choices.pick(Object.entries(HARMS));
-    inflict(join(folder, path), readFileSync(join(folder, path)));
+    inflict(path, readFileSync(path));
     await world.runController();
     return `${kind} of ${store} ${harm} (${path})`;
   },
@@ -98,7 +104,7 @@ const killController = (store: StoreName, change: 'appears' | 'disappears'): Mis
 
 export const MISHAPS: readonly Mishap[] = [
   ...STORES.flatMap((store) => [
-    ...(Object.keys(FILE_KINDS) as (keyof typeof FILE_KINDS)[])
+    ...(Object.keys(FILE_KINDS) as FileKind[])
       .filter((kind) => kind !== 'store key' || store === 'offsite')
       .map((kind) => damageFile(store, kind)),
     fillDisk(store),

@@ -1,32 +1,59 @@
 // Takes the stores through many nights. Each night with a mishap is followed by a quiet one, and then by the judge.
+// A passing trouble is judged as soon as it has ended.
 import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { arbitraryNumbers, Choices } from '../model/choices.ts';
 import { StoreJudge } from './judge.ts';
 import { MISHAPS, type Mishap } from './mishaps.ts';
-import { isGood, STORES, StoreWorld, selectStore } from './world.ts';
+import { drawTroubles, playTrouble } from './troubles.ts';
+import { isGood, type StoreSetup, StoreWorld, selectStore } from './world.ts';
 
-/** A long history has every mishap. A short one has one of each kind, and keeps fewer archives so that some expire. */
-export type Length = 'short' | 'long';
+/**
+ * A long history has every mishap, and one of troubles has a passing trouble for every kind of file. A short one has
+ * one mishap of each kind, with a passing trouble in place of lasting damage.
+ */
+export type HistoryKind = 'short' | 'long' | 'troubles';
 
-const MIN_BACKUPS = { short: 8, long: 60 };
+const MIN_BACKUPS = { short: 8, long: 60, troubles: 8 };
+/** All but the long history keep this many archives, so that some expire. */
+const KEEP_LAST = 3;
+/** A history of troubles takes these in turn, by its seed. The others take the first. */
+const SETUPS: readonly StoreSetup[] = [
+  { format: 'restic', hasReplica: true },
+  { format: 'restic', hasReplica: false },
+  { format: 'tar', hasReplica: true },
+  { format: 'tar', hasReplica: false },
+];
 
-function drawMishaps(choices: Choices, length: Length): Mishap[] {
+function drawMishaps(choices: Choices, kind: HistoryKind): Mishap[] {
+  if (kind === 'troubles') return [];
   const drawn: Mishap[] = [];
-  for (let left = MISHAPS; left.length > 0; ) {
+  for (let left = MISHAPS.filter((mishap) => kind === 'long' || mishap.kind !== 'damage'); left.length > 0; ) {
     const mishap = choices.pick(left);
     drawn.push(mishap);
-    left = left.filter((other) => (length === 'long' ? other !== mishap : other.kind !== mishap.kind));
+    left = left.filter((other) => (kind === 'long' ? other !== mishap : other.kind !== mishap.kind));
   }
   return drawn;
 }
 
+/** No space is freed while an archive is damaged or lost, so the operator gives up those that no store could repair. */
+async function giveUpLosses(world: StoreWorld, note: (text: string) => void): Promise<string[]> {
+  for (const store of world.stores) {
+    await world.command('backups', 'accept', ...selectStore(store));
+    for (const { id } of (await world.listArchives(store)).filter((archive) => !isGood(archive))) {
+      note(`removing the damaged archive ${id} from ${store}`);
+      await world.command('backups', 'remove', id, '--yes', ...selectStore(store));
+    }
+  }
+  return [];
+}
+
 /** Prints the history as it goes, and returns its faults. It goes on after a fault, so that one run can find several. */
-export async function runStoreHistory(seed: number, length: Length): Promise<string[]> {
+export async function runStoreHistory(seed: number, kind: HistoryKind): Promise<string[]> {
   const parameters = { seed: hash('sha256', `store ${seed}`, 'buffer').readInt32BE(), numRuns: 1, unbiased: true };
   const choices = new Choices(fc.sample(arbitraryNumbers(499), parameters)[0]!);
-  const world = new StoreWorld();
+  const world = new StoreWorld(SETUPS[kind === 'troubles' ? seed % SETUPS.length : 0]!);
   const judge = new StoreJudge(world);
   const faults: string[] = [];
   const note = (text: string) => console.log(`store seed ${seed}, day ${world.day}: ${text}`);
@@ -43,28 +70,29 @@ export async function runStoreHistory(seed: number, length: Length): Promise<str
     return world.contents.size > before ? [] : ['a quiet night passed without a backup'];
   };
   try {
-    const mishaps = drawMishaps(choices, length);
-    await world.start(length === 'short' ? { last: 3 } : undefined);
-    await record(passQuietNight());
-    await record(judge.judgeArchives());
+    const mishaps = drawMishaps(choices, kind);
+    const rounds = drawTroubles(world, choices);
+    const troubles = { short: rounds.slice(0, 1), long: [], troubles: rounds }[kind];
+    note(JSON.stringify(world.setup));
+    await world.start(kind === 'long' ? undefined : { last: KEEP_LAST });
+    // A trouble must find the store full enough for a prune.
+    for (let night = 0; night < (kind === 'troubles' ? KEEP_LAST - 1 : 1); night++) await record(passQuietNight());
     for (const mishap of mishaps) {
       world.passTime(choices);
       note(await mishap.play(world, choices));
       await record(passQuietNight());
       await record(judge.judgeArchives());
       if (mishap.kind === 'clock') await record(judge.judgeLatest());
+      if (mishap.kind === 'damage') await record(giveUpLosses(world, note));
     }
-    // Retention keeps an archive whose only copy is damaged, until the operator removes it.
-    for (const store of STORES)
-      for (const { id } of (await world.listArchives(store)).filter((archive) => !isGood(archive))) {
-        note(`removing the damaged archive ${id} from ${store}`);
-        await record(world.command('backups', 'remove', id, '--yes', ...selectStore(store)).then(() => []));
-      }
-    while (faults.length === 0 && world.contents.size < MIN_BACKUPS[length]) {
-      await record(passQuietNight());
-      if (world.contents.size >= MIN_BACKUPS[length]) await record(judge.judgeArchives());
+    for (const files of troubles) {
+      note(await playTrouble(world, choices, files, kind === 'short' ? 1 : choices.pick([1, 2])));
+      await record(judge.judgeNothingLost(KEEP_LAST));
     }
-    for (const store of STORES) await record(judge.judgeSpace(store, note));
+    do await record(passQuietNight());
+    while (faults.length === 0 && world.contents.size < MIN_BACKUPS[kind]);
+    await record(judge.judgeArchives());
+    for (const store of world.stores) await record(judge.judgeSpace(store, note));
     if (faults.length > 0) note(`the end of ${world.log}:\n${readFileSync(world.log, 'utf8').slice(-6000)}`);
     return faults;
   } finally {

@@ -1,4 +1,4 @@
-// A protected stack with a main store and an encrypted SFTP replica. Each night is one `windlass run --once`.
+// A protected stack with a main store and perhaps an encrypted SFTP replica. Each night is one `windlass run --once`.
 import { spawn } from 'node:child_process';
 import { hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -17,7 +17,12 @@ import { COMMAND } from '../system/windlass.ts';
 import { Disk, listFiles } from './disk.ts';
 
 export const STORES = ['main', 'offsite'] as const;
-export type StoreName = (typeof STORES)[number];
+export type StoreName = (typeof this.stores)[number];
+
+export interface StoreSetup {
+  readonly format: 'restic' | 'tar';
+  readonly hasReplica: boolean;
+}
 
 export interface ListedArchive {
   readonly kind: string;
@@ -42,6 +47,8 @@ export const describeContent = (folder: string): string =>
     .join('\n');
 
 export class StoreWorld {
+  readonly setup: StoreSetup;
+  readonly stores: readonly StoreName[];
   readonly folder = mkdtempSync(join(tmpdir(), 'wlt-store-'));
   readonly stack = `wls${randomBytes(4).toString('hex')}`;
   readonly disks = { main: new Disk(join(this.folder, 'main')), offsite: new Disk(join(this.folder, 'offsite')) };
@@ -59,17 +66,23 @@ export class StoreWorld {
   #sshd: Sshd | undefined;
   #volume = '';
 
+  constructor(setup: StoreSetup) {
+    this.setup = setup;
+    this.stores = setup.hasReplica ? STORES : ['main'];
+  }
+
   /** Without `keep`, the stack gets the retention of `protect`, and the replica that of `setup`. */
   async start(keep: object | undefined): Promise<void> {
     chmodSync(this.folder, 0o755);
-    for (const store of STORES) await this.disks[store].mount();
+    for (const store of this.stores) await this.disks[store].mount();
     const repository = new Repository(join(this.folder, 'fleet'), this.stack);
     await repository.create(join(this.folder, 'signing-key'));
     await this.#configure(repository, keep ?? { last: 3, daily: 7, weekly: 4, monthly: 6 });
     const app = { image: 'windlass-test/busybox:1', init: true, command: 'sleep 99999', volumes: ['data:/data'] };
+    const backup = this.setup.format === 'tar' ? { keep, restic: [] } : keep && { keep };
     const files = {
       'compose.yaml': stringify({ services: { app: { ...app, network_mode: 'none' } }, volumes: { data: {} } }),
-      'stack.yaml': stringify({ apiVersion: 'windlass/v1', kind: 'Stack', backup: keep && { keep } }),
+      'stack.yaml': stringify({ apiVersion: 'windlass/v1', kind: 'Stack', backup }),
     };
     await repository.commit(files, 'Add the photos');
     await this.command('apply', '--yes');
@@ -103,15 +116,16 @@ export class StoreWorld {
       state: join(this.folder, 'state'),
       sources: [{ url: repository.path, ref: 'main' }],
       reconcile: { settle: '1s' },
-      archives: { directory: this.disks.main.store, recipients, replicas: [replica] },
+      archives: { directory: this.disks.main.store, recipients, replicas: this.setup.hasReplica ? [replica] : [] },
     };
     writeFileSync(join(this.folder, 'windlass.yaml'), stringify(config));
   }
 
-  /** Lets some days pass, in which the application replaces a photo. */
+  /** Lets some days pass, in which the application replaces a photo, and a cover that only one archive will have. */
   passTime(choices: Choices): void {
     this.day += choices.pick([1, 2, 3]);
     this.#writePhoto(choices.pick(PHOTOS));
+    this.#writePhoto('cover.jpg');
     writeFileSync(join(this.#volume, 'day'), String(this.day));
   }
 
@@ -132,10 +146,14 @@ export class StoreWorld {
     return run(command, join(this.folder, 'fleet'), this.#clock);
   }
 
+  tryCommand(...args: readonly string[]): ReturnType<typeof tryRun> {
+    return tryRun([...COMMAND, ...args], this.folder, this.#clock);
+  }
+
   async listArchives(store: StoreName): Promise<ListedArchive[]> {
-    const command = [...COMMAND, 'backups', 'list', ...selectStore(store), '-o', 'json'];
+    if (!this.stores.includes(store)) return [];
     // The command also exits with 1 if it lists a damaged archive.
-    const { out, err } = await tryRun(command, this.folder, this.#clock);
+    const { out, err } = await this.tryCommand('backups', 'list', ...selectStore(store), '-o', 'json');
     if (!out.startsWith('[')) throw new Error(`the archives of ${store} cannot be listed: ${out}${err}`);
     const listed: ListedArchive[] = JSON.parse(out);
     return listed.filter((archive) => (archive.store ?? store) === store);
@@ -166,7 +184,7 @@ export class StoreWorld {
     await this.#sshd?.stop();
     if (keepsFiles) return;
     await this.#engine.removeAll(this.stack);
-    for (const store of STORES) await this.disks[store].unmount();
+    for (const store of this.stores) await this.disks[store].unmount();
     rmSync(this.folder, { recursive: true, force: true });
   }
 }

@@ -1,0 +1,67 @@
+// Troubles that pass: files of a store are away, or read wrong, while the controller checks, backs up and prunes.
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Choices } from '../model/choices.ts';
+import { type FileKind, listFilesOfKind } from './mishaps.ts';
+import type { StoreWorld } from './world.ts';
+
+/** Each function starts the trouble of one file, and returns the function that ends it. */
+const WAYS = {
+  away(file: string) {
+    const content = readFileSync(file);
+    rmSync(file);
+    return () => {
+      mkdirSync(dirname(file), { recursive: true });
+      if (!existsSync(file)) writeFileSync(file, content);
+    };
+  },
+  wrong(file: string) {
+    const content = readFileSync(file);
+    const wrong = content.map((byte, at) => (at % 4096 === (content.length >> 1) % 4096 ? byte ^ 1 : byte));
+    writeFileSync(file, wrong);
+    // A file that the controller has deleted or replaced does not come back.
+    return () => {
+      if (existsSync(file) && readFileSync(file).equals(wrong)) writeFileSync(file, content);
+    };
+  },
+};
+
+/** Deals every kind of file to one round. Packs are most of a store, so each kind of them has a round to itself. */
+export function drawTroubles({ setup }: StoreWorld, choices: Choices): FileKind[][] {
+  const left: FileKind[] = ['manifest', 'signature', 'blob'];
+  if (setup.hasReplica) left.push('store key');
+  if (setup.format === 'restic') left.push('index', 'snapshot', 'restic key', 'config');
+  const rounds: FileKind[][] = [[], [], []];
+  for (let turn = 0; left.length > 0; turn++)
+    rounds[turn % rounds.length]!.push(...left.splice(left.indexOf(choices.pick(left)), 1));
+  return setup.format === 'restic' ? [['tree pack'], ['data pack'], ...rounds] : rounds;
+}
+
+/** Lets the trouble last for some nights, ends it, and has the stores checked. Returns what happened. */
+export async function playTrouble(
+  world: StoreWorld,
+  choices: Choices,
+  kinds: readonly FileKind[],
+  nights: number,
+): Promise<string> {
+  const ends: (() => void)[] = [];
+  const notes: string[] = [];
+  const stores = choices.chance(0.5) ? world.stores : [choices.pick(world.stores)];
+  for (const kind of kinds) {
+    const way = choices.pick(['away', 'wrong']);
+    // The newest files belong to the archives that are still kept when the trouble ends.
+    const count = choices.pick([1, 1, 2, Number.POSITIVE_INFINITY]);
+    for (const store of kind === 'store key' ? (['offsite'] as const) : stores) {
+      const files = listFilesOfKind(world, store, kind).slice(-count);
+      ends.push(...files.map(WAYS[way]));
+      notes.push(`${kind} of ${store} ${way} (${files.length})`);
+    }
+  }
+  for (let night = 0; night < nights; night++) {
+    world.passTime(choices);
+    await world.runController();
+  }
+  for (const end of ends) end();
+  await world.tryCommand('backups', 'check');
+  return `${notes.join(', ')}; nights: ${nights}`;
+}
