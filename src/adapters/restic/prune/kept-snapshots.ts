@@ -56,15 +56,20 @@ export async function assertWhole(
   repository: NodeRepository,
   kept: readonly KeptSnapshot[],
   run: RunOnView,
+  isRepeat = false,
 ): Promise<readonly ResticSnapshot[]> {
   const { health, options, url } = repository;
   const { signal } = new AbortController();
   await health.retryStrayPacks(signal);
   await repository.mend(signal, run);
+  const known = (await health.readRecord()).damaged;
   await rebuildSnapshots(repository, await listLostSnapshots(await repository.listSnapshots(), kept), signal);
   const snapshots = await repository.listSnapshots();
   const roots = snapshots.map(({ tree }) => tree);
   const broken = await health.selectBroken(await RepositoryKey.open(options.files), roots, signal);
+  // Reading the index and the trees may have shown more damage, which a repair can perhaps get round.
+  if (!isRepeat && (await health.readRecord()).damaged.length > known.length)
+    return await assertWhole(repository, kept, run, true);
   await health.markBroken(broken);
   const lacking = kept.filter(({ location }) => broken.has(location.tree));
   assertNoneLost(repository, [...lacking, ...(await listLostSnapshots(snapshots, kept))]);
