@@ -9,7 +9,7 @@ import type { StoreParts } from '../adapters/archive/health/store-parts.ts';
 import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-objects.ts';
-import { withRepository } from '../adapters/archive/with-repository.ts';
+import { type PruneScope, withRepository } from '../adapters/archive/with-repository.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { ExternalRepository } from '../adapters/restic/external-repository.ts';
@@ -34,7 +34,7 @@ export interface OpenStore {
   createCopier(source: ExternalRepository): SnapshotCopier;
 }
 
-export interface StoreOptions extends RemoteStoreDependencies {
+export interface StoreOptions extends RemoteStoreDependencies, Pick<PruneScope, 'listAll'> {
   readonly stateDir: string;
   /** Wraps the store's own blobs and manifests. */
   readonly wrap?: (store: ArchiveStore) => ArchiveStore;
@@ -46,7 +46,7 @@ export interface StoreOptions extends RemoteStoreDependencies {
 
 export function openArchiveStore(
   place: StorePlace,
-  { stateDir, wrap = (store) => store, beforeCreating, getDisk, ...tools }: StoreOptions,
+  { stateDir, wrap = (store) => store, beforeCreating, getDisk, listAll, ...tools }: StoreOptions,
 ): OpenStore {
   const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
     (await (location.node === undefined ? current : nodes).contains(location)) ||
@@ -108,7 +108,8 @@ export function openArchiveStore(
     return isExternal && (await tools.holdsElsewhere?.(location).catch(() => true)) === true;
   };
   const store = readers.reduce(
-    (inner, reader) => withRepository(inner, reader, (location) => holdsBeside(reader, location)),
+    (inner, reader) =>
+      withRepository(inner, reader, { listAll, holdsElsewhere: (location) => holdsBeside(reader, location) }),
     wrapped,
   );
   return {

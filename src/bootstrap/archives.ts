@@ -8,7 +8,12 @@ import { openStoreHealth } from '../adapters/archive/health/store-health.ts';
 import { addExternalParts, type StoreParts } from '../adapters/archive/health/store-parts.ts';
 import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, type SigningKey, verifyManifestSignature } from '../adapters/archive/signing.ts';
-import { assertRepositoryIsNew, openStoreLosses, readDiskId } from '../adapters/archive/store-losses.ts';
+import {
+  assertRepositoryIsNew,
+  listAllArchives,
+  openStoreLosses,
+  readDiskId,
+} from '../adapters/archive/store-losses.ts';
 import { UploadLimit } from '../adapters/archive/upload-limit.ts';
 import { withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
@@ -112,9 +117,10 @@ export function openArchiveBackend(
       ...(replica === undefined ? { holdsElsewhere } : {}),
       wrap: (store) => withRecordedListing(withMemory(store, memory, identity), state, replica),
       beforeCreating: (url) => assertRepositoryIsNew(parts, url, replica),
+      listAll: () => listAllArchives(parts),
       getDisk: memory.getDisk,
     });
-    const ownParts = { ...opened.parts, memory };
+    const ownParts = { ...opened.parts, memory, replica };
     const parts: StoreParts = replica === undefined ? addExternalParts(ownParts, folder && external) : ownParts;
     return { ...opened, parts, losses: openStoreLosses(parts, diskRoot) };
   };
@@ -130,7 +136,8 @@ export function openArchiveBackend(
       ...(repository ? { copySnapshots: createCopier(repository) } : {}),
     };
   });
-  const own = withRepository(withRepository(main.store, repository), external);
+  const scope = { listAll: () => listAllArchives(mainParts) };
+  const own = withRepository(withRepository(main.store, repository, scope), external, scope);
   const store = withReplicas(own, replicas);
   const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
     verifyManifestSignature(bytes, signature, [

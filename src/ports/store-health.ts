@@ -65,6 +65,4 @@ export interface StoreHealth {
   inspect(signal: AbortSignal): Promise<StoreInspection>;
   /** Copies what the archive has lost from `source`. The caller has checked the signature of `manifest`. */
   repair(damage: ArchiveDamage, manifest: StoredManifest, source: ArchiveStore, signal: AbortSignal): Promise<void>;
-  /** Accepts the loss of a vanished archive. */
-  forget(id: string): void;
 }

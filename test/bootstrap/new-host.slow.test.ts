@@ -245,6 +245,20 @@ describe("the controller's backups", { timeout: 120_000 }, () => {
     expect(await host.readSecret()).toBe('value 16');
   });
 
+  it('are read by a check, which adds a new one beside one that reads wrong', async () => {
+    await host.writeKit();
+    const before = host.listFiles(host.replica);
+    await host.setSecret('newest');
+    const [blob = ''] = host.listFiles(host.replica).filter((path) => path.includes('blobs') && !before.includes(path));
+    chmodSync(blob, 0o600);
+    writeFileSync(blob, 'damaged');
+    expect(await host.run('backups', 'check')).toMatchObject(failure(0, 'own backup'));
+    expect(existsSync(blob)).toBe(true);
+    host.lose();
+    await host.bootstrap();
+    expect(await host.readSecret()).toBe('newest');
+  });
+
   it('keep a file that cannot be read, and are not made without the settings', async () => {
     await host.writeKit();
     rmSync(join(host.disk, 'etc/token'));

@@ -210,3 +210,17 @@ it('sends the data again when a replica has lost both the manifest and a pack of
   const { store } = deps.archives!.replicas![0]!;
   expect((await store.verify(archives.at(-1)!.id, signal, 'full')).wrong).toEqual([]);
 });
+
+it('prunes nothing while a manifest is away, until that archive is given up', TIMEOUT, async () => {
+  const { own, losses } = deps.archives!;
+  const { id, payload } = archives.at(-1)!;
+  for (const path of [`manifests/${id}.json`, `${REPOSITORY}/snapshots/${payload.restic!.snapshot}`])
+    fs.rmSync(locate('main', path));
+  const packs = listStored('main', `${REPOSITORY}/data`);
+  await own!.remove(archives[0]!.id);
+  await expect(own!.collect()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED', data: { archive: id } });
+  expect(listStored('main', `${REPOSITORY}/data`)).toEqual(packs);
+  await losses!.giveUpMissing();
+  await own!.collect();
+  expect(fs.existsSync(packs[0]!)).toBe(false);
+});

@@ -1,10 +1,12 @@
 // Tells a store that is new or lost from one whose files are only away: it marks the disks that the operator has
 // accepted, and finds the archives whose restic repository is missing.
+
 import { randomBytes } from 'node:crypto';
 import { readManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { StoreLosses } from '../../ports/archive-backend.ts';
+import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { RepositoryFiles } from '../../ports/trees.ts';
 import type { StoreParts } from './health/store-parts.ts';
 import { formatAcceptCommand } from './with-memory.ts';
@@ -54,6 +56,20 @@ export async function assertRepositoryIsNew(parts: StoreParts, url: string, repl
     `the restic repository ${url} is missing, but archive ${archive.slice(0, 12)} needs it; bring it back, or start a new one with \`${formatAcceptCommand(replica)}\``,
     { data: { archive } },
   );
+}
+
+/** Lists the store for a prune of restic. Throws ARCHIVE_DAMAGED while a manifest is away, as its snapshots may be too. */
+export async function listAllArchives({ store, memory, replica }: StoreParts): Promise<readonly ArchiveStoreEntry[]> {
+  const before = memory.listExpected();
+  const listed = await store.list();
+  const [archive] = memory
+    .listExpected()
+    .intersection(before)
+    .difference(new Set(listed.map(({ id }) => id)));
+  if (archive === undefined) return listed;
+  const cure = `bring it back, or give it up with \`${formatAcceptCommand(replica)}\``;
+  const message = `no restic repository is pruned while the manifest of archive ${archive.slice(0, 12)} is missing`;
+  throw new Fault('ARCHIVE_DAMAGED', message, { data: { archive, cure } });
 }
 
 /** Lists the archives with a payload for which none of the repositories exists that could hold it. */

@@ -23,15 +23,24 @@ interface RepositoryBlob {
   readonly places: readonly ResticLocation[];
 }
 
-/**
- * If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. `holdsElsewhere` asks
- * the store's other repositories for a snapshot.
- */
+/** What a prune of one repository must know about the whole store. */
+export interface PruneScope {
+  /** Lists the store, and throws if that listing lacks an archive. */
+  readonly listAll?: ArchiveStore['list'] | undefined;
+  /** Asks the store's other repositories for a snapshot. */
+  readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
+}
+
+/** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
 export function withRepository(
   store: ArchiveStore,
   repository: SnapshotReader | null,
-  holdsElsewhere = async (location: ResticLocation): Promise<boolean> => Boolean(await store.trees?.locate(location)),
+  scope: PruneScope = {},
 ): ArchiveStore {
+  const {
+    listAll = () => store.list(),
+    holdsElsewhere = async (location) => Boolean(await store.trees?.locate(location)),
+  } = scope;
   const isOwn = ({ restic }: PayloadRecord): boolean =>
     restic !== undefined && (repository?.mayHold(restic) ?? restic.node === undefined);
   const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
@@ -178,7 +187,7 @@ export function withRepository(
 
   async function listReferenced(): Promise<readonly KeptSnapshot[]> {
     const snapshots: KeptSnapshot[] = [];
-    for (const listed of await store.list()) {
+    for (const listed of await listAll()) {
       if (listed.kind === 'damaged')
         throw new Fault(
           'ARCHIVE_DAMAGED',

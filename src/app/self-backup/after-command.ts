@@ -22,11 +22,14 @@ export function watchChanges(deps: Dependencies, warn: (line: string) => void): 
   const { selfBackup, backupCopies } = deps.state.controller;
   if (!canBackUp(deps)) return async () => {};
   const markState = (): string => (selfBackup.get() ? deps.installation.markState(listUnmarkedKeys(deps.state)) : '');
-  const before = markState();
+  // A check clears the mark of a backup that it has found damaged.
+  const countIntact = (): number => backupCopies.list().filter(({ mark }) => mark !== '').length;
+  const [before, intactBefore] = [markState(), countIntact()];
   return async () => {
     try {
       const record = controlled.has(deps.state) ? null : selfBackup.get();
-      if (record === null || findController({ deps }) || markState() === before) return;
+      if (record === null || findController({ deps })) return;
+      if (markState() === before && countIntact() >= intactBefore) return;
       const mismatch = findOtherSettings(deps, record);
       if (mismatch !== null) return warn(`warning: the controller's backup lacks this change: ${mismatch}`);
       const backup = new SelfBackup(deps, record.id, null);

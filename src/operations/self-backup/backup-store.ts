@@ -69,6 +69,12 @@ export class BackupStore {
     return parseEntry(this.#controller, stored.bytes);
   }
 
+  /** Reads a backup from the store itself. Throws ARCHIVE_MISSING or ARCHIVE_DAMAGED for its manifest. */
+  async isIntact(id: string, signal: AbortSignal): Promise<boolean> {
+    const { bytes, signature } = await this.place.store.manifest(id);
+    return this.#seal.isAuthentic(bytes, signature) && (await this.place.store.verify(id, signal)).wrong.length === 0;
+  }
+
   /** Reads and decrypts a backup. The store checks its content against the signed digest. */
   async read({ blob }: BackupEntry, signal: AbortSignal): Promise<ControllerBackup> {
     if (blob === null) throw new Error('a probe has no content');

@@ -155,13 +155,14 @@ export class SelfBackup {
       const { sealed, omitted } = await snapshot.finally(() => this.#snapshots.delete(survey));
       // Date the backup after all earlier ones, even if the clock has been set back.
       const madeAtMs = Math.max(Math.floor(clock.nowMs()), ...entries.map((entry) => entry.madeAtMs + 1));
-      await store.put({ generation: state.controller.selfBackup.get()?.generation ?? 0, madeAtMs }, sealed, signal);
+      const generation = state.controller.selfBackup.get()?.generation ?? 0;
+      const { id } = await store.put({ generation, madeAtMs }, sealed, signal);
       const pruned = await store.prune(signal).then(
         () => ({}),
         (error: unknown) => ({ pruneFailure: redact(asFault(error, 'ARCHIVE_FAILED').message) }),
       );
       const hadFailed = state.controller.backupCopies.get(store.name)?.failing !== undefined;
-      state.controller.backupCopies.put(store.name, { mark: survey.mark, atMs: clock.nowMs(), omitted, ...pruned });
+      state.controller.backupCopies.put(store.name, { id, mark: survey.mark, atMs: clock.nowMs(), omitted, ...pruned });
       const message = `the controller is backed up to ${store.name} again`;
       const event = hadFailed ? this.#publish('info', 'ControllerBackedUp', message) : null;
       return { store: store.name, failure: null, event };

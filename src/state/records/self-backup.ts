@@ -17,7 +17,9 @@ export interface SelfBackupRecord extends Pick<Layout, 'settingsPath' | 'workDir
 
 /** The last backup in one store. */
 export interface BackupCopy {
-  /** A digest of the state and the files that the backup holds. Empty if the store has no backup yet. */
+  /** The ID of the newest backup. Absent until this version has stored one. */
+  readonly id?: string;
+  /** A digest of the state and the files that the backup holds. Empty if the store has no intact backup. */
   readonly mark: string;
   readonly atMs: number;
   readonly omitted: readonly OmittedFile[];

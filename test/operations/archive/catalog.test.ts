@@ -336,14 +336,17 @@ describe('a verification result', () => {
     const last = await backUp('one', 'last');
     sim.deps.store.putValue(`archive-damaged/${last}`, 1);
     sim.deps.store.deleteValue(`archive-damaged/${kept}`);
-    const pruned = await windlass(sim, ['backups', 'prune', '--yes']);
+    const pruned = await windlass(sim, ['backups', 'prune']);
     expect(pruned.out).toMatch(new RegExp(`${last.slice(0, 12)} .*kept: DAMAGED`));
     expect(pruned.out).toMatch(new RegExp(`${kept.slice(0, 12)} .*kept: .*last 1.*newest`));
-    expect(await ids()).toEqual([id, kept, last].sort());
     overwrite(path, whole);
     expect((await windlass(sim, ['backups', 'verify', id])).code).toBe(0);
     const damaged = (await archives.list()).filter((entry) => entry.damagedAtMs !== null);
     expect(damaged.map(({ listed }) => listed.id)).toEqual([last]);
+    overwrite(path, 'spoilt');
+    await windlass(sim, ['backups', 'verify', id]);
+    await windlass(sim, ['backups', 'prune', '--yes']);
+    expect(await ids()).toEqual([kept, last].sort());
   });
 
   it('is cleared when restore planning finds damage', async () => {

@@ -29,7 +29,8 @@ export async function inspectStore(parts: StoreParts, signal: AbortSignal): Prom
     snapshots.set(repository.url, new Map(await judgeSnapshots(repository, locations, signal)));
   const holdings = { blobSizes: await listSizes(parts.blobs, ''), snapshots };
 
-  const unknown = [...archives.keys()].filter((id) => !expected.has(id));
+  // Other controllers may share a replica, and remove their own archives there.
+  const unknown = parts.replica === undefined ? [...archives.keys()].filter((id) => !expected.has(id)) : [];
   for (const id of unknown) memory.markExpected(id, true);
   // An archive that has been pruned meanwhile has rightly lost its data. This listing also throws if the store is gone.
   const listed = new Set((await store.list()).map(({ id }) => id));

@@ -32,7 +32,6 @@ export function openStoreHealth(parts: StoreParts, settings: StoreCheckSettings)
     },
     inspect: (signal) => inspectStore(parts, signal),
     repair: (...order) => repairArchive(parts, ...order),
-    forget: (id) => parts.memory.markExpected(id, false),
   };
 }
 

@@ -23,6 +23,8 @@ export interface StoreParts {
   /** The store's own blobs and manifests, without its restic repositories. */
   readonly store: ArchiveStore;
   readonly memory: StoreMemory;
+  /** Undefined for the main store. */
+  readonly replica?: string | undefined;
   /** The folders of the manifests and of the blobs, without any cache. */
   readonly manifests: RepositoryFiles;
   readonly blobs: RepositoryFiles;

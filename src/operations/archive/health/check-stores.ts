@@ -7,6 +7,7 @@ import type { StackEvent } from '../../../core/status/event.ts';
 import { hasElapsed } from '../../../core/status/stored-times.ts';
 import type { StoreInspection } from '../../../ports/store-health.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { checkOwnBackup } from './check-own-backup.ts';
 import { type CheckedStore, hasUntreatedDamage, listCheckedStores, toStoreId } from './checked-stores.ts';
 import { repairStore } from './repair-store.ts';
 import { announceDamage, noteDamage, reviewStore } from './review-store.ts';
@@ -87,6 +88,8 @@ async function runCheck(
       await checked.health.mend(signal, isRoutine ? 'recent' : 'fresh');
     });
     await runStep(checked, async () => inspections.set(checked, await reviewStore(deps, checked, signal)));
+    if (sample !== 'never' && inspections.has(checked))
+      await runStep(checked, () => checkOwnBackup(deps, checked.replica, signal));
   }
   for (const checked of stores) {
     const inspection = inspections.get(checked);

@@ -30,9 +30,6 @@ export async function repairStore(
       outages.push(error);
     }
   if (outages[0]) throw outages[0];
-  // A stack's last backup stays marked, so that the stack does not count as protected before its next backup.
-  const lastBackups = new Set(deps.state.stack.lastBackups.list().map(({ archive }) => archive));
-  for (const id of inspection.vanished) if (!lastBackups.has(id)) target.health.forget(id);
 }
 
 /** Returns whether any archive has come back. */

@@ -46,10 +46,8 @@ export async function reviewStore(
   const awaitedStacks = ids.size === 0 ? [] : [...new Set([...before.awaitedStacks, ...stacks])];
   updateStoreDamage(state, replica, { archives: [...ids], awaitedStacks });
   for (const id of ids) if (findDamage(state, id, replica) === null) markDamaged(state, id, clock.nowMs(), replica);
-  if (replica !== undefined) {
+  if (replica !== undefined)
     for (const id of knownCopies) if (!listed.has(id)) state.archive.replicaCopies.delete(toCopyId(replica, id));
-    for (const id of vanished) health.forget(id);
-  }
   await inspection.acknowledge();
   return inspection;
 }
