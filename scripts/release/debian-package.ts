@@ -83,6 +83,7 @@ function formatPackageVersion(): string {
   return `${manifest.version.replaceAll('-', '~')}-${revision}`;
 }
 
+/** Docker is only recommended, or apt would remove Windlass when one Docker package is removed to make way for another. */
 function renderControl(tree: string, programs: BundledPrograms): string {
   const nodeVersion = runProgram(programs.node.path, ['--print', 'process.versions.node']).trim();
   const resticVersion = runProgram(programs.restic.path, ['version']).split(' ')[1];
@@ -93,8 +94,8 @@ Maintainer: The Windlass project
 Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(runProgram('du', ['-sk', tree]), 10)}
-Depends: git, docker.io | docker-ce | moby-engine, libc6 (>= ${findLibcVersion(programs)}), libstdc++6
-Recommends: ca-certificates, openssh-client, procps
+Depends: git, libc6 (>= ${findLibcVersion(programs)}), libstdc++6
+Recommends: ca-certificates, docker-ce | docker.io | moby-engine, openssh-client, procps
 Description: ${manifest.description}
  Windlass deploys stacks from git, repairs drift, and looks after their data.
  The package has its own Node.js ${nodeVersion} and restic ${resticVersion}. Their licences

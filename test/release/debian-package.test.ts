@@ -120,6 +120,12 @@ describe('on Debian 12', { timeout: 900_000 }, () => {
     expect(await host.run(complete)).toBe('protect');
   });
 
+  it("stays installed when Debian's Docker is removed", async () => {
+    const removals = await host.run('apt-get --simulate remove docker.io');
+    expect(removals).toContain('Remv docker.io');
+    expect(removals).not.toContain('Remv windlass');
+  });
+
   it('deploys, backs up with restic and restores', async () => {
     await host.run('windlass setup --yes --kit none --approver anna=/root/approver.pub', IN_FLEET);
     await writeNote('milk');

@@ -21,7 +21,7 @@ const MIN_FREE_BYTES = 1024 ** 3;
 const MIN_COMPOSE_VERSION: readonly [number, number] = [2, 40];
 /** From 2.40.2 on, Compose refuses to build with an older plugin. */
 const MIN_BUILDX_VERSION = '0.17.0';
-const BUILDX_HELP = `install the Docker buildx plugin, version ${MIN_BUILDX_VERSION} or newer`;
+const BUILDX_HELP = `install the Docker buildx plugin, version ${MIN_BUILDX_VERSION} or newer; Debian's docker-buildx must be removed before Docker's docker-buildx-plugin is installed`;
 /** A commit dated further ahead than this means that the local clock or the committer's clock is wrong. */
 const MAX_CLOCK_SKEW_MS = 5 * 60_000;
 /** Windlass did not exist before this date, so an earlier time means that the clock was never set. */
