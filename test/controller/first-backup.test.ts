@@ -1,5 +1,5 @@
 // The backup that a stack without an archive gets ahead of its schedule, with a simulated clock and real archive files.
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { skipFirstBackups } from '../../src/app/protect/first-backups.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -64,6 +64,26 @@ it('follows a schedule that is added later', async () => {
   expect(listBackups()).toEqual([]);
   await sim.clock.advance(3 * MINUTE);
   expect(listBackups()).toHaveLength(1);
+});
+
+it('stops no service again for a full store until that store has gained room', async () => {
+  const { sim, run, listBackups } = await deploy();
+  const { store } = sim.deps.archives!;
+  const freeBytes = vi.spyOn(store, 'freeBytes').mockResolvedValue(0);
+  vi.spyOn(store, 'putManifest').mockRejectedValueOnce(new Fault('ARCHIVE_NO_SPACE', 'full'));
+  await run(10);
+  expect(listBackups()).toMatchObject([{ outcome: 'failed' }]);
+  freeBytes.mockResolvedValue(1024 ** 3);
+  await sim.clock.advance(2 * MINUTE);
+  expect(listBackups()).toMatchObject([{ outcome: 'succeeded' }, { outcome: 'failed' }]);
+});
+
+it('goes first for the stack that is most overdue', async () => {
+  const earlier = `${STACK}backup: { schedule: "0 22 * * *" }`;
+  const { sim, run, listBackups } = await deploy({ ...SHOP, 'shop/stack.yaml': earlier, 'blog/compose.yaml': COMPOSE });
+  await sim.clock.advance(24 * 60 * MINUTE);
+  await run(2);
+  expect(listBackups('shop')[0]!.startedAtMs).toBeLessThan(listBackups('blog')[0]!.startedAtMs);
 });
 
 it('leaves a pause between two stacks', async () => {

@@ -33,6 +33,9 @@ export async function freeSpace(deps: Dependencies, store: ArchiveStore, replica
   }
 }
 
+/** Whether the last prune of the main store has left space to free. */
+export const hasUnfreedSpace = ({ state }: Dependencies): boolean => state.archive.unfreedSpace.get(toId()) !== null;
+
 /** Records why the stack's old archives could not be removed from the main store. */
 export function recordRetentionFailure(deps: Dependencies, stack: string, reason: string): void {
   // A failure to free the space has its own record, which the controller's next attempt can end.

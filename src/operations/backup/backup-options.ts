@@ -7,6 +7,8 @@ export interface BackupOptions extends TurnOptions {
   /** Receives the routine steps in place of `note`. */
   readonly onStep?: ((line: string) => void) | undefined;
   readonly onTransfer?: TransferListeners['onTransfer'];
+  /** Called when the backup has stopped or paused a running service. */
+  readonly onDowntime?: () => void;
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;
   /**

@@ -8,6 +8,7 @@ import {
   findLastMs,
   isSameSchedule,
   judgeSchedule,
+  nextRunMs,
   type Schedule,
   type ScheduleStatus,
   type ScheduleVerdict,
@@ -102,6 +103,14 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   recordBackupSchedule(deps, name, schedule);
   const stored = deps.state.stack.backupSchedules.get(name);
   return stored !== null && judgeBackups(deps, name, stored).isDue;
+}
+
+/** Returns the first scheduled time after `afterMs`, which by default is the stack's last backup. */
+export function findScheduledMs({ state }: Dependencies, name: string, afterMs?: number): number {
+  const stored = state.stack.backupSchedules.get(name);
+  const dueMs =
+    stored && nextRunMs(stored.schedule, afterMs ?? state.stack.lastBackups.get(name)?.atMs ?? stored.sinceMs);
+  return dueMs ?? Number.MAX_SAFE_INTEGER;
 }
 
 /** Drops the backup that is due, so that the next one runs at the next scheduled time. */

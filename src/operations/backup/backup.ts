@@ -115,7 +115,7 @@ async function runBackup(
   const restartFaults: Fault[] = [];
   const mustBeCold = options.move !== undefined || options.only !== undefined;
   const work = async (isCold = mustBeCold): Promise<BackupResult> => {
-    const written = await retryWithRoom(ctx, stack, options, async (isRepeat) => {
+    const written = await retryWithRoom(ctx, stack, options, async (options, isRepeat) => {
       if (isRepeat) await turn.resumeRead();
       return writeArchive(ctx, { subject, isCold, options, turn }, (fault) => void restartFaults.push(fault));
     });

@@ -50,8 +50,9 @@ it('gives a lowered `keep` its grace period in a full store, also without a sche
   await backUp('shop');
   sim.source.push({ ...declare('shop', 1), ...declare('wiki') });
   await sim.apply();
-  await backUpIntoFullStore();
-  expect(await catalog.list()).toHaveLength(3);
+  // No room was made, so the service is not stopped for a second attempt.
+  await expect(backUpIntoFullStore()).rejects.toMatchObject({ code: 'ARCHIVE_NO_SPACE' });
+  expect(await catalog.list()).toHaveLength(2);
   await sim.clock.advance(8 * DAY_MS);
   await backUpIntoFullStore();
   expect(await catalog.list()).toHaveLength(2);
