@@ -82,6 +82,8 @@ export interface FingerprintPayloadOptions extends Pick<ReadPayloadOptions, 'sig
   readonly mayUseHelper?: boolean;
   /** An earlier fingerprint of the same data. */
   readonly since?: PayloadFingerprint | undefined;
+  /** The names of files or folders to look out for. They may have `*` and ranges such as `[0-9]`. */
+  readonly soughtNames?: readonly string[];
 }
 
 /** A private copy, on disk, of a volume or folder that is still in use. It does not outlive this process. */
@@ -111,6 +113,8 @@ export interface PayloadFingerprint {
   readonly newestChangeMs: number;
   /** Up to ten of the paths that have changed since the fingerprint `since`. */
   readonly changedPaths: readonly string[];
+  /** The `soughtNames` that match no entry at any depth. */
+  readonly absentNames: readonly string[];
   /** Whether a later backup may skip the data if it finds the same digest. Small data is simply read again. */
   readonly isReusable: boolean;
   /**

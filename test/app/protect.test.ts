@@ -422,6 +422,20 @@ describe('large data', () => {
     expect(formatProposal(report)).toContain('keys, because Redis');
   });
 
+  it.each([
+    ['[dragonfly]', 1],
+    ['[dragonfly, --dbfilename, "keys-{timestamp}"]', 1],
+    ['[dragonfly, --dbfilename=dump]', 0],
+    ['[dragonfly, --dbfilename=]', 0],
+  ])('tells whether the stops of %s pile up snapshots', async (command, count) => {
+    files['shop/compose.yaml'] =
+      `services: { keys: { image: "windlass-test/busybox:1", command: ${command}, volumes: ["data:/data"] } }\nvolumes: { data: {} }\n`;
+    await commit();
+    const report = await protect();
+    expect(report.stacks[0]?.stopWarnings).toHaveLength(count);
+    expect(formatProposal(report).includes('--dbfilename=dump')).toBe(count > 0);
+  });
+
   it('expects a stop at each backup on ZFS', async () => {
     world.mounted.set(`${host}/uploads`, { id: 'tank', path: '', freeBytes: 0, fileSystem: 'zfs' });
     await deploy([`${host}/uploads:/uploads`]);

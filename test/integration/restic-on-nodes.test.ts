@@ -115,6 +115,14 @@ describe('a backup that is killed midway', () => {
     await windlass('backups', 'extract', archives[0]!.id, 'data', '--to', folder);
     const extracted = execFileSync('sh', ['-ec', DIGEST_FILES], { cwd: join(folder, 'data'), encoding: 'utf8' });
     expect(extracted).toBe(expected);
+
+    // The searches for known servers and host names need no helper container of their own.
+    const since = new Date().toISOString();
+    await windlass('backup', STACK);
+    const period = ['--since', since, '--until', new Date().toISOString()];
+    const started = await attic.docker('events', ...period, '--filter', 'event=start', '--format', '{{.Actor.ID}}');
+    expect(started).not.toBe('');
+    expect(started.split('\n').length).toBeLessThanOrEqual(2);
   });
 });
 

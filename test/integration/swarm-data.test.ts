@@ -32,6 +32,7 @@ const WRITER = `services:
     image: ${IMAGE}
     entrypoint: [sleep, 1d]
     stop_grace_period: 0s
+    healthcheck: { test: [CMD, sh, -c, exit], interval: 1s }
     volumes: [data:/data]
     deploy:
       endpoint_mode: dnsrr
@@ -92,15 +93,18 @@ async function backUp(stack: string): Promise<string> {
   return out.trim();
 }
 
-it('keeps a service that is not pinned on its node while a backup stops it', async () => {
+it('pauses a service with data under its host name, and otherwise stops it and keeps it on its node', async () => {
   const service = `${STOPPED}_writer`;
   const [before] = await swarm.waitForTasks(service, 1);
   const hostname = await swarm.execInService(service, 'sh', '-c', 'hostname | tee /data/$(hostname).state');
   const archive = await backUp(STOPPED);
-  // The caveat names the container that wrote the data, which the stop has replaced.
   expect(await fleet.readJson('backups', 'show', archive)).toMatchObject({
     manifest: { caveats: [{ kind: 'hostname', cure: expect.stringContaining(`hostname: "${hostname}"`) }] },
   });
+  expect(await swarm.listRunningTasks(service)).toEqual([before]);
+
+  await swarm.execInService(service, 'sh', '-c', ': > /data/$(hostname).state');
+  await backUp(STOPPED);
   const [after] = await swarm.waitForTasks(service, 1);
   expect(after?.node).toBe(before?.node);
   expect(after?.id).not.toBe(before?.id);

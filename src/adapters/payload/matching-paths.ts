@@ -45,7 +45,7 @@ export async function hasMatchingData({ run }: FolderPair, glob: string): Promis
 
 /** Returns the path of a file in the first `depth` levels of the source folder whose name matches one of the globs. */
 export async function findNamedFile(
-  { run }: FolderPair,
+  { run }: Pick<FolderPair, 'run'>,
   names: readonly string[],
   depth: number,
 ): Promise<string | null> {
@@ -55,7 +55,10 @@ export async function findNamedFile(
 }
 
 /** See `DataMover.findNames`. `find` reads only folders for this, and inspects no file whose name does not match. */
-export async function findNames({ run }: FolderPair, parts: readonly string[]): Promise<readonly string[]> {
+export async function findNames(
+  { run }: Pick<FolderPair, 'run'>,
+  parts: readonly string[],
+): Promise<readonly string[]> {
   const names = parts.flatMap((part) => ['-o', '-name', `*${part}*`]).slice(1);
   const isData = ['(', '-type', 'd', '-o', '-type', 'f', ')', '!', '-empty'];
   const options = ['-ignore_readdir_race', '-maxdepth', '4'];

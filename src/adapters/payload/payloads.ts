@@ -4,6 +4,7 @@ import { statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { raceAbort } from '../../core/async/race.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { DataLocation, DataMover } from '../../ports/data-mover.ts';
@@ -39,6 +40,7 @@ import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { gatePrograms } from './gated-programs.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
 import { openLocalDataHost } from './local-data-host.ts';
+import { type FolderPair, findNamedFile, findNames } from './matching-paths.ts';
 import { NodeRootSession } from './node-root-session.ts';
 import { mapPayloadError, withFaults } from './payload-errors.ts';
 import { openRemoteDataHost } from './remote-data-host.ts';
@@ -302,11 +304,20 @@ export function openPayloads(options: PayloadsOptions): Payloads {
    * is possible, as when only the engine's archive API can read the source.
    */
   async function findScannedFolder(source: PayloadSource, scanOptions: FingerprintPayloadOptions) {
-    const { signal, exclude = [], onStall, mayUseHelper, since } = scanOptions;
+    const { signal, exclude = [], onStall, mayUseHelper, since, soughtNames } = scanOptions;
     const { location } = await locateSource(source, signal, onStall);
     const { kind } = await selectTransport(location, excludesPart(exclude), signal, onStall);
     const displayName = describePayloadLocation(location);
-    const folder = { programs, file: getPayloadFile(location), exclude, displayName, stallMs, onStall, since };
+    const folder = {
+      programs,
+      file: getPayloadFile(location),
+      exclude,
+      displayName,
+      stallMs,
+      onStall,
+      since,
+      soughtNames,
+    };
     if (kind === 'host-path') return { ...folder, root: getPayloadHostPath(location) };
     const open = mayUseHelper ? captureHelpers.get(source) : undefined;
     if (open) return { ...folder, root: '.', streamInHelper: open.stream.bind(open) };
@@ -327,6 +338,24 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       .catch(ignoreUnlessStalled);
     if (signal.aborted) throw toAbortFault(signal);
     return found;
+  }
+
+  /** Returns null unless a helper container is backing up the source. */
+  function borrowCaptureHelper(source: PayloadSource, signal: AbortSignal): Pick<FolderPair, 'run'> | null {
+    const open = captureHelpers.get(source);
+    if (!open) return null;
+    const collect = async (command: readonly string[]): Promise<string> => {
+      const chunks: Buffer[] = [];
+      let sizeBytes = 0;
+      // Cancelling the command would remove the container, which the backup still needs and later removes itself.
+      for await (const chunk of open.stream(command, new AbortController().signal)) {
+        sizeBytes += chunk.length;
+        if (sizeBytes <= MAX_RESPONSE_BYTES) chunks.push(chunk);
+      }
+      if (sizeBytes > MAX_RESPONSE_BYTES) throw new Fault('PAYLOAD_FAILED', 'the search has too many results');
+      return Buffer.concat(chunks).toString();
+    };
+    return { run: (command) => withFaults(raceAbort(collect(command), signal), signal) };
   }
 
   const hold = (reading: PayloadReading, signal: AbortSignal): Promise<HeldPayload> =>
@@ -510,10 +539,17 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     hasSameData: (first, second, signal) => withMover(signal, (mover) => mover.hasSameData(first, second, signal)),
     copyData: (from, to, signal, onProgress) =>
       withMover(signal, (mover) => mover.copyData(from, to, signal, onProgress)),
-    findFile: (location, names, depth, signal) =>
-      withMover(signal, (mover) => mover.findFile(location, names, depth, signal)),
+    findFile(location, names, depth, signal) {
+      const borrowed = borrowCaptureHelper(location, signal);
+      if (borrowed) return findNamedFile(borrowed, names, depth);
+      return withMover(signal, (mover) => mover.findFile(location, names, depth, signal));
+    },
     findMatch: (location, glob, signal) => withMover(signal, (mover) => mover.findMatch(location, glob, signal)),
-    findNames: (location, parts, signal) => withMover(signal, (mover) => mover.findNames(location, parts, signal)),
+    findNames(location, parts, signal) {
+      const borrowed = borrowCaptureHelper(location, signal);
+      if (borrowed) return findNames(borrowed, parts);
+      return withMover(signal, (mover) => mover.findNames(location, parts, signal));
+    },
     copyMatches: (from, to, globs, signal) => withMover(signal, (mover) => mover.copyMatches(from, to, globs, signal)),
     createVolume: (volume, signal) => volumes.create(volume, signal),
     removeVolume,

@@ -14,7 +14,8 @@ import { formatNameList } from '../../core/spec/suggest.ts';
 import { chooseQuiesceModes } from '../../operations/backup/backup-sources.ts';
 import { listServices } from '../../operations/backup/capture/live-mounts.ts';
 import { type NextBackup, planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
-import { findServersToStop } from '../../operations/backup/servers-to-stop.ts';
+import { findIrreplaceableServices } from '../../operations/backup/hostname-caveats.ts';
+import { ServerInspector } from '../../operations/backup/servers-to-stop.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
 import { forecastBackups } from './forecast.ts';
@@ -42,7 +43,13 @@ export async function reportStack(
     signal,
   );
   const databases = listDatabases({ layout: declared.layout, databases: document.databases });
-  const { locations, dumped, stops, autos, reasons } = await planWithDumps(ctx, next, servers, databases, signal);
+  const { locations, dumped, stops, autos, reasons, inspector } = await planWithDumps(
+    ctx,
+    next,
+    servers,
+    databases,
+    signal,
+  );
 
   function describe(place: Place): PlaceReport {
     const { type, kind, sizeBytes, source, obstacle } = place;
@@ -117,6 +124,13 @@ export async function reportStack(
       : [];
   });
   const services = new Map(stopped.map((service) => [service, autos.includes(service)]));
+  const paused = await findIrreplaceableServices(
+    next.dataCtx,
+    next.subject.resolved.desired,
+    locations,
+    stopped,
+    signal,
+  );
   return {
     stack: declared.name,
     places: rows.flatMap((row, index) => [
@@ -125,6 +139,7 @@ export async function reportStack(
     ]),
     stops: stopped,
     stopReasons: Object.fromEntries([...reasons].filter(([service]) => stopped.includes(service))),
+    stopWarnings: [...paused.values(), ...(await inspector.listStopWarnings(stopped))],
     sizeBytes: held.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     keptArchives: countKeptArchives(proposed.keep),
     forecast: await forecastBackups(run, { stack: declared.name, settings: proposed, held, services }),
@@ -158,9 +173,10 @@ export async function planWithDumps(
   );
   const stops = [...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service));
   const { desired } = next.subject.resolved;
-  const reasons = await findServersToStop(next.dataCtx, { desired, captured, modes, signal });
+  const inspector = new ServerInspector(next.dataCtx, { desired, captured, modes, signal });
+  const reasons = await inspector.findServersToStop();
   const autos = stops.filter((service) => modes.get(service) === 'auto' && !reasons.has(service));
-  return { captured, locations, dumped, stops, autos, reasons };
+  return { captured, locations, dumped, stops, autos, reasons, inspector };
 }
 
 const describePart = (

@@ -43,6 +43,10 @@ export function formatProposal(report: ProtectReport): string {
           formatSpace(report),
         ]
       : []),
+    formatSection(
+      'Warnings:',
+      stacks.flatMap(({ stack, stopWarnings }) => stopWarnings.map((warning) => `${stack}: ${warning}`)),
+    ),
     formatSection('Rehearsals leave out these large folders, and drills check a sample of them:', bulk),
     formatSection(UNASKED, report.unasked.map(formatUnasked)),
     formatSection('Changes:', changes.flatMap(formatChange)),

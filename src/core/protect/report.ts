@@ -58,6 +58,8 @@ export interface StackReport {
   readonly stops: readonly string[];
   /** By service, why a backup stops it although it has `quiesce: auto` and its data may hold still. */
   readonly stopReasons: Readonly<Record<string, string>>;
+  /** The side effects that a stop would have, each with its cure. */
+  readonly stopWarnings: readonly string[];
   /** The measured data of one backup, before compression. */
   readonly sizeBytes: number;
   /** The most archives that retention keeps, or null if it keeps all. */

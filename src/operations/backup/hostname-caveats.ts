@@ -1,5 +1,5 @@
 // Looks for names in a stack's data that contain the generated host name of a container that writes it.
-import type { RestoreCaveat } from '../../core/archive/caveats.ts';
+import { formatCaveat, type RestoreCaveat } from '../../core/archive/caveats.ts';
 import {
   describeHostnameData,
   findTaskHostname,
@@ -18,19 +18,25 @@ import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
-import type { BackupSource } from './capture/data-location.ts';
+import type { BackupSource, DataLocation, LacksNames } from './capture/data-location.ts';
+import { listWriters } from './capture/live-mounts.ts';
 import { listUnreadPaths } from './capture/rebuilt-folders.ts';
 
 const SEARCH_TIMEOUT_MS = 20_000;
+/** The search that decides between a stop and a pause gets more time. */
+const DECIDING_TIMEOUT_MS = 5 * 60_000;
 const SEARCHES_AT_ONCE = 4;
 
 export interface HostnameSearch {
   readonly desired: Desired;
-  /** For a Swarm stack, the cluster from before any service was stopped, because a stop replaces its containers. */
-  readonly cluster?: ObservedSwarm | undefined;
+  /** The result of `listGeneratedHostnames`. By default, those of a Compose stack's present containers. */
+  readonly hostnames?: readonly GeneratedHostname[];
+  readonly lacksNames?: LacksNames;
+  readonly timeoutMs?: number;
   readonly sources: readonly BackupSource[];
   readonly signal: AbortSignal;
-  readonly note?: (line: string) => void;
+  /** Called for data that cannot be searched in time, which is no error. */
+  readonly onUnsearched?: (message: string, source: BackupSource) => void;
 }
 
 function listTaskHostnames(cluster: ObservedSwarm, project: string): readonly GeneratedHostname[] {
@@ -58,26 +64,36 @@ async function listContainerHostnames(ctx: OperationContext, desired: Desired): 
   });
 }
 
-/** Data that cannot be searched in time causes only a note, because its backup is as good without the search. */
+/** Call it before any service is stopped, because on Swarm a stop replaces the containers. */
+export const listGeneratedHostnames = async (
+  ctx: OperationContext,
+  desired: Desired,
+  cluster?: ObservedSwarm,
+): Promise<readonly GeneratedHostname[]> =>
+  cluster ? listTaskHostnames(cluster, desired.project) : listContainerHostnames(ctx, desired);
+
+export const toHostnameGlob = (id: string): string => `*${id}*`;
+
 export async function findHostnameCaveats(
   ctx: OperationContext,
-  { desired, cluster, sources, signal, note }: HostnameSearch,
+  search: HostnameSearch,
 ): Promise<readonly RestoreCaveat[]> {
+  const { desired, sources, signal, lacksNames, onUnsearched, timeoutMs = SEARCH_TIMEOUT_MS } = search;
   if (sources.length === 0) return [];
   const { payloads } = requireArchiveTools(ctx.deps);
-  const hostnames = cluster ? listTaskHostnames(cluster, desired.project) : await listContainerHostnames(ctx, desired);
+  const hostnames = search.hostnames ?? (await listContainerHostnames(ctx, desired));
   const names = new Map<BackupSource, readonly string[]>();
   await forEachConcurrently(sources, SEARCHES_AT_ONCE, async (entry) => {
     const ids = hostnames.filter(({ service }) => entry.services.includes(service)).map(({ id }) => id);
-    if (ids.length === 0 || entry.source.kind === 'file') return;
-    const timeout = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
+    if (ids.length === 0 || entry.source.kind === 'file' || lacksNames?.(entry.source, ids.map(toHostnameGlob))) return;
+    const timeout = AbortSignal.timeout(timeoutMs);
     const limited = AbortSignal.any([signal, timeout]);
     try {
       names.set(entry, await raceAbort(payloads.findNames(entry.source, ids, limited), limited));
     } catch (error) {
       if (signal.aborted || !(timeout.aborted || error instanceof Fault)) throw error;
       const why = error instanceof Fault && !timeout.aborted ? error.message : 'that takes too long';
-      note?.(`cannot search ${formatLabel(entry)} for data that is stored under a host name: ${why}`);
+      onUnsearched?.(`cannot search ${formatLabel(entry)} for data that is stored under a host name: ${why}`, entry);
     }
   });
   return hostnames.flatMap((generated) => {
@@ -89,6 +105,51 @@ export async function findHostnameCaveats(
     }
     return [];
   });
+}
+
+/**
+ * Finds the Swarm services among `services` that may lose sight of their data if a stop replaces their containers, and
+ * returns a warning for each. The data that the backup leaves out counts too, as far as it can be reached.
+ */
+export async function findIrreplaceableServices(
+  ctx: OperationContext,
+  desired: Desired,
+  locations: readonly DataLocation[],
+  services: readonly string[],
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, string>> {
+  const warnings = new Map<string, string>();
+  if (!desired.swarm || services.length === 0) return warnings;
+  const cluster = await ctx.deps.swarm.observe(signal);
+  const hostnames = listTaskHostnames(cluster, desired.project).filter(({ service }) => services.includes(service));
+  const warn = (service: string, why: string): void =>
+    void warnings.set(
+      service,
+      `backups pause ${service}, because a stop on Swarm would replace its container: ${ctx.deps.redact(why)}`,
+    );
+  const onUnsearched = (message: string, { source, services: writers }: BackupSource): void => {
+    if (!locations.some(({ capture }) => capture?.source === source)) return;
+    for (const { service, hostname } of hostnames)
+      if (writers.includes(service)) warn(service, `${message}; to allow a stop, set \`hostname: "${hostname}"\``);
+  };
+  const sources = locations.flatMap(toWholeSource);
+  const search = { desired, hostnames, sources, signal, onUnsearched, timeoutMs: DECIDING_TIMEOUT_MS };
+  for (const caveat of await findHostnameCaveats(ctx, search)) warn(caveat.service, formatCaveat(caveat));
+  return warnings;
+}
+
+/** Describes a location with nothing left out. Of the host's folders, only those that a backup may read are searched. */
+function toWholeSource({ type, location, source, mounts, capture }: DataLocation): readonly BackupSource[] {
+  if (!capture && type !== 'volume') return [];
+  return [
+    {
+      location,
+      identity: { kind: capture?.identity.kind ?? 'volume', name: location.name },
+      source: capture?.source ?? { kind: 'volume', name: source },
+      exclude: [],
+      services: [...listWriters(mounts), ...(capture?.services ?? [])],
+    },
+  ];
 }
 
 const formatLabel = ({ identity, location }: BackupSource): string => `${identity.kind} ${location.name}`;

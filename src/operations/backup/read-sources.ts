@@ -17,15 +17,20 @@ import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { replaceAuto } from './backup-sources.ts';
 import type { BackupTurn } from './backup-turn.ts';
+import type { LacksNames } from './capture/data-location.ts';
 import { type CopyContext, type CopyTiming, ReuseFailed, type SourceToRead } from './copies/format-copy.ts';
 import { SourceCopy } from './copies/source-copy.ts';
 
 export interface ReadSourcesInput
   extends TransferListeners,
-    Pick<CopyContext, 'stack' | 'payloads' | 'writer' | 'waits' | 'reusable'> {
+    Pick<CopyContext, 'stack' | 'payloads' | 'writer' | 'waits' | 'reusable' | 'soughtNames'> {
   readonly project: string;
   readonly sources: readonly SourceToRead[];
   readonly modes: ReadonlyMap<string, QuiesceSetting>;
+  /** Finds the services with `auto` that need a stop even if their data holds still. */
+  readonly findServersToStop: (lacksNames: LacksNames) => Promise<ReadonlyMap<string, string>>;
+  /** Finds the Swarm services that must be paused instead of stopped, each with a warning. */
+  readonly findIrreplaceable: (services: readonly string[]) => Promise<ReadonlyMap<string, string>>;
   /** Names the running containers outside the stack that can write to each source. */
   readonly findOtherWriters: () => Promise<ReadonlyMap<PayloadSource, readonly string[]>>;
   /** The ID of a move. The services then stay stopped. */
@@ -34,6 +39,7 @@ export interface ReadSourcesInput
   /** Called when the services are back, just before other work may change the stack. */
   readonly confirmRead: () => Promise<void>;
   readonly signal: AbortSignal;
+  readonly onDowntime?: (() => void) | undefined;
   /** Called once other work can no longer prolong the services' downtime. It may be called more than once. */
   readonly onDowntimeEnd?: () => void;
 }
@@ -42,7 +48,10 @@ export interface ReadSourcesInput
  * A callback that reads what the caller needs of the live stack, while the services become healthy again. It gets the
  * way in which each service was quiesced. It returns a function that builds the result from the stored records.
  */
-type Finish<T> = (modes: ReadonlyMap<string, Quiesce>) => Promise<(records: readonly PayloadRecord[]) => Promise<T>>;
+type Finish<T> = (
+  modes: ReadonlyMap<string, Quiesce>,
+  lacksNames: LacksNames,
+) => Promise<(records: readonly PayloadRecord[]) => Promise<T>>;
 
 export interface SourcesRead<T> {
   readonly result: T;
@@ -106,6 +115,9 @@ class SourceReader {
   #running: ReadonlySet<string> = new Set();
   readonly #otherWriters = new Map<PayloadSource, readonly string[]>();
   #killed: ReadonlySet<string> = new Set();
+  #irreplaceable: ReadonlyMap<string, string> = new Map();
+  readonly #lacksNames: LacksNames = (source, globs) =>
+    this.#copies.some((copy) => copy.entry.source === source && copy.lacksNames(globs));
   /** Resolves to the reason why a service did not come back. */
   restarting: Promise<Fault | null> = Promise.resolve(null);
 
@@ -124,6 +136,7 @@ class SourceReader {
       waits,
       reusable,
       mayReuse,
+      soughtNames: input.soughtNames,
       signal,
       note,
       onStep: input.onStep,
@@ -137,6 +150,7 @@ class SourceReader {
     let endingRead: Promise<void> | undefined;
     try {
       await this.#prepare();
+      this.#setMode([...(await this.#input.findServersToStop(this.#lacksNames)).keys()], 'stop');
       const changed = await this.#copyUntilStill();
       if (this.#isRunningWith('auto') && !this.#isRunningWith('stop', 'pause') && changed.length === 0)
         this.#killed = await this.#findKilledServices();
@@ -146,7 +160,7 @@ class SourceReader {
       // A container may have started during the read.
       await this.#addOtherWriters();
       await this.#addHealedServices();
-      const describe = await finish(replaceAuto(this.#modes, 'none'));
+      const describe = await finish(replaceAuto(this.#modes, 'none'), this.#lacksNames);
       endingRead = this.restarting.then(this.#input.confirmRead).then(() => turn.endRead());
       endingRead.catch(() => {});
       // Store the copies while the services become healthy.
@@ -215,9 +229,12 @@ class SourceReader {
     let pending = this.#copies.filter((copy) => !this.#deferred.has(copy));
     const mayStop = this.#isRunningWith('stop', 'pause', 'auto');
     if (mayStop || move !== undefined) for (const copy of this.#copies) await copy.assertReadable();
+    const stoppable = [...this.#modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service));
+    // A move replaces the containers anyway.
+    if (move === undefined) this.#irreplaceable = await this.#input.findIrreplaceable(stoppable);
     // Keep heals away from all services that may be stopped, even later on, because the downtime must not wait for a
     // heal.
-    await turn.keepFromHeals([...this.#modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service)));
+    await turn.keepFromHeals(stoppable);
     await this.#addHealedServices();
     const started = Promise.withResolvers<void>();
     try {
@@ -254,11 +271,20 @@ class SourceReader {
     const writers = changed.flatMap((copy) => this.#listAutoWriters(copy));
     for (const copy of changed)
       if (this.#listAutoWriters(copy).length > 0) this.#keptChanging.set(copy, copy.changedPaths);
-    this.#modes = new Map([...this.#modes].map(([name, mode]) => [name, writers.includes(name) ? 'stop' : mode]));
+    this.#setMode(writers, 'stop');
     const due = [...replaceAuto(this.#modes, 'none')].filter(([name]) => !this.#quiesced.has(name));
-    for (const [name, mode] of due) if (mode !== 'none') this.#quiesced.add(name);
-    await quiesceStack(this.#ctx, stack, project, new Map(due), signal, move, note);
+    const names = due.flatMap(([name, mode]) => (mode === 'none' ? [] : name));
+    for (const name of names) this.#quiesced.add(name);
+    const irreplaceable = names.filter((name) => this.#irreplaceable.has(name));
+    for (const name of irreplaceable) note?.(`warning: ${this.#irreplaceable.get(name)}`);
+    this.#setMode(irreplaceable, 'pause');
+    await quiesceStack(this.#ctx, stack, project, new Map(due), signal, move, { note, irreplaceable });
+    if (names.some((name) => this.#running.has(name))) this.#input.onDowntime?.();
     this.#killed = await this.#findKilledServices();
+  }
+
+  #setMode(services: readonly string[], mode: Quiesce): void {
+    this.#modes = new Map([...this.#modes].map(([name, before]) => [name, services.includes(name) ? mode : before]));
   }
 
   #getMode(service: string): QuiesceSetting {

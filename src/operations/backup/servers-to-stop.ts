@@ -2,7 +2,7 @@
 // in their containers and at the files in their data, so the name of an image does not matter.
 import { posix } from 'node:path';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { QuiesceSetting } from '../../core/spec/kinds/backup.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
@@ -17,7 +17,8 @@ import {
   toMarkerSearch,
 } from '../lifecycle/known-servers.ts';
 import { listRunningContainers, type RunningContainer } from '../lifecycle/running-containers.ts';
-import type { BackupSource } from './capture/data-location.ts';
+import type { ServerFacts } from '../lifecycle/server-settings.ts';
+import type { BackupSource, LacksNames } from './capture/data-location.ts';
 
 export interface ServerQuery {
   readonly desired: Desired;
@@ -29,48 +30,81 @@ export interface ServerQuery {
 const SERVICES_AT_ONCE = 4;
 const SEARCH_MINUTES = 5;
 
-/**
- * Returns the reason for each service that needs a stop. A service that cannot be inspected needs one too. On Swarm,
- * the `payloads` port of `ctx` must reach the node of each source.
- */
-export async function findServersToStop(
-  ctx: OperationContext,
-  query: ServerQuery,
-): Promise<ReadonlyMap<string, string>> {
-  const { desired, modes, signal } = query;
-  const services = [...modes].flatMap(([service, mode]) => (mode === 'auto' ? service : []));
-  if (services.length === 0) return new Map();
-  const containers = await listRunningContainers(ctx, desired.project, desired.swarm !== undefined, signal);
-  const inspector = new ServerInspector(ctx, query, containers);
-  const reasons = new Map<string, string | null>(services.map((service) => [service, null]));
-  await forEachConcurrently(services, SERVICES_AT_ONCE, async (service) => {
-    try {
-      reasons.set(service, await inspector.findReason(service));
-    } catch (error) {
-      if (signal.aborted || !(error instanceof Fault) || isLeaseLost(error)) throw error;
-      reasons.set(service, `it could not be checked for data that it saves only on exit: ${error.message}`);
-    }
-  });
-  return new Map([...reasons].flatMap(([service, reason]) => (reason ? [[service, ctx.deps.redact(reason)]] : [])));
-}
-
-class ServerInspector {
+/** On Swarm, the `payloads` port of `ctx` must reach the node of each source. */
+export class ServerInspector {
   readonly #ctx: OperationContext;
   readonly #query: ServerQuery;
-  readonly #containers: readonly RunningContainer[];
+  #containers: Promise<readonly RunningContainer[]> | undefined;
+  #lacksNames: LacksNames = () => false;
+  readonly #reasons = new Map<string, string | null>();
   readonly #processes = new Map<RunningContainer, Promise<readonly string[]>>();
   readonly #markers = new Map<BackupSource, Promise<string | null>>();
 
-  constructor(ctx: OperationContext, query: ServerQuery, containers: readonly RunningContainer[]) {
+  constructor(ctx: OperationContext, query: ServerQuery) {
     this.#ctx = ctx;
     this.#query = query;
-    this.#containers = containers;
+  }
+
+  /**
+   * Returns the reason for each service that needs a stop. A service that cannot be inspected needs one too. A second
+   * call adds to the result of the first.
+   */
+  async findServersToStop(lacksNames: LacksNames = () => false): Promise<ReadonlyMap<string, string>> {
+    const { modes, signal } = this.#query;
+    const services = [...modes.keys()].filter(
+      (service) => modes.get(service) === 'auto' && !this.#reasons.get(service),
+    );
+    // An engine that does not answer fails the backup, and is no reason for a stop.
+    await this.#listContainers(services);
+    this.#lacksNames = lacksNames;
+    this.#markers.clear();
+    await forEachConcurrently(services, SERVICES_AT_ONCE, async (service) => {
+      try {
+        this.#reasons.set(service, await this.#findReason(service));
+      } catch (error) {
+        if (signal.aborted || !(error instanceof Fault) || isLeaseLost(error)) throw error;
+        this.#reasons.set(service, `it could not be checked for data that it saves only on exit: ${error.message}`);
+      }
+    });
+    return this.reasons;
+  }
+
+  /** The reasons that were found so far, by service. */
+  get reasons(): ReadonlyMap<string, string> {
+    const found = new Map<string, string>();
+    for (const service of this.#query.modes.keys()) {
+      const reason = this.#reasons.get(service);
+      if (reason) found.set(service, this.#ctx.deps.redact(reason));
+    }
+    return found;
+  }
+
+  /** Describes the side effects of stopping the services. A container that cannot be inspected is left out. */
+  async listStopWarnings(services: readonly string[]): Promise<readonly string[]> {
+    const warnings = new Set<string>();
+    for (const container of await this.#listContainers(services)) {
+      const processes = (await this.#listProcesses(container).catch(ignoreFault)) ?? [];
+      for (const server of KNOWN_SERVERS) {
+        const commandLines = selectCommandLines(server, processes);
+        if (commandLines.length === 0) continue;
+        const warning = await server.findStopWarning?.(this.#getFacts(container, commandLines)).catch(ignoreFault);
+        if (warning) warnings.add(`service ${container.service}: ${warning}`);
+      }
+    }
+    return [...warnings];
+  }
+
+  async #listContainers(services: readonly string[]): Promise<readonly RunningContainer[]> {
+    if (services.length === 0) return [];
+    const { desired, signal } = this.#query;
+    this.#containers ??= listRunningContainers(this.#ctx, desired.project, desired.swarm !== undefined, signal);
+    return (await this.#containers).filter(({ service }) => services.includes(service));
   }
 
   /** Returns null if the service needs no stop. */
-  async findReason(service: string): Promise<string | null> {
+  async #findReason(service: string): Promise<string | null> {
     const sources = this.#query.captured.filter(({ services }) => services.includes(service));
-    for (const container of this.#containers.filter((other) => other.service === service)) {
+    for (const container of await this.#listContainers([service])) {
       const reason = (await this.#judgeProcesses(container, sources)) ?? (await this.#judgeFiles(container, sources));
       if (reason !== null) return reason;
     }
@@ -102,7 +136,7 @@ class ServerInspector {
 
   /** Finds a data file of a known server that none of the source's writers is seen to run. */
   async #findStrayMarker(source: BackupSource): Promise<string | null> {
-    const writers = this.#containers.filter(({ service }) => source.services.includes(service));
+    const writers = await this.#listContainers(source.services);
     const processes: string[] = [];
     for (const container of writers) processes.push(...(await this.#listProcesses(container)));
     const unseen = KNOWN_SERVERS.filter((server) => selectCommandLines(server, processes).length === 0);
@@ -110,25 +144,28 @@ class ServerInspector {
   }
 
   async #needsStop(server: KnownServer, container: RunningContainer, commandLines: readonly string[]) {
+    return (await server.needsStop?.(this.#getFacts(container, commandLines))) ?? true;
+  }
+
+  #getFacts(container: RunningContainer, commandLines: readonly string[]): ServerFacts {
     const { signal } = this.#query;
     const engine = requireEngine(container);
-    const facts = {
+    return {
       commandLines,
       readSettings: async () => (await engine.readSettings(container.id, signal)).container,
       readFile: (path: string) => engine.readFile(container.id, path, signal),
     };
-    return (await server.needsStop?.(facts)) ?? true;
   }
 
-  #listProcesses(container: RunningContainer): Promise<readonly string[]> {
+  async #listProcesses(container: RunningContainer): Promise<readonly string[]> {
     const { signal } = this.#query;
     const listing = this.#processes.get(container) ?? requireEngine(container).listProcesses(container.id, signal);
     this.#processes.set(container, listing);
-    return listing;
+    return await listing;
   }
 
   async #findFile({ source }: BackupSource, { names, depth }: FileSearch): Promise<string | null> {
-    if (source.kind === 'file' || names.length === 0) return null;
+    if (source.kind === 'file' || names.length === 0 || this.#lacksNames(source, names)) return null;
     const { payloads } = requireArchiveTools(this.#ctx.deps);
     const timeout = AbortSignal.timeout(SEARCH_MINUTES * 60_000);
     const signal = AbortSignal.any([this.#query.signal, timeout]);

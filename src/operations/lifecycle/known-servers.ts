@@ -2,7 +2,12 @@
 // changed during that copy. `quiesce: auto` stops them. A server that only holds back statistics, logs or a cache is
 // not listed, and neither is one that writes within about a second, because the backup's scans see such a write.
 import { posix } from 'node:path';
-import { findRedisPersistence, hasMosquittoPersistence, type ServerFacts } from './server-settings.ts';
+import {
+  findRedisPersistence,
+  hasDatedDragonflySnapshots,
+  hasMosquittoPersistence,
+  type ServerFacts,
+} from './server-settings.ts';
 
 /** Files that are looked for by name, in at most `depth` levels of folders. A name may have wildcards. */
 export interface FileSearch {
@@ -21,6 +26,8 @@ export interface KnownServer {
   readonly needsStop?: (facts: ServerFacts) => Promise<boolean> | boolean;
   /** Completes the sentence "SERVICE was stopped, because". */
   readonly reason: string;
+  /** Returns a side effect that each stop has with the server's settings, and its cure. */
+  readonly findStopWarning?: (facts: ServerFacts) => Promise<string | null>;
 }
 
 /** A database may lie deep inside the one volume of an image that has several programs. */
@@ -42,6 +49,10 @@ export const KNOWN_SERVERS: readonly KnownServer[] = [
     needsStop: ({ commandLines }) =>
       commandLines.some((line) => !/ --?dbfilename(?:=(?:""|'')?(?: |$)| +-| *$)/.test(line)),
     reason: 'Dragonfly saves its latest writes only on exit',
+    findStopWarning: async (facts) =>
+      (await hasDatedDragonflySnapshots(facts))
+        ? 'each stop of Dragonfly leaves another snapshot in its data; to keep only one, send it `CONFIG SET dbfilename dump` and `SAVE`, and then add `--dbfilename=dump` to its command'
+        : null,
   },
   {
     program: /^mosquitto$/,
@@ -85,6 +96,11 @@ export const KNOWN_SERVERS: readonly KnownServer[] = [
     reason: 'Minecraft saves its world only every few minutes and on exit',
   },
 ];
+
+/** The names of all files that decide whether a known server needs a stop. */
+export const SERVER_FILE_NAMES: readonly string[] = KNOWN_SERVERS.flatMap(({ marker, onlyWith }) =>
+  [marker ?? [], onlyWith?.names ?? []].flat(),
+);
 
 /** These run the program that their first argument names, such as one for another processor. */
 const LOADER = /^(?:qemu-.*|.*-binfmt-P|rosetta|ld-.*\.so.*)$/;

@@ -5,13 +5,16 @@ import { awaitAll } from '../../core/async/concurrency.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { type Fault, ignoreFault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers } from '../guards/quiesce-records.ts';
+import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { planServiceQuiesce, quiesceServices, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
 import { type EndServersOptions, endUnreachedServers } from './end-servers.ts';
+import { planTaskPause, unpauseTasks } from './pause-tasks.ts';
 import { listRunningContainers } from './running-containers.ts';
 import { planQuiesce, type RestartOptions, restartContainers, stopContainers } from './stop-and-restart.ts';
 
@@ -35,6 +38,12 @@ export async function hasRestartedSinceMove(
   });
 }
 
+export interface QuiesceOptions {
+  readonly note?: ((line: string) => void) | undefined;
+  /** The Swarm services whose containers are paused, because a stop would replace them. */
+  readonly irreplaceable?: readonly string[];
+}
+
 /**
  * Stops or pauses services as `modes` says, and records their containers. A second call adds to the containers of the
  * first. With `move`, they stay quiesced until that move ends.
@@ -46,7 +55,7 @@ export async function quiesceStack(
   modes: ReadonlyMap<string, Quiesce>,
   signal: AbortSignal,
   move?: string,
-  note?: (line: string) => void,
+  { note, irreplaceable = [] }: QuiesceOptions = {},
 ): Promise<void> {
   const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
@@ -55,12 +64,20 @@ export async function quiesceStack(
     state.stack.quiesced.put(stack, [...previous, ...added]);
   };
   if (isSwarmStack(ctx, stack)) {
-    const services = await planServiceQuiesce(ctx, project, modes, signal);
-    for (const [service, mode] of modes) if (mode !== 'none') note?.(`stopping ${service}`);
-    if (services.length === 0) return;
-    record(services);
-    await endServersInTasks(ctx, project, modes, { signal, note });
-    return quiesceServices(ctx, services, signal);
+    const stops = new Map([...modes].filter(([service]) => !irreplaceable.includes(service)));
+    const services = await planServiceQuiesce(ctx, project, stops, signal);
+    const tasks = await planTaskPause(ctx, project, irreplaceable, signal);
+    for (const [service, mode] of modes)
+      if (mode !== 'none') note?.(`${stops.has(service) ? 'stopping' : 'pausing'} ${service}`);
+    if (services.length + tasks.length === 0) return;
+    record([...services, ...tasks.map(({ id }): QuiescedContainer => ({ id, how: 'pause' }))]);
+    if (services.length > 0) {
+      await endServersInTasks(ctx, project, stops, { signal, note });
+      await quiesceServices(ctx, services, signal);
+    }
+    // The pauses come last, because a service that shuts down may still need the others.
+    for (const { id, engine } of tasks) await finishIfCancelled(signal, (signal) => engine.pause(id, signal));
+    return;
   }
   const quiesced = await planQuiesce(ctx, stack, modes, note);
   const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
@@ -119,12 +136,27 @@ export async function restartQuiesced(
   if (quiesced.length === 0) return null;
   const cause = getQuiesceCause(ctx, stack);
   options.note?.('starting the services again');
-  const restart = quiesced.some(({ service }) => service) ? restartServices : restartContainers;
+  const isOnSwarm = quiesced.some(({ service, how }) => service || (how === 'pause' && isSwarmStack(ctx, stack)));
+  const restart = isOnSwarm ? restartOnSwarm : restartContainers;
   const fault = await restart(ctx, stack, quiesced, options);
   deps.state.stack.quiesced.delete(stack);
   if (fault) {
     const message = `after a ${cause}, ${deps.redact(fault.message)}`;
     publishEvent(deps, { stack, level: 'warning', reason: 'Unhealthy', message, revision: '' });
   }
+  return fault;
+}
+
+async function restartOnSwarm(
+  ctx: OperationContext,
+  stack: string,
+  quiesced: readonly QuiescedContainer[],
+  options: RestartOptions,
+): Promise<Fault | null> {
+  const paused = quiesced.filter(({ how }) => how === 'pause').map(({ id }) => id);
+  const [, fault] = await awaitAll([
+    unpauseTasks(ctx, getProjectName(stack), paused, options.signal),
+    restartServices(ctx, stack, quiesced, options),
+  ]);
   return fault;
 }

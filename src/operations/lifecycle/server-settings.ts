@@ -1,7 +1,9 @@
 // Reads from the command and the configuration file of a container how its Redis or Mosquitto keeps its data. The
 // running server is not asked, because a restored server starts with these settings, whatever has been changed since.
+
 import { posix } from 'node:path';
 import { splitCommand } from '../../core/hook/split-command.ts';
+import { getAt } from '../../core/json.ts';
 import type { ContainerSettings } from '../../core/takeover/settings.ts';
 
 /** What can be seen of one server in one container. */
@@ -125,4 +127,10 @@ function splitWords(line: string): readonly string[] | null {
   } catch {
     return null;
   }
+}
+
+/** By default, the name of a snapshot has a placeholder for the time, so no snapshot replaces an older one. */
+export async function hasDatedDragonflySnapshots({ commandLines, readSettings }: ServerFacts): Promise<boolean> {
+  const fallback = getAt(await readSettings(), ['environment', 'DFLY_dbfilename']) ?? 'dump-{timestamp}';
+  return commandLines.some((line) => `${/.* --?dbfilename[= ]?(\S*)/.exec(line)?.[1] ?? fallback}`.includes('{'));
 }

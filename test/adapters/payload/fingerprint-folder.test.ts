@@ -55,6 +55,13 @@ describe.concurrent('the fingerprint of a folder', () => {
     expect(await isNoticed(change)).toBe(true);
   });
 
+  it('tells which of the sought names no entry has', async ({ expect }) => {
+    const root = createFolder();
+    sh(root, 'mkdir dir/rabbit@0a1b; touch dir/16384_init dumpxrdb old.level.dat');
+    const soughtNames = ['*0a1b*', '[0-9]*[0-9]_init', 'dump.rdb', 'level.dat', 'b'];
+    expect((await take(root, { soughtNames }))?.absentNames).toEqual(['dump.rdb', 'level.dat']);
+  });
+
   it('ignores reads and excluded files', async ({ expect }) => {
     expect(await isNoticed('cat a dir/*; echo y >cache/x; echo y >cache/y')).toBe(false);
   });

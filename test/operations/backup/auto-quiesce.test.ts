@@ -1,6 +1,7 @@
 // Tests which services `quiesce: auto` stops, in which order a backup copies and uploads, and that its archive shows
 // one moment. The volumes are simulated, and a write gives one a new fingerprint.
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { basename, matchesGlob } from 'node:path';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { readArchive, readArchiveBlob } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
@@ -41,14 +42,18 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' }
   let lastRead = '';
   const payloads: typeof plain = {
     ...plain,
-    async fingerprint(source, { since }) {
+    findFile: vi.fn(plain.findFile),
+    findNames: vi.fn(plain.findNames),
+    async fingerprint(source, { since, soughtNames = [] }) {
       const key = getKey(source);
       if (key === control.unscannable) return null;
       take(`scan ${key}`);
       const digest = JSON.stringify(archives.volumes.get(`shop_${key}`));
       const changedPaths = since && since.digest !== digest ? ['file'] : [];
       const facts = { sizeBytes: 1, entryCount: 1, newestChangeMs: 0, isReusable: false };
-      return { ...facts, digest, changedPaths, awaitBarrier: async () => true };
+      const names = Object.keys(archives.volumes.get(`shop_${key}`) ?? {}).map((path) => basename(path));
+      const absentNames = soughtNames.filter((glob) => !names.some((name) => matchesGlob(name, glob)));
+      return { ...facts, digest, changedPaths, absentNames, awaitBarrier: async () => true };
     },
     read(source, options) {
       lastRead = getKey(source);
@@ -101,16 +106,18 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' }
     if (step === 'scan data' && !steps.includes('stop db')) write('data');
   };
   const addFile = (path: string): void => void archives.volumes.set('shop_data', { [path]: '' });
-  return { sim, control, steps, write, addFile, keepBusy, backUp };
+  return { sim, payloads, control, steps, write, addFile, keepBusy, backUp };
 }
 
 describe('`quiesce: auto`', () => {
-  it('stops nothing if all data holds still', async () => {
-    const { steps, backUp } = await setUp();
+  it('stops nothing if all data holds still, and needs no search beside its scans', async () => {
+    const { steps, payloads, backUp } = await setUp();
     const { manifest, data, photos } = await backUp();
     expect(steps).toEqual(['upload data', 'upload photos']);
     expect([data?.heldStill, photos?.heldStill]).toEqual([true, true]);
     expect(manifest.quiesced.map(({ how }) => how)).toEqual(['none', 'none']);
+    expect(payloads.findFile).not.toHaveBeenCalled();
+    expect(payloads.findNames).not.toHaveBeenCalled();
   });
 
   it('copies a place again that changed while another one was copied', async () => {

@@ -2,7 +2,8 @@
 
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
@@ -85,6 +86,50 @@ describe('a backup', () => {
 
     expect(world.listHosts('shop_db')).toEqual(['w1']);
     expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(['node.role==worker']);
+  });
+
+  it.each([
+    { data: 'is stored under its host name', isSearchable: true, crashes: false },
+    { data: 'is stored under its host name', isSearchable: true, crashes: true },
+    { data: 'cannot be searched', isSearchable: false, crashes: false },
+  ])('pauses a task whose data $data (crash: $crashes)', async ({ isSearchable, crashes }) => {
+    const world = await deployShop();
+    const [task] = world.swarm.liveTasks('shop_db');
+    const id = task!.Status.ContainerStatus!.ContainerID!;
+    const worker = world.node(CONFIGURED.w1).world;
+    worker.addImage('web:1');
+    vi.spyOn(worker.engine, 'nextId').mockReturnValueOnce(id);
+    worker.engine.create({
+      ...{ name: 'shop_db.1', image: 'web:1', imageId: worker.engine.imageId('web:1'), labels: {}, mounts: [] },
+      ...{ command: null, networks: [], ports: [], resources: {}, hasHealthcheck: false },
+    });
+    worker.start(id);
+    const openPayloads = world.payloads.bind(world);
+    const statesAtReads: string[] = [];
+    vi.spyOn(world, 'payloads').mockImplementation((node) => ({
+      ...openPayloads(node),
+      async findNames(_location, [hostname]) {
+        if (!isSearchable) throw new Fault('PAYLOAD_FAILED', 'find failed');
+        return [`rabbit@${hostname}`];
+      },
+      read(...args) {
+        statesAtReads.push(worker.container(id).state);
+        return openPayloads(node).read(...args);
+      },
+    }));
+    const process = new CrashingProcess();
+    if (crashes) process.crashBefore = 'runtime.unpause';
+    world.restart(process);
+    if (crashes) {
+      await expect(world.backUp()).rejects.toThrow();
+      expect(worker.container(id).state).toBe('paused');
+      world.restart();
+      await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    } else await world.backUp();
+
+    expect(statesAtReads).toEqual(['paused']);
+    expect(worker.container(id).state).toBe('running');
+    expect(world.swarm.liveTasks('shop_db').map(({ ID }) => ID)).toEqual([task!.ID]);
   });
 
   it('is refused if the node is not configured', async () => {

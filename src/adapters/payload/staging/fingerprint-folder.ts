@@ -44,6 +44,7 @@ export interface FingerprintOptions extends StagedTarOptions {
   readonly streamInHelper?: ((command: Command, signal: AbortSignal) => AsyncIterable<Buffer>) | undefined;
   /** An earlier fingerprint. The result names what has changed since. */
   readonly since?: PayloadFingerprint | undefined;
+  readonly soughtNames?: readonly string[] | undefined;
 }
 
 /**
@@ -58,7 +59,7 @@ export async function fingerprintFolder(
   const { programs, root, exclude, file, streamInHelper, since } = options;
   const command = buildFindCommand(file === undefined ? root : `${root}/${file}`, exclude);
   const output = streamInHelper?.(command, signal) ?? streamOnHost(programs, command, signal);
-  const scan = new FolderScan(since?.newestChangeMs ?? Number.POSITIVE_INFINITY, file);
+  const scan = new FolderScan(since?.newestChangeMs ?? Number.POSITIVE_INFINITY, options.soughtNames ?? [], file);
   const activity = `checking ${options.displayName}`;
   for await (const chunk of streamWithStallTimeout(output, options.stallMs, activity, options.onStall))
     if (!scan.write(chunk)) return null;
@@ -81,6 +82,7 @@ export async function fingerprintFolder(
     entryCount,
     newestChangeMs,
     changedPaths: scan.listChangedPaths(),
+    absentNames: scan.absentNames,
     // A later backup may rely on the fingerprint only for a folder on this host, since a reboot of another node would
     // go unnoticed. No ctime may lie in the future either: after the clock was set back, a later write could get the
     // ctime that its file already has.
@@ -139,6 +141,8 @@ class FolderScan {
   newestChangeMs = 0;
   /** When the entry with the newest ctime was seen, on this process's monotonic clock. */
   newestSeenAtMs = 0;
+  absentNames: readonly string[];
+  #absentPattern: RegExp;
   readonly #sinceMs: number;
   readonly #rootName: string;
   readonly #hash = createHash('sha256');
@@ -153,7 +157,9 @@ class FolderScan {
   readonly #sqliteIndexes = new Map<string, Entry>();
   readonly #sqliteLogs = new Set<string>();
 
-  constructor(sinceMs: number, rootName = '.') {
+  constructor(sinceMs: number, soughtNames: readonly string[], rootName = '.') {
+    this.absentNames = soughtNames;
+    this.#absentPattern = toNamePattern(soughtNames);
     this.#sinceMs = sinceMs;
     this.#rootName = Buffer.from(rootName).toString('latin1');
   }
@@ -200,6 +206,7 @@ class FolderScan {
     if (version === undefined || device !== this.#device) return false;
     const entry = { version, path, isDirectory: type === 'd', changedAtMs: Number(ctime) * 1000 };
     this.entryCount++;
+    this.#noteName(path.slice(path.lastIndexOf('/') + 1));
     this.tarBytes += ENTRY_OVERHEAD_BYTES + (type === 'f' ? Math.min(Number(size), Number(blocks) * 512) : 0);
     if (type === 'f' && path.endsWith('-wal') && this.#sqliteLogs.size < MAX_SQLITE_FILES)
       this.#sqliteLogs.add(detach(path.slice(0, -4)));
@@ -208,6 +215,12 @@ class FolderScan {
       this.#sqliteIndexes.set(detach(path.slice(0, -4)), { ...entry, version: detach(version), path: detach(path) });
     else this.#add(entry);
     return true;
+  }
+
+  #noteName(name: string): void {
+    if (!this.#absentPattern.test(name)) return;
+    this.absentNames = this.absentNames.filter((glob) => !toNamePattern([glob]).test(name));
+    this.#absentPattern = toNamePattern(this.absentNames);
   }
 
   #add({ version, path, isDirectory, changedAtMs }: Entry): void {
@@ -219,6 +232,11 @@ class FolderScan {
     const changed = isDirectory ? this.#changedFolders : this.#changedFiles;
     if (changedAtMs > this.#sinceMs && changed.length < MAX_CHANGED_PATHS) changed.push(path);
   }
+}
+
+function toNamePattern(globs: readonly string[]): RegExp {
+  const patterns = globs.map((glob) => glob.replace(/[\\^$.+?(){}|]/g, '\\$&').replaceAll('*', '.*'));
+  return new RegExp(`^(?:${patterns.join('|')})$`, 's');
 }
 
 /** Copies a substring. V8 would otherwise keep the whole chunk of output that it was cut from in memory. */

@@ -37,6 +37,9 @@ export interface BackupSource {
   readonly services: readonly string[];
 }
 
+/** Whether a backup's scan has shown that no name in the source matches one of the globs. */
+export type LacksNames = (source: PayloadSource, globs: readonly string[]) => boolean;
+
 export interface DataLocation {
   readonly type: MountCoverage['type'];
   /** The name that the globs of the backup settings match. */

@@ -20,6 +20,7 @@ export async function copyAtRest(
       waits: new StoreWaits(deps.clock, signal),
       reusable: null,
       mayReuse: false,
+      soughtNames: [],
       note: () => {},
       report: (_activity, doneBytes, totalBytes) => onProgress(doneBytes, totalBytes),
       listLiveWriters: () => [],

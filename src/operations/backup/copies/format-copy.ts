@@ -36,6 +36,8 @@ export interface CopyContext {
   /** Null if this backup neither reuses payloads nor offers its own to the next one. */
   readonly reusable: ReusablePayloads | null;
   readonly mayReuse: boolean;
+  /** The names that each scan looks out for, so that most data needs no separate search. */
+  readonly soughtNames: readonly string[];
   readonly signal: AbortSignal;
   readonly onStep?: ((line: string) => void) | undefined;
   readonly note: (line: string) => void;

@@ -28,13 +28,14 @@ export class SourceCopy {
   readonly #passesMs: number[] = [];
   /** The files that were seen to change during the last pass. */
   #changedFiles = new Set<string>();
+  #isScanOutdated = false;
 
   constructor(entry: SourceToRead, timing: CopyTiming, context: CopyContext) {
-    const { payloads, signal } = context;
+    const { payloads, signal, soughtNames } = context;
     const onStall = (detail: string): void => this.#warnOfStall(detail);
     this.entry = entry;
     this.#context = context;
-    this.#watch = new DataWatch(payloads, entry.source, { signal, exclude: entry.exclude, onStall });
+    this.#watch = new DataWatch(payloads, entry.source, { signal, exclude: entry.exclude, onStall, soughtNames });
     this.#parts = { entry, context, timing, watch: this.#watch, startPass: (...args) => this.#startPass(...args) };
     this.#format = new TarCopy(this.#parts);
   }
@@ -52,6 +53,10 @@ export class SourceCopy {
   get needsUpdate(): boolean {
     const { isIncremental, isWatched, hasCopy } = this.#format;
     return isIncremental && !(isWatched && hasCopy && this.#watch.isUnchanged);
+  }
+
+  lacksNames(globs: readonly string[]): boolean {
+    return !this.#isScanOutdated && globs.every((glob) => this.#watch.latest?.absentNames.includes(glob));
   }
 
   /**
@@ -111,6 +116,7 @@ export class SourceCopy {
 
   /** Brings the copy up to date, or reads the data if there is none. */
   complete(isDowntime: boolean): Promise<void> {
+    this.#isScanOutdated = true;
     return this.#format.copy(isDowntime ? 'downtime' : 'final');
   }
 

@@ -2,26 +2,33 @@
 import type { QuiesceSetting } from '../../../core/spec/kinds/backup.ts';
 import { findInInventory } from '../../../state/inventory.ts';
 import { chooseQuiesceModes, planFullStop, replaceAuto } from '../backup-sources.ts';
-import { findServersToStop } from '../servers-to-stop.ts';
+import { ServerInspector } from '../servers-to-stop.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
 
 export interface QuiesceChoice {
   readonly modes: ReadonlyMap<string, QuiesceSetting>;
-  /** Says why a service is stopped although its setting does not ask for that. */
-  readonly reasons: readonly string[];
+  /** Knows why a service is stopped although its setting does not ask for that. */
+  readonly servers: ServerInspector;
 }
 
-export async function chooseQuiesce(plan: ArchivePlan, { captured, dumps }: ArchiveContents): Promise<QuiesceChoice> {
+export async function chooseQuiesce(plan: ArchivePlan, contents: ArchiveContents): Promise<QuiesceChoice> {
+  const { ctx, subject, options } = plan;
+  const { desired } = subject.resolved;
+  const modes = chooseBySettings(plan, contents);
+  const servers = new ServerInspector(ctx, { desired, captured: contents.captured, modes, signal: options.signal });
+  // Only the processes are judged here. The files are judged once the backup has scanned them.
+  const stops = await servers.findServersToStop(() => true);
+  return {
+    modes: new Map([...modes].map(([service, mode]) => [service, stops.has(service) ? 'stop' : mode])),
+    servers,
+  };
+}
+
+function chooseBySettings(plan: ArchivePlan, { captured, dumps }: ArchiveContents): QuiesceChoice['modes'] {
   const { ctx, subject, settings, purpose, options } = plan;
-  if (options.move !== undefined) return { modes: planFullStop(subject.resolved.desired), reasons: [] };
+  if (options.move !== undefined) return planFullStop(subject.resolved.desired);
   const modes = chooseQuiesceModes(subject, settings, captured, findInInventory(ctx.deps, subject.stack.name), dumps);
   // A restore is about to stop the services anyway, and what they save as they end belongs in its safety archive.
-  if (purpose === 'safety') return { modes: replaceAuto(modes, 'stop'), reasons: [] };
-  const { desired } = subject.resolved;
-  const servers = await findServersToStop(ctx, { desired, captured, modes, signal: options.signal });
-  return {
-    modes: new Map([...modes].map(([service, mode]) => [service, servers.has(service) ? 'stop' : mode])),
-    reasons: [...servers].map(([service, reason]) => `${service} was stopped, because ${reason}`),
-  };
+  return purpose === 'safety' ? replaceAuto(modes, 'stop') : modes;
 }

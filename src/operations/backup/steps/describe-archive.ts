@@ -7,7 +7,7 @@ import { loadBackupSpec } from '../../hooks/backup-spec.ts';
 import { assertDumpWritten, unmarkDumpedServers } from '../backup-sources.ts';
 import { prepareManifest } from '../build-manifest.ts';
 import { confirmResticPayloads } from '../confirm-restic.ts';
-import { findHostnameCaveats } from '../hostname-caveats.ts';
+import { findHostnameCaveats, type HostnameSearch } from '../hostname-caveats.ts';
 import type { OpenStore } from './open-store.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
@@ -21,16 +21,17 @@ export async function describeArchive(
   store: OpenStore,
   { capture, captured, dumps, sealed }: ArchiveContents,
   quiesceModes: ReadonlyMap<string, Quiesce>,
+  scanned: Pick<HostnameSearch, 'hostnames' | 'lacksNames'>,
 ): Promise<(read: readonly PayloadRecord[]) => Promise<Manifest>> {
   const { ctx, swarm, subject, settings, purpose, waits } = plan;
   // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
   const appBackup = plan.isCold ? null : loadBackupSpec(subject.stack);
   const ofHostnames = await findHostnameCaveats(ctx, {
     desired: subject.resolved.desired,
-    cluster: swarm?.cluster,
+    ...scanned,
     sources: captured,
     signal: waits.signal,
-    note: plan.note,
+    onUnsearched: (message) => plan.note(message),
   });
   const completeManifest = await prepareManifest(ctx, subject, appBackup, {
     purpose,

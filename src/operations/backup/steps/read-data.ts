@@ -1,8 +1,10 @@
 // Reads the volumes, folders and files into the store, and stops services for that as far as needed.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { SERVER_FILE_NAMES } from '../../lifecycle/known-servers.ts';
 import { listUnreadPaths } from '../capture/rebuilt-folders.ts';
 import type { SourceToRead } from '../copies/format-copy.ts';
+import { findIrreplaceableServices, listGeneratedHostnames, toHostnameGlob } from '../hostname-caveats.ts';
 import { findOtherWriters } from '../other-users.ts';
 import { type ReadSourcesInput, readSources } from '../read-sources.ts';
 import type { QuiesceChoice } from './choose-quiesce.ts';
@@ -21,7 +23,7 @@ export async function readData(
   plan: ArchivePlan,
   store: OpenStore,
   contents: ArchiveContents,
-  { modes }: QuiesceChoice,
+  { modes, servers }: QuiesceChoice,
 ): Promise<DataRead> {
   const { ctx, swarm, subject, payloads, turn, waits, note } = plan;
   const { signal, move, onTransfer } = plan.options;
@@ -38,12 +40,16 @@ export async function readData(
       repository: store.getRepositoryFor(entry.source),
     }),
   );
+  const hostnames = sources.length === 0 ? [] : await listGeneratedHostnames(ctx, desired, swarm?.cluster);
   const input: ReadSourcesInput = {
     stack: subject.stack.name,
     project: desired.project,
     payloads,
     sources,
     modes,
+    soughtNames: [...SERVER_FILE_NAMES, ...hostnames.map(({ id }) => toHostnameGlob(id))],
+    findServersToStop: (lacksNames) => servers.findServersToStop(lacksNames),
+    findIrreplaceable: (services) => findIrreplaceableServices(ctx, desired, locations, services, signal),
     findOtherWriters: () => findOtherWriters(ctx, { desired, locations, findSwarmNode: swarm?.findHostname }, signal),
     writer: store.writer,
     waits,
@@ -55,9 +61,12 @@ export async function readData(
     note,
     onStep: plan.options.onStep,
     onTransfer,
+    onDowntime: plan.options.onDowntime,
     onDowntimeEnd: () => void store.storeProject(contents.sealed).catch(() => {}),
   };
-  const read = await readSources(ctx, input, (quiesced) => describeArchive(plan, store, contents, quiesced));
+  const read = await readSources(ctx, input, (quiesced, lacksNames) =>
+    describeArchive(plan, store, contents, quiesced, { hostnames, lacksNames }),
+  );
   // A cancellation ends the wait for the services, so their health is unknown.
   if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
   return { manifest: read.result, restartFault: read.restartFault };

@@ -20,7 +20,7 @@ export interface PublishedArchive {
 export async function reportArchive(
   { ctx: { deps }, subject, purpose, options, waits, note }: ArchivePlan,
   { databases, dumps, proofs }: ArchiveContents,
-  { modes, reasons }: QuiesceChoice,
+  { modes, servers }: QuiesceChoice,
   { archive, manifest }: PublishedArchive,
 ): Promise<BackupResult> {
   const stack = subject.stack.name;
@@ -28,6 +28,11 @@ export async function reportArchive(
   const { partial } = markPartial(manifest);
   const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack}\`` : '';
   if (partial) note(`warning: the archive${suffix}`);
+  const reasons = [...servers.reasons].map(([service, reason]) =>
+    manifest.quiesced.some((entry) => entry.service === service && entry.how === 'pause')
+      ? `warning: ${service} could only be paused, although ${reason}`
+      : `${service} was stopped, because ${reason}`,
+  );
   const { still, stops } = describeAutoQuiesce(manifest);
   for (const line of still) (options.onStep ?? note)(line);
   for (const line of [...reasons, ...stops]) note(line);

@@ -1,0 +1,61 @@
+// Pauses the containers of Swarm tasks through the engines of their nodes. Swarm itself can only replace a container.
+import { awaitAll } from '../../core/async/concurrency.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ContainerEngine } from '../../ports/container-engine.ts';
+import type { OperationContext } from '../context.ts';
+import { listRunningContainers, type RunningContainer } from './running-containers.ts';
+
+interface TaskContainer {
+  readonly id: string;
+  readonly engine: ContainerEngine;
+}
+
+/** Lists the containers of the services that are not paused yet. Throws if one of them cannot be reached. */
+export async function planTaskPause(
+  ctx: OperationContext,
+  project: string,
+  services: readonly string[],
+  signal: AbortSignal,
+): Promise<readonly TaskContainer[]> {
+  if (services.length === 0) return [];
+  const planned: TaskContainer[] = [];
+  for (const container of await listRunningContainers(ctx, project, true, signal)) {
+    if (!services.includes(container.service)) continue;
+    const task = requireReachable(container, 'pause');
+    if ((await readState(task, signal)) === 'running') planned.push(task);
+  }
+  return planned;
+}
+
+/** It is idempotent, and skips the tasks that Swarm has given up since. */
+export async function unpauseTasks(
+  ctx: OperationContext,
+  project: string,
+  ids: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  if (ids.length === 0) return;
+  const containers = (await listRunningContainers(ctx, project, true, signal)).filter(({ id }) => ids.includes(id));
+  await awaitAll(
+    containers.map(async (container) => {
+      const task = requireReachable(container, 'unpause');
+      if ((await readState(task, signal)) === 'paused') await task.engine.unpause(task.id, signal);
+    }),
+  );
+}
+
+async function readState({ id, engine }: TaskContainer, signal: AbortSignal): Promise<string | undefined> {
+  const { containers } = await engine.observe({ inspect: 'known', signal });
+  return containers.find((container) => container.id === id)?.state;
+}
+
+function requireReachable({ service, id, engine }: RunningContainer, verb: string): TaskContainer {
+  if (engine) return { id, engine };
+  throw new Fault(
+    'ENGINE_UNREACHABLE',
+    `cannot ${verb} service ${service}: the node of one of its tasks cannot be reached`,
+    {
+      data: { service, cure: 'check that windlass.yaml has that node under `nodes`, and that its engine answers' },
+    },
+  );
+}
