@@ -22,6 +22,7 @@ import {
 import { passGate } from './api/with-engine.ts';
 import type { ContainerCache } from './container-cache.ts';
 import { FILES_HELPER, helperLabel } from './helper/temporary-container.ts';
+import { reuseImageList } from './image-list.ts';
 import { findPortsWithoutListener, mayLackListener } from './port-listeners.ts';
 
 interface EngineIdentity {
@@ -54,6 +55,7 @@ export function createStateReader(
   const isLocal = client.host.url.startsWith('unix://');
   let owners = { network: new Map<string, string>(), volume: new Map<string, string>() };
   let identity: EngineIdentity | null = null;
+  const readCurrentImages = reuseImageList(client, observeImages);
 
   async function identify(signal: AbortSignal | undefined): Promise<EngineIdentity> {
     const known = client.host.gate && (await passGate(client.host.gate, signal));
@@ -132,7 +134,7 @@ export function createStateReader(
       listContainers(input),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
-      observeImages(signal),
+      readCurrentImages(signal),
     ]).catch((error: unknown) => {
       // A different engine may be at this address after reconnecting.
       if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
