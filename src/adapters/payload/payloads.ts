@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { raceAbort } from '../../core/async/race.ts';
+import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { DataLocation, DataMover } from '../../ports/data-mover.ts';
@@ -345,15 +346,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     const open = captureHelpers.get(source);
     if (!open) return null;
     const collect = async (command: readonly string[]): Promise<string> => {
-      const chunks: Buffer[] = [];
-      let sizeBytes = 0;
       // Cancelling the command would remove the container, which the backup still needs and later removes itself.
-      for await (const chunk of open.stream(command, new AbortController().signal)) {
-        sizeBytes += chunk.length;
-        if (sizeBytes <= MAX_RESPONSE_BYTES) chunks.push(chunk);
-      }
-      if (sizeBytes > MAX_RESPONSE_BYTES) throw new Fault('PAYLOAD_FAILED', 'the search has too many results');
-      return Buffer.concat(chunks).toString();
+      const output = await readAtMost(open.stream(command, new AbortController().signal), MAX_RESPONSE_BYTES);
+      if (output === null) throw new Fault('PAYLOAD_FAILED', 'the search has too many results');
+      return output.toString();
     };
     return { run: (command) => withFaults(raceAbort(collect(command), signal), signal) };
   }
