@@ -47,7 +47,10 @@ export const FAULTS = {
     retry: 'manual',
     help: "check the node's `host` and `managers`; if the Swarm was recreated, run `windlass nodes accept NODE`",
   },
-  COMPOSE_MISSING: { retry: 'manual', help: 'install the Docker Compose plugin, version 2.40 or newer' },
+  COMPOSE_MISSING: {
+    retry: 'manual',
+    help: "install Compose 2.40 or newer: on Ubuntu `docker-compose-v2`, elsewhere Docker's `docker-compose-plugin`; on Debian, first run `sudo dpkg --remove docker-compose docker-buildx`",
+  },
   COMPOSE_INVALID: {
     retry: 'manual',
     help: 'correct the Compose file; `docker compose config` in its folder shows the same message',

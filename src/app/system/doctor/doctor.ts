@@ -1,6 +1,7 @@
 // Runs every installation check. A failed check does not stop the others.
 
 import { toSafeLine } from '../../../core/escape-text.ts';
+import { FAULTS } from '../../../core/fault.ts';
 import { getStatusRef, STATUS_STALE_MS } from '../../../core/published/document.ts';
 import { describeFleetError } from '../../../core/spec/unknown-stack.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
@@ -41,7 +42,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     ...(await checkSettings(ctx.deps).catch((error: unknown) => [toFailedCheck(SETTINGS_CHECK, error, '')])),
   );
   results.push(...(await checkNodes(ctx, signal)));
-  await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () => doctorChecks.compose(ctx));
+  await check('compose', FAULTS.COMPOSE_MISSING.help, () => doctorChecks.compose(ctx));
   await check('buildx', '', () => doctorChecks.buildx(ctx, signal));
   let tip = '';
   await check('source', 'specify the repository with --source', async () => {
