@@ -165,12 +165,13 @@ it('repairs a damaged pack in place, so that later archives do not inherit it', 
   const replica = open({ directory: folder });
   const { id, digest } = await backUp(randomBytes(MIB));
   await replicate(id, replica);
-  flipByte(listFiles(join(folder, 'restic-copy/data'))[0]!);
+  const [damaged = ''] = listFiles(join(folder, 'restic-copy/data'));
+  flipByte(damaged);
   expect((await replica.store.verify(id)).wrong).toEqual([{ digest, kind: 'blob', what: 'damaged' }]);
   await replicate(id, replica, { repair: true });
   expect(await replica.store.hasBlob(digest)).toBe(false);
   expect(await replica.store.verify(id)).toMatchObject({ wrong: [] });
-  rmSync(listFiles(join(folder, 'restic-copy/data'))[0]!);
+  rmSync(listFiles(join(folder, 'restic-copy/data')).find((pack) => pack !== damaged)!);
   expect((await replica.store.verify(id)).wrong).toEqual([{ digest, kind: 'blob', what: 'damaged' }]);
 });
 

@@ -76,7 +76,7 @@ export async function runStoreHistory(seed: number, kind: HistoryKind): Promise<
     note(JSON.stringify(world.setup));
     await world.start(kind === 'long' ? undefined : { last: KEEP_LAST });
     // A trouble must find the store full enough for a prune.
-    for (let night = 0; night < (kind === 'troubles' ? KEEP_LAST - 1 : 1); night++) await record(passQuietNight());
+    for (let night = 0; night < (kind === 'troubles' ? KEEP_LAST : 1); night++) await record(passQuietNight());
     for (const mishap of mishaps) {
       world.passTime(choices);
       note(await mishap.play(world, choices));
@@ -86,7 +86,8 @@ export async function runStoreHistory(seed: number, kind: HistoryKind): Promise<
       if (mishap.kind === 'damage') await record(giveUpLosses(world, note));
     }
     for (const files of troubles) {
-      note(await playTrouble(world, choices, files, kind === 'short' ? 1 : choices.pick([1, 2])));
+      // A damaged archive does not count toward `keep`, so an older one expires only in the second night.
+      note(await playTrouble(world, choices, files, kind === 'short' ? 1 : 2));
       await record(judge.judgeNothingLost(KEEP_LAST));
     }
     do await record(passQuietNight());
