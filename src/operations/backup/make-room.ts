@@ -86,7 +86,7 @@ async function applyRetention(ctx: OperationContext, ownStack: string, note: Bac
     (await catalog.prune(snapshot, stack, remove, { isScheduled: true })).filter(({ isKept }) => !isKept);
   const isScheduled = (stack: string): boolean => ctx.deps.state.stack.backupSchedules.get(stack) !== null;
   const others = (await listExpired(undefined, false)).map(({ stack }) => stack).filter(isScheduled);
-  // A damaged manifest fails each prune at its end, when restic has already freed the space.
+  // Damage in one repository fails each prune at its end, when the other repositories have freed their space.
   for (const stack of new Set([ownStack, ...others]))
     for (const { id, why } of (await listExpired(stack, true).catch(ignoreCodes('ARCHIVE_DAMAGED'))) ?? [])
       note?.(`removed archive ${id.slice(0, 12)} of ${stack}: ${why.join(', ')}`);

@@ -105,4 +105,6 @@ export interface UnfreedSpace {
   readonly sinceMs: number;
   readonly triedAtMs: number;
   readonly reason: string;
+  /** Set if a damaged archive stops the prune. It says how to give that archive up. */
+  readonly cure?: string;
 }

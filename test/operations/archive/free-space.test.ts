@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
-import { isFreeingDue } from '../../../src/operations/archive/free-space.ts';
+import { isFreeingDue, listUnfreedWarnings } from '../../../src/operations/archive/free-space.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { getProtection } from '../../../src/operations/protection/protection.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -76,4 +76,15 @@ it('warns once prunes have failed or given way for two days, and until one frees
   await prune();
   expect(getProtection(sim.deps, 'shop')?.state).toBe('ok');
   expect(isFreeingDue(sim.deps)).toBe(false);
+});
+
+it('warns at once, with the command that gives it up, if a damaged archive stops a prune', async () => {
+  const { sim, snapshot, store, catalog, backUp } = await setUp();
+  const archive = await backUp('shop');
+  const cure = expect.stringContaining(`windlass backups remove ${archive.slice(0, 12)} --yes`);
+  vi.spyOn(store, 'collect').mockRejectedValueOnce(new Fault('ARCHIVE_DAMAGED', 'lacks data', { data: { archive } }));
+  await expect(catalog.prune(snapshot, undefined, true)).rejects.toMatchObject({ data: { cure } });
+  expect(listUnfreedWarnings(sim.deps)).toMatchObject([{ help: cure }]);
+  await catalog.removeArchive(snapshot, archive, true);
+  expect(listUnfreedWarnings(sim.deps)).toEqual([]);
 });

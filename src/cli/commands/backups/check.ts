@@ -37,6 +37,10 @@ export const checkStores: Command = {
     else io.print(formatTable(['STORE', 'CHECKED', 'READ', 'RESULT'], rows, io.width));
     for (const result of results)
       if (result.failure) io.log(`${nameStore(result)}: ${result.failure.code}: ${oneLine(result.failure.message)}`);
+    if (results.some(({ damaged }) => damaged.length > 0))
+      io.log(
+        'help: `windlass backups list` shows damaged archives, and `windlass backups accept` gives up those that have vanished',
+      );
     return results.some(({ failure, damaged }) => failure !== null || damaged.length > 0) ? EXIT.failed : EXIT.done;
   },
 };
