@@ -47,6 +47,11 @@ export class Repository<T> {
     return [...this.entries(idPrefix).values()];
   }
 
+  /** Returns the same records as a transaction of `State.updateValues` sees them. */
+  within(transaction: ValueStore): Repository<T> {
+    return new Repository(transaction, this.prefix as `${string}/`, this.#suffix);
+  }
+
   protected toKey(id: string): string {
     return this.prefix + id + this.#suffix;
   }

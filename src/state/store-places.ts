@@ -1,7 +1,7 @@
 // Follows which place and disk answers to the name of an archive store. Many records are stored under that name alone,
 // so they are set aside while another place or disk answers, and come back with their own.
 import type { StorePlace } from '../ports/archive-store.ts';
-import type { ValueStore } from './repository.ts';
+import type { Repository, ValueStore } from './repository.ts';
 import type { State } from './state.ts';
 
 /** Here and below, `replica` is undefined for the main store. */
@@ -31,74 +31,92 @@ export function enterPlace(
   const { storePlaces, setAsideRecords } = state.archive;
   const former = getStorePlace(state, replica);
   if (former?.location === place.location && former.disk === place.disk) return;
-  const toShelf = (owner: StorePlace): string => `${setAsideRecords.prefix}${toPlaceId(replica, owner)}\n`;
-  state.updateValues((values) => {
-    values.putValue(storePlaces.prefix + toName(replica), place);
+  const toShelf = (owner: StorePlace, { prefix }: Repository<unknown>): string =>
+    `${toPlaceId(replica, owner)}\n${prefix}`;
+  state.updateValues((transaction) => {
+    storePlaces.within(transaction).put(toName(replica), place);
     if (former === null) return;
+    const shelves = setAsideRecords.within(transaction);
     // A last backup that a replica has can still be restored.
     const reachable = present.union(new Set(state.archive.replicaCopies.ids().map((id) => id.slice(-64))));
-    for (const [key, value] of takeRecords(state, values, replica, reachable))
-      values.putValue(toShelf(former) + key, value);
-    for (const [shelved, value] of values.values(toShelf(place))) {
-      const key = shelved.slice(toShelf(place).length);
-      if ((values.value(key) ?? null) === null) values.putValue(key, value);
-      values.deleteValue(shelved);
+    for (const selection of selectRecords(state, replica, reachable)) {
+      const records = selection.records.within(transaction);
+      for (const id of selection.ids) {
+        shelves.put(toShelf(former, records) + id, records.get(id));
+        records.delete(id);
+      }
+      bringBack(shelves, toShelf(place, records), records);
     }
+    makeCopiesDue(state, transaction, replica);
   });
+}
+
+function bringBack(shelves: Repository<unknown>, shelf: string, records: Repository<unknown>): void {
+  for (const [shelvedId, value] of shelves.entries(shelf)) {
+    const id = shelvedId.slice(shelf.length);
+    if (records.get(id) === null) records.put(id, value);
+    shelves.delete(shelvedId);
+  }
 }
 
 /** Deletes what the state says about a store that was lost, and whose location now has only the archives `present`. */
 export function dropRecords(state: State, replica: string | undefined, present: ReadonlySet<string>): void {
-  state.updateValues((values) => takeRecords(state, values, replica, present));
-}
-
-/** Removes and returns the records that describe the store's content. That makes copies, checks and backups due. */
-function takeRecords(
-  state: State,
-  values: ValueStore,
-  replica: string | undefined,
-  present: ReadonlySet<string>,
-): ReadonlyMap<string, unknown> {
-  const { storeChecks, storeSamples, unfreedSpace, replicaFailures } = state.archive;
-  const keys = [
-    storeChecks.prefix + toName(replica),
-    storeSamples.prefix + toName(replica),
-    `${unfreedSpace.prefix}${replica ?? ''}/`,
-    ...(replica === undefined ? listMainKeys(state, present) : listReplicaKeys(state, values, replica)),
-  ];
-  const taken = new Map<string, unknown>();
-  for (const key of keys) {
-    const value = values.value(key) ?? null;
-    if (value !== null) taken.set(key, value);
-    values.deleteValue(key);
-  }
-  // A failure stays, so that its end is announced, but the next attempt need not wait.
-  const failing = replica === undefined ? null : replicaFailures.get(replica);
-  if (failing) values.putValue(replicaFailures.prefix + replica, { ...failing, nextMs: 0 });
-  const copyKey = state.controller.backupCopies.prefix + describeStore(replica);
-  const copy = state.controller.backupCopies.get(describeStore(replica));
-  if (copy?.failing) values.putValue(copyKey, { ...copy, mark: '', failing: { ...copy.failing, nextMs: 0 } });
-  else values.deleteValue(copyKey);
-  return taken;
+  state.updateValues((transaction) => {
+    for (const { records, ids } of selectRecords(state, replica, present))
+      for (const id of ids) records.within(transaction).delete(id);
+    makeCopiesDue(state, transaction, replica);
+  });
 }
 
 /** Returns the store's name in messages, which is also the ID of its record of the controller's own backup. */
 export const describeStore = (replica: string | undefined): string =>
   replica === undefined ? 'the main store' : `replica ${replica}`;
 
-function listMainKeys({ stack }: State, present: ReadonlySet<string>): readonly string[] {
-  const keys: string[] = [];
-  for (const records of [stack.lastBackups, stack.lastPassedDrills])
-    for (const [name, { archive }] of records.entries()) if (!present.has(archive)) keys.push(records.prefix + name);
-  return keys;
+/** A failure stays, so that its end is announced, but the next attempt need not wait. */
+function makeCopiesDue({ archive, controller }: State, transaction: ValueStore, replica: string | undefined): void {
+  const copies = controller.backupCopies.within(transaction);
+  const copy = copies.get(describeStore(replica));
+  if (copy?.failing) copies.put(describeStore(replica), { ...copy, mark: '', failing: { ...copy.failing, nextMs: 0 } });
+  else copies.delete(describeStore(replica));
+  if (replica === undefined) return;
+  const failing = archive.replicaFailures.get(replica);
+  if (failing) archive.replicaFailures.within(transaction).put(replica, { ...failing, nextMs: 0 });
 }
 
-function listReplicaKeys({ archive }: State, values: ValueStore, replica: string): readonly string[] {
+interface Selection {
+  readonly records: Repository<unknown>;
+  readonly ids: readonly string[];
+}
+
+const selectOne = (records: Repository<unknown>, id: string): Selection => ({
+  records,
+  ids: records.get(id) === null ? [] : [id],
+});
+
+/** Selects the records that describe the store's content. */
+function selectRecords(
+  { archive, stack }: State,
+  replica: string | undefined,
+  present: ReadonlySet<string>,
+): readonly Selection[] {
+  const common = [
+    selectOne(archive.storeChecks, toName(replica)),
+    selectOne(archive.storeSamples, toName(replica)),
+    selectOne(archive.unfreedSpace, `${replica ?? ''}/`),
+  ];
+  if (replica === undefined) {
+    const selectAbsent = (records: Repository<{ readonly archive: string }>): Selection => ({
+      records,
+      ids: [...records.entries()].flatMap(([name, last]) => (present.has(last.archive) ? [] : name)),
+    });
+    return [...common, selectAbsent(stack.lastBackups), selectAbsent(stack.lastPassedDrills)];
+  }
   const single = [archive.replicatedAtMs, archive.replicaOnlyIds, archive.replicaSkips, archive.replicaPrunes];
   const nested = [archive.replicaCopies, archive.replicaEntries, archive.copyDamagedAtMs, archive.replicaRetention];
   return [
-    archive.storeDamage.prefix + toName(replica),
-    ...single.map(({ prefix }) => prefix + replica),
-    ...nested.flatMap(({ prefix }) => values.valueKeys(`${prefix}${replica}/`)),
+    ...common,
+    selectOne(archive.storeDamage, toName(replica)),
+    ...single.map((records) => selectOne(records, replica)),
+    ...nested.map((records) => ({ records, ids: [...records.entries(`${replica}/`).keys()] })),
   ];
 }

@@ -79,6 +79,18 @@ describe.each([
     expect(await store.list()).toMatchObject([{ kind: 'damaged' }]);
   });
 
+  it('keeps the signature of a pinned archive whose manifest is away', async () => {
+    const { plain, store } = connect(await start());
+    await putArchives(store, 1);
+    const { id } = (await store.list())[0]!;
+    await plain.remove(locateEncrypted(KEY, `manifests/${id}.json`));
+    const signature = locateEncrypted(KEY, `manifests/${id}.sig`);
+    await store.collect([id]);
+    expect(await plain.getSize(signature)).not.toBeNull();
+    await store.collect();
+    expect(await plain.getSize(signature)).toBeNull();
+  });
+
   it('reads only the range that is asked for, and joins many small reads', async () => {
     const { plain, files, count } = connect(await start());
     const pack = randomBytes(4_300_000);
