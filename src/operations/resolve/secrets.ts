@@ -36,7 +36,8 @@ export async function openSecrets(
           unminted.push(secret);
           continue;
         }
-        value = await vault.mint(key, scopes[0] ?? 'fleet', policy);
+        // A generated value would hide that of a wider scope for good, so one answer that there is none is not enough.
+        value = (await vault.find(key, scopes.slice(1))) ?? (await vault.mint(key, scopes[0] ?? 'fleet', policy));
       }
     } else value = await requireProvider(deps, secret).read(key, listing);
     if (value === null) throw createMissingFault(secret);

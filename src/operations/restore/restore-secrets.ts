@@ -25,7 +25,8 @@ export async function restoreSecrets(journal: RestoreJournal, signal: AbortSigna
     const { writes, before } = await planVaultWrites(content, async (key, scope) => {
       const previous = saved?.find((entry) => entry.key === key && entry.scope === scope);
       if (previous && (previous.value !== null || scope === `stack/${target}`)) return previous.value;
-      const current = await vault.find(key, [scope]);
+      // A rollback removes a secret that was absent, so one answer that there is none is not enough.
+      const current = (await vault.find(key, [scope])) ?? (await vault.find(key, [scope]));
       // A shared key that was unset now has either this restore's value or one that the operator has set since.
       return previous && current === previous.written ? null : current;
     });

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Kv2Input, openKv2 } from '../../../src/adapters/vault/kv2.ts';
 import type { MintPolicy } from '../../../src/core/spec/ref.ts';
+import { openSecrets } from '../../../src/operations/resolve/secrets.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { Scope, Vault } from '../../../src/ports/vault.ts';
 import { type Kv2Double, type Misbehave, startKv2 } from './kv2-double.ts';
@@ -53,6 +54,23 @@ describe('reading and writing', () => {
     expect(await vault.mint('db', 'stack/shop', policy)).toBe(minted);
     expect(store.secrets.get('windlass/stack/shop/db')).toHaveLength(1);
   });
+
+  it.each(['stack/shop', 'fleet'] as const)(
+    'neither replaces nor hides a secret of %s that was not found',
+    async (scope) => {
+      const vault = open();
+      await vault.put('db', scope, 'kept');
+      const path = `windlass/${scope}/db`;
+      const get = store.secrets.get.bind(store.secrets);
+      // In the secret's own scope, check-and-set also survives a second wrong answer.
+      let misses = scope === 'fleet' ? 1 : 2;
+      store.secrets.get = (key) => (key === path && misses-- > 0 ? undefined : get(key));
+      const secret = { scheme: 'vault', ref: 'db', key: 'db', scopes: ['stack/shop', 'fleet'], policy };
+      const { values } = await openSecrets({ vault } as never, {} as never, [secret as never], { mint: true });
+      expect(values.get('db')).toBe('kept');
+      expect([...store.secrets.values()].flat()).toHaveLength(1);
+    },
+  );
 
   it('concurrent callers get the same value', async () => {
     const values = await Promise.all([open(), open(), open()].map((vault) => vault.mint('db', 'fleet', policy)));

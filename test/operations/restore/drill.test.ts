@@ -40,6 +40,21 @@ describe('a drill', () => {
     expect(getDrillStatus(world.ctx, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
   });
 
+  it('removes no live data if the engine lists no containers during the cleanup', async () => {
+    const { world } = await deployShop();
+    const before = captureState(world);
+    const { engine, state } = world.sim.deps;
+    const left = { id: '0', stack: 'api', startedAtMs: 0, archives: [], names: ['api-drill'], pinsBefore: {} };
+    state.archive.activeDrills.put(left.id, left);
+    const observe = engine.observe.bind(engine);
+    const spy = vi
+      .spyOn(engine, 'observe')
+      .mockImplementation(async (...args) => ({ ...(await observe(...args)), containers: [] }));
+    expect(await world.sim.run(cleanUpInterruptedDrills(world.ctx, never))).toEqual(['api']);
+    expect(spy).toHaveBeenCalled();
+    expect(captureState(world)).toEqual(before);
+  });
+
   it('is not blocked by the copy of another stack that cannot be removed', async () => {
     const { world } = await deployShop();
     const { files, state } = world.sim.deps;

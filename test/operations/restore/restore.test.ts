@@ -477,7 +477,14 @@ describe('a restore in place', () => {
     const { world, archive } = await deployShop();
     const plan = await planned(world, { archive });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    // The first read of the value that the rollback has to put back finds nothing.
+    const vault = world.ctx.deps.vault!;
+    const find = vault.find.bind(vault);
+    let misses = 0;
+    vault.find = async (...args) =>
+      world.sim.deps.state.request.restores.get('r1')?.vaultBefore === null && misses++ === 0 ? null : find(...args);
     expect((await faultOf(run(world, plan))).message).toMatch(/^no; .*post_restore: job say$/);
+    expect(misses).toBeGreaterThan(0);
     expectUnchanged(world);
     expect(world.sim.deps.state.request.restores.get('r1')).toMatchObject({
       phase: 'failed',
