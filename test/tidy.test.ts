@@ -133,6 +133,7 @@ const SYNCHRONOUS_FILE_CALLS = {
   ],
   "outside the controller's process": [
     'adapters/docker/compose/credential-relay.ts',
+    'adapters/files/host-folders.ts',
     'adapters/files/saved-files.ts',
     'adapters/git/clone/',
     'adapters/payload/archived-files.ts',

@@ -2,14 +2,15 @@
 // new host without replacing anything.
 import { createHash, randomBytes } from 'node:crypto';
 import { constants, type Stats } from 'node:fs';
-import { chmod, chown, link, mkdir, open, opendir, readFile, realpath, rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { type FileHandle, link, open, opendir, readFile, realpath, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { OmittedFile, Permissions, SavedFile, SavedFiles } from '../../core/self-backup/contents.ts';
 import type { FileRoot } from '../../ports/installation.ts';
 import { getErrnoCode, nullIfMissing } from './errno.ts';
 import { fsyncDirectory } from './fsync-directory.ts';
+import { type PrepareFolder, withHostFolder } from './host-folders.ts';
 import { readUpTo } from './read-up-to.ts';
 
 const MAX_ROOT_BYTES = 16 * 1024 * 1024;
@@ -118,43 +119,37 @@ async function readFound({ realPath, stats }: FoundFile): Promise<Buffer> {
  * Sets the mode, and also the owner if this process is root. Any other user cannot give files away, and stays their
  * owner.
  */
-async function applyPermissions(path: string, { mode, uid, gid }: Permissions): Promise<void> {
-  if (process.getuid?.() === 0) await chown(path, uid, gid);
-  await chmod(path, mode);
+export async function applyPermissions(handle: FileHandle, { mode, uid, gid }: Permissions): Promise<void> {
+  if (process.getuid?.() === 0) await handle.chown(uid, gid);
+  await handle.chmod(mode);
 }
 
-/**
- * Creates the missing folders of a path with the permissions in `folders`. A folder that is not listed there gets mode
- * 700.
- */
-export async function placeFolder(path: string, folders: SavedFiles['folders']): Promise<void> {
-  if ((await stat(path).catch(nullIfMissing)) !== null) return;
-  await placeFolder(dirname(path), folders);
-  const permissions = folders[path];
-  await mkdir(path, { mode: permissions?.mode ?? 0o700 });
-  if (permissions) await applyPermissions(path, permissions);
-  fsyncDirectory(dirname(path));
+/** Creates the missing folders of a path. */
+export async function placeFolder(path: string, prepare: PrepareFolder): Promise<void> {
+  if ((await stat(path).catch(nullIfMissing)) === null) await withHostFolder(path, prepare, async () => {});
 }
 
 /** Returns false, and changes nothing, if a different file is there. The file appears complete or not at all. */
-export async function placeFile(file: SavedFile, folders: SavedFiles['folders']): Promise<boolean> {
+export async function placeFile(file: SavedFile, prepare: PrepareFolder): Promise<boolean> {
   const bytes = Buffer.from(file.base64, 'base64');
-  const partial = `${file.path}.${randomBytes(6).toString('hex')}.partial`;
   try {
     const existing = await stat(file.path).catch(nullIfMissing);
     if (existing) return existing.isFile() && existing.size === bytes.length && bytes.equals(await readFile(file.path));
-    await placeFolder(dirname(file.path), folders);
-    const handle = await open(partial, 'wx', 0o600);
-    try {
-      await handle.writeFile(bytes);
-      await applyPermissions(partial, file);
-      await handle.sync();
-      await link(partial, file.path);
-    } finally {
-      await handle.close();
-      await rm(partial);
-    }
-    fsyncDirectory(dirname(file.path));
+    await withHostFolder(dirname(file.path), prepare, async (folder) => {
+      const path = join(folder.address, basename(file.path));
+      const partial = `${path}.${randomBytes(6).toString('hex')}.partial`;
+      const handle = await open(partial, 'wx', 0o600);
+      try {
+        await handle.writeFile(bytes);
+        await applyPermissions(handle, file);
+        await handle.sync();
+        await link(partial, path);
+      } finally {
+        await handle.close();
+        await rm(partial);
+      }
+      fsyncDirectory(folder.address);
+    });
     return true;
   } catch (cause) {
     throw new Fault('FILES_FAILED', `cannot write ${file.path}: ${getErrorMessage(cause)}`, { cause });

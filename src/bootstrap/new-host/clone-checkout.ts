@@ -1,12 +1,15 @@
 // Clones the repository into a folder that may already hold restored files and the data of stacks. It replaces no file,
 // and `.git` appears last, so that an interrupted clone is simply repeated.
-import { chmodSync, lchownSync, lstatSync, mkdirSync, mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { withHostFolder } from '../../adapters/files/host-folders.ts';
+import { placeFolder } from '../../adapters/files/saved-files.ts';
 import type { CheckoutPlan } from '../../app/self-backup/restored-host.ts';
 import { asFault } from '../../core/fault.ts';
 import { findOwner, runProgram } from '../setup/programs.ts';
 import { buildControllerLogin, type CheckoutSource, requireSuccess, shareAccess } from './checkout-access.ts';
+import { describeOpenFolders, isCreatedFolder, prepareFolders } from './created-folders.ts';
 
 const UNFINISHED_GIT_DIR = '.git.windlass-unfinished';
 
@@ -46,8 +49,8 @@ async function cloneThrough(
   await run('chown', '-R', `${plan.owner.uid}:${plan.owner.gid}`, clone);
   chmodSync(scratchDir, 0o711);
 
-  mkdirSync(folder, { recursive: true });
-  const warnings = process.getuid?.() === 0 ? handFoldersOver(plan, tracked) : [];
+  await placeFolder(folder, prepareFolders(source.stateDir, describeOpenFolders(folder)));
+  const warnings = process.getuid?.() === 0 ? await handFoldersOver(plan, tracked, source.stateDir) : [];
   const owner = await findOwner(clone);
   const runAsOwner = async (...command: string[]): Promise<string> => requireSuccess(failure, await owner.run(command));
   warnings.push(...(await shareAccess(plan, source, owner, scratchDir)));
@@ -65,21 +68,29 @@ async function cloneThrough(
 }
 
 /**
- * Gives the owner those folders of root and of the former owner into which git has to write. Files and other folders
- * keep their owners, on whom containers may rely.
+ * Gives the owner the folders into which git has to write, if the bootstrap has created them for root or the former
+ * owner. Files and other folders keep their owners, on whom containers may rely.
  */
-function handFoldersOver({ folder, owner }: CheckoutPlan, tracked: readonly string[]): string[] {
-  const root = realpathSync(folder);
-  const formerUid = statSync(root).uid;
+async function handFoldersOver(
+  { folder, owner }: CheckoutPlan,
+  tracked: readonly string[],
+  stateDir: string,
+): Promise<string[]> {
+  const formerUid = statSync(folder).uid;
+  const root = await withHostFolder(folder, null, async ({ address }) => realpathSync(address));
   const inspect = (path: string) => lstatSync(join(root, path), { throwIfNoEntry: false });
   const needed = new Set<string>();
   for (const path of tracked.filter((path) => inspect(path) === undefined))
     for (let parent = dirname(path); parent !== '.'; parent = dirname(parent)) needed.add(parent);
   // The checkout's own folder comes last, because it tells a repeated clone who the former owner was.
   for (const path of [...needed, '.']) {
-    const stats = inspect(path);
-    if (!stats?.isDirectory() || stats.uid === owner.uid || ![0, formerUid].includes(stats.uid)) continue;
-    if (realpathSync(join(root, path)) === join(root, path)) lchownSync(join(root, path), owner.uid, owner.gid);
+    if (!inspect(path)?.isDirectory()) continue;
+    await withHostFolder(join(root, path), null, async ({ handle, address }) => {
+      const stats = await handle.stat({ bigint: true });
+      const uid = Number(stats.uid);
+      if (uid === owner.uid || ![0, formerUid].includes(uid) || !isCreatedFolder(stateDir, stats)) return;
+      if (realpathSync(address) === join(root, path)) await handle.chown(owner.uid, owner.gid);
+    });
   }
   if (formerUid === 0 || formerUid === owner.uid) return [];
   return [

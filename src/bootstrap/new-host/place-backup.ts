@@ -1,8 +1,10 @@
 // Puts a backup of the controller in place. It replaces no file of the host, and the state database comes last: once
 // that exists, everything else does.
-import { appendFileSync, existsSync, linkSync, readFileSync, rmSync } from 'node:fs';
+import { constants, existsSync, linkSync, readFileSync, rmSync } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fsyncDirectory } from '../../adapters/files/fsync-directory.ts';
+import { withHostFolder } from '../../adapters/files/host-folders.ts';
 import { placeFile, placeFolder } from '../../adapters/files/saved-files.ts';
 import { loadDump } from '../../adapters/sqlite/dump.ts';
 import { STORE_SCHEMA } from '../../adapters/sqlite/schema.ts';
@@ -23,6 +25,7 @@ import { getStacksDir } from '../../operations/stack-paths.ts';
 import { listInventory, type StoredState } from '../../state/inventory.ts';
 import { State } from '../../state/state.ts';
 import { parseConfigText } from '../settings/config-file.ts';
+import { describeOpenFolders, prepareFolders } from './created-folders.ts';
 
 export interface Placement {
   readonly kit: RecoveryKit;
@@ -86,15 +89,20 @@ export async function placeBackup(placement: Placement, beforeWriting: () => voi
 
   beforeWriting();
   const warnings = setup.omitted.map(({ path, problem }) => `${path} was not backed up: it ${problem}`);
-  for (const folder of [workDir, dirname(settingsPath)]) await placeFolder(folder, setup.folders);
-  if (overlay !== null) await placeFolder(overlay, { ...describeOpenParents(overlay), ...setup.folders });
+  const prepare = prepareFolders(stateDir, setup.folders);
+  for (const folder of [workDir, dirname(settingsPath)]) await placeFolder(folder, prepare);
+  if (overlay !== null)
+    await placeFolder(
+      overlay,
+      prepareFolders(stateDir, { ...describeOpenFolders(dirname(overlay)), ...setup.folders }),
+    );
   const environmentFile = getEnvironmentFile(settingsPath);
   for (const file of setup.files)
-    if (!(await placeFile(file, setup.folders)) && file.path !== environmentFile)
+    if (!(await placeFile(file, prepare)) && file.path !== environmentFile)
       warnings.push(`${file.path} exists, and was kept although the backup has another`);
   const createPrivate = (path: string, text: string): Promise<boolean> => {
     const owner = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
-    return placeFile({ path, base64: Buffer.from(text).toString('base64'), mode: 0o600, ...owner }, setup.folders);
+    return placeFile({ path, base64: Buffer.from(text).toString('base64'), mode: 0o600, ...owner }, prepare);
   };
   const known = readEnvironmentFile(environmentFile);
   const missing = Object.entries(setup.variables).flatMap(([name, value]) =>
@@ -102,7 +110,7 @@ export async function placeBackup(placement: Placement, beforeWriting: () => voi
   );
   const lines = formatEnvironment(Object.fromEntries(missing));
   if (lines !== '' && !(await createPrivate(environmentFile, lines)))
-    appendFileSync(environmentFile, `\n${lines}`, { flush: true });
+    await appendVariables(dirname(environmentFile), lines);
   await createPrivate(settingsPath, setup.settingsText);
   if (setup.variables['WINDLASS_AGE_KEY'] === undefined && !setup.files.some(({ base64 }) => holdsKey(base64, kit)))
     await createPrivate(join(stateDir, 'age.key'), `${kit.ageKey}\n`);
@@ -117,10 +125,13 @@ export async function placeBackup(placement: Placement, beforeWriting: () => voi
   return warnings;
 }
 
-/** The overlay is usually a user's checkout, so the folders above it must let that user pass. */
-function describeOpenParents(path: string): SavedSetup['folders'] {
-  const parent = dirname(path);
-  return parent === path ? {} : { ...describeOpenParents(parent), [parent]: { mode: 0o755, uid: 0, gid: 0 } };
+function appendVariables(folder: string, lines: string): Promise<void> {
+  return withHostFolder(folder, null, async ({ handle, address }) => {
+    // In the folder of another user, a link could send the secrets anywhere.
+    const isOwn = (await handle.stat()).uid === process.getuid?.();
+    const flag = constants.O_WRONLY | constants.O_APPEND | (isOwn ? 0 : constants.O_NOFOLLOW);
+    await appendFile(join(address, ENVIRONMENT_FILE), `\n${lines}`, { flag, flush: true });
+  });
 }
 
 const holdsKey = (base64: string, { ageKey }: RecoveryKit): boolean => Buffer.from(base64, 'base64').includes(ageKey);

@@ -6,6 +6,7 @@ import { parseAddress } from '../../adapters/git/source-address.ts';
 import type { CheckoutPlan } from '../../app/self-backup/restored-host.ts';
 import { runProgram } from '../setup/programs.ts';
 import type { CheckoutSource } from './checkout-access.ts';
+import { isCreatedFolder } from './created-folders.ts';
 
 type Account = CheckoutPlan['owner'];
 
@@ -18,13 +19,18 @@ export async function planCheckout(source: CheckoutSource, wanted: string | null
   const caller = uid === 0 ? await findAccount(Number(process.env['SUDO_UID'])) : null;
   const name = basename(url.replace(/^.*:/, '').replace(/\/?\.git\/?$/, ''));
   const folder = wanted ?? join((caller ?? self).home, name);
-  // The person who ran sudo goes first, because the former owner's user ID may belong to someone else on this host.
-  const candidate = caller ?? (uid === 0 && existsSync(folder) ? await findAccount(statSync(folder).uid) : null);
+  const stats = uid === 0 ? statSync(folder, { bigint: true, throwIfNoEntry: false }) : undefined;
+  const folderOwner = stats ? await findAccount(Number(stats.uid)) : null;
+  const exists = existsSync(join(folder, '.git'));
+  // A folder that was there before the bootstrap keeps its owner, who then gets the clone. Otherwise the person who ran
+  // sudo goes first, because the former owner's user ID may belong to someone else on this host.
+  const keepsOwner = stats !== undefined && !exists && !isCreatedFolder(source.stateDir, stats);
+  const candidate = keepsOwner ? folderOwner : (caller ?? folderOwner);
   const owner = candidate && candidate.uid !== uid && (await canReach(candidate, folder)) ? candidate : self;
   // Only someone who could read the controller's key anyway may get a copy of it.
-  const isTrusted = owner === self || owner === caller;
+  const isTrusted = owner === self || owner.uid === caller?.uid;
   const mayShareKey = isTrusted && address.kind === 'ssh' && source.access.sshKeyFile !== undefined;
-  return { folder, exists: existsSync(join(folder, '.git')), url, owner, mayShareKey };
+  return { folder, exists, url, owner, mayShareKey };
 }
 
 async function findAccount(uid: number): Promise<Account | null> {
