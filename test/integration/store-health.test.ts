@@ -224,3 +224,13 @@ it('prunes nothing while a manifest is away, until that archive is given up', TI
   await own!.collect();
   expect(fs.existsSync(packs[0]!)).toBe(false);
 });
+
+it('starts no second repository in place of a missing one, until that is given up', TIMEOUT, async () => {
+  fs.rmSync(locate('main', REPOSITORY), { recursive: true });
+  await expect(backUp('notes', 'friday')).rejects.toMatchObject({ code: 'ARCHIVE_STORE_GONE' });
+  await check();
+  expect(fs.existsSync(locate('main', REPOSITORY))).toBe(false);
+  expect(await deps.archives!.losses!.giveUpMissing()).toBe(true);
+  for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
+  expect((await deps.archives!.own!.verify(archives[1]!.id, signal, 'full')).wrong).toEqual([]);
+});

@@ -148,6 +148,18 @@ describe('retention', () => {
     );
   });
 
+  it('expires nothing from an incomplete listing that it would keep from the whole', () => {
+    const keep = { last: 2, daily: 5, weekly: 3, monthly: 2 };
+    const archives = days(70);
+    const whole = kept(archives, keep);
+    fc.assert(
+      fc.property(fc.subarray(archives), (listed) => {
+        const owed = listed.map(({ id }) => id).filter((id) => whole.includes(id));
+        expect(kept(listed, keep)).toEqual(expect.arrayContaining(owed));
+      }),
+    );
+  });
+
   it('is idempotent', () => {
     const keep = { last: 2, daily: 5, weekly: 3, monthly: 2 };
     const archives = days(100);
