@@ -180,6 +180,11 @@ export interface ContainerEngine {
   readImageDefaults(image: string, signal: AbortSignal): Promise<ImageDefaults>;
   /** Identifies an image's layers and settings, without the labels that Windlass and Compose add. Null if it does not exist. */
   digestImageContent(id: string, signal: AbortSignal): Promise<string | null>;
+  /**
+   * Returns the ID of a local image with exactly the layers and settings of a container's image, or null if none is
+   * known. In the containerd store, a build from the cache replaces an image with an equal one under another ID.
+   */
+  findEqualImage(container: string, signal?: AbortSignal): Promise<string | null>;
   /** Hashes the regular files in a folder of a local image, up to 512 MiB. Make one call at a time for each `stack`. */
   digestImageFiles(
     input: { readonly image: string; readonly folder: string; readonly stack: string },

@@ -47,6 +47,7 @@ import type { HelperContainers } from './helper/helper-containers.ts';
 import { pullImage } from './image-pull.ts';
 import {
   digestImageContent,
+  findEqualImage,
   listImageVolumes,
   loadImage,
   readImageDefaults,
@@ -335,6 +336,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     listImageVolumes: (image, signal) => listImageVolumes(client, image, signal),
     readImageDefaults: (image, signal) => readImageDefaults(client, image, signal),
     digestImageContent: (id, signal) => digestImageContent(client, id, signal),
+    findEqualImage: (container, signal) => findEqualImage(client, container, signal),
     digestImageFiles: (input, signal) => digestImageFiles(client, input, signal),
     digestFile: (id, path, signal) => digestFile(client, id, path, signal),
     tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),

@@ -1,5 +1,6 @@
 // Reads the Docker event stream, attributes each event to a Compose project and keeps the container cache current.
 import { Fault } from '../../core/fault.ts';
+import { isKeepTag } from '../../core/images/keep-tags.ts';
 import { parseJsonMap } from '../../core/json.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { ApiClient } from './api/client.ts';
@@ -139,9 +140,10 @@ function processEvent(
   const action = apiEvent.Action ?? '';
   const id = apiEvent.Actor?.ID ?? '';
   const attributes = apiEvent.Actor?.Attributes ?? {};
-  // Reconciling itself starts the helper containers that reach a node's files, so their events must not trigger another
-  // reconcile.
+  // Reconciling itself starts the helper containers that reach a node's files, and adds the keep tags. Those events must
+  // not trigger another reconcile.
   if (attributes[helperLabel] === FILES_HELPER) return null;
+  if (kind === 'image' && action === 'tag' && isKeepTag(attributes['name'] ?? '')) return null;
   const atMs = apiEvent.timeNano === undefined ? nowMs() : Math.floor(apiEvent.timeNano / 1e6);
   const containerId = kind === 'container' ? id : kind === 'network' ? (attributes['container'] ?? '') : '';
   let project = attributes[composeLabel.project] ?? '';

@@ -6,6 +6,7 @@ import { LABELS } from '../../core/state/labels.ts';
 import type { ImageDefaults } from '../../ports/container-engine.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import { splitImage } from './image-pull.ts';
+import { containerPath } from './state-reader.ts';
 
 export async function listImageVolumes(client: ApiClient, image: string, signal: AbortSignal): Promise<string[]> {
   const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
@@ -42,6 +43,26 @@ export async function digestImageContent(client: ApiClient, id: string, signal: 
     ([key]) => key !== LABELS.build && !key.startsWith('com.docker.compose.'),
   );
   return digestParts(JSON.stringify([Os, Architecture, Variant, RootFS?.Layers, settings, labels]));
+}
+
+/** An image's ID covers the attestations of its build, but the manifest for the container's platform does not. */
+export async function findEqualImage(
+  client: ApiClient,
+  container: string,
+  signal?: AbortSignal,
+): Promise<string | null> {
+  const { ImageManifestDescriptor: manifest } = await client.json<{
+    ImageManifestDescriptor?: { digest?: string } | null;
+  }>({ method: 'GET', path: containerPath(container, '/json'), signal });
+  // Only the containerd store of Engine 28 and later records the manifest.
+  if (!manifest?.digest) return null;
+  const images = await client.json<readonly { Id: string; Manifests?: readonly { ID: string }[] | null }[]>({
+    method: 'GET',
+    path: '/images/json',
+    query: { manifests: true },
+    signal,
+  });
+  return images.find(({ Manifests }) => Manifests?.some(({ ID }) => ID === manifest.digest))?.Id ?? null;
 }
 
 export async function tagImage(client: ApiClient, id: string, reference: string, signal: AbortSignal): Promise<void> {

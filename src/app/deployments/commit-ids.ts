@@ -1,6 +1,7 @@
 // Finds the commit that an ID stands for, in each form in which another command prints it.
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { listDeployedVersions } from '../../operations/deploy/version-history.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
 
@@ -32,7 +33,12 @@ export async function findDeployedRevision(
   const deploys = store
     .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
     .filter(({ operation }) => operation === 'deploy' || operation === 'rollback');
-  const deployed = [store.applied(stack), state.stack.previous.get(stack), ...deploys];
+  const deployed = [
+    store.applied(stack),
+    state.stack.previous.get(stack),
+    ...listDeployedVersions(ctx.deps, stack),
+    ...deploys,
+  ];
   const revisions = [...new Set(deployed.flatMap((found) => found?.revision ?? []))];
   const exact = selectMatch(revisions, prefix);
   if (exact) return exact;
@@ -51,7 +57,9 @@ export async function completeCommitId(
 ): Promise<string> {
   const { store, source } = ctx.deps;
   if (prefix.length >= tip.length) return prefix;
-  const known = store.runs({ stack, limit: MAX_SEARCHED_RUNS }).map(({ revision }) => revision);
+  // Frequent backups push the deploys out of the run history, but not out of the list of versions.
+  const runs = store.runs({ stack, limit: MAX_SEARCHED_RUNS });
+  const known = [...listDeployedVersions(ctx.deps, stack), ...runs].map(({ revision }) => revision);
   const commit =
     selectMatch(known, prefix) ?? selectMatch(await source.commitsSince(tip, null, MAX_SEARCHED_COMMITS), prefix);
   if (commit) return commit;

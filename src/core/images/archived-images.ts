@@ -9,6 +9,8 @@ import { findBuildDigest, findPinnedImage, isSameReference } from './pins.ts';
 export interface ArchivedImages extends Pick<Manifest, 'images' | 'version'> {
   /** Whether the request changed a variable, which may select another image on purpose. */
   readonly hasOtherVars: boolean;
+  /** Whether a built image that is gone is built again from the archived files. Only an isolated copy does that unasked. */
+  readonly rebuildsLost?: boolean;
 }
 
 /**
@@ -42,6 +44,16 @@ export function pinArchivedImage(
     if (!isSame) return undefined;
   }
   if (image) return { ...pin, id: image.id };
+  if (build !== undefined && archived.rebuildsLost) return undefined;
   const isPullable = pin.digest !== null && service.pullPolicy !== 'never';
   return isPullable || (archived.version >= FIRST_STRICT_VERSION && service.replicas > 0) ? pin : undefined;
+}
+
+/** Lists the services that the stack builds, and whose archived image is not on the engine. */
+export function listLostBuilds({ images }: Manifest, desired: Desired, index: ObservedIndex): readonly string[] {
+  const lost = images.filter(({ imageId }) => !imageId || !findObservedImage(index, imageId));
+  return desired.services
+    .filter((service) => service.replicas > 0 && findBuildDigest(desired, service) !== undefined)
+    .map(({ name }) => name)
+    .filter((name) => lost.some(({ service }) => service === name));
 }

@@ -109,6 +109,8 @@ export interface ObservedImage {
   readonly id: string;
   readonly tags: readonly string[];
   readonly digests: readonly string[];
+  /** The tags by which controllers keep the image on the engine. They are not among `tags`. */
+  readonly keepTags?: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
 }
 

@@ -17,6 +17,7 @@ import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, OnBlobBytes } f
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { forgetArchivedImages } from '../images/archive-needs.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { ReportBytes } from '../transfer-meter.ts';
 import { findArchivesInUse, isRequestFinished } from './archives-in-use.ts';
@@ -358,10 +359,12 @@ export class ArchiveCatalog {
     }
     const { state } = this.#deps;
     clearDamage(state, id, this.#replica);
+    if (!this.#isReplica && this.#archives.replicas?.length)
+      state.archive.removedAtMs.put(id, this.#deps.clock.nowMs(), 'soon');
+    forgetArchivedImages(this.#deps, id);
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);
-    if (this.#archives.replicas?.length) state.archive.removedAtMs.put(id, this.#deps.clock.nowMs(), 'soon');
     for (const repository of [state.stack.lastBackups, state.stack.lastPassedDrills])
       for (const [stack, { archive }] of repository.entries()) if (archive === id) repository.delete(stack);
   }

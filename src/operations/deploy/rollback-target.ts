@@ -1,7 +1,7 @@
 // Chooses the version that a manual rollback returns to. It counts back from the version that runs, not from git's
 // newest commit.
 
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
@@ -12,6 +12,7 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { isCommitLost } from '../hooks/load-revision.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
+import { listPinNames } from '../images/needed-images.ts';
 import { readRollback } from '../reconcile/wanted-version.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { listDeployedVersions, toDeployedVersion } from './version-history.ts';
@@ -64,6 +65,25 @@ export async function findRollbackTarget(
   throw new Fault('NOT_FOUND', `stack ${stack} ${problem}; choose a commit with --to`, {
     data: { cure: `push a fix, or take a commit from \`windlass history ${stack}\` or from git` },
   });
+}
+
+/**
+ * Lists the images that `windlass rollback` would return to. After a rollback or the change of a secret, those are older
+ * than the previous revision's. Finding the target compares commits, so only stacks that ran a candidate are examined.
+ */
+export async function listRollbackImages(
+  ctx: OperationContext,
+  isCandidate: (name: string) => boolean,
+): Promise<readonly string[]> {
+  const listNames = ({ images = {} }: DeployedVersion): readonly string[] => listPinNames(Object.values(images));
+  const names: string[] = [];
+  for (const [stack, versions] of ctx.deps.state.stack.deployedVersions.entries()) {
+    if (!ctx.deps.store.applied(stack) || !versions.flatMap(listNames).some(isCandidate)) continue;
+    // If the target cannot be found now, it may be any of the versions.
+    const older = await listOlderVersions(ctx.forStack(stack), stack, versions, 0).catch(ignoreFault);
+    names.push(...(older?.slice(0, 1) ?? versions).flatMap(listNames));
+  }
+  return names;
 }
 
 /**

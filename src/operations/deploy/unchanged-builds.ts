@@ -16,10 +16,7 @@ interface RunningBuild {
   readonly content: string;
 }
 
-/**
- * Reads the content digests of the built images that the services run now. Call this before the build, because the
- * containerd store deletes an image that loses its tag.
- */
+/** Reads the content digests of the built images that the services run now. */
 export async function readRunningBuilds(
   { deps }: OperationContext,
   { name, resolved: { desired }, index, applied }: EvaluatedStack,

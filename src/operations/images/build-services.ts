@@ -12,6 +12,7 @@ import type { OperationContext } from '../context.ts';
 import { withBlobReader } from '../source/blob-reader.ts';
 import { filesToWrite, getProjectPath, getTreeDir, pathWithin, withoutOmittedFiles } from '../stack-paths.ts';
 import { recordBuiltImages } from './built-images.ts';
+import { findImages, keepImages } from './keep-images.ts';
 
 interface BuildProject {
   readonly stack: LoadedStack;
@@ -43,6 +44,12 @@ export async function buildServices(
       const isTracked = files.some((file) => isWithin(file.path, plain) || isWithin(plain, file.path));
       return inTree !== null && isTracked ? join(directory, inTree) : path;
     });
+    // The images that are about to lose their tags may date from before a takeover or an upgrade.
+    const replaced = findImages(
+      await observer.observeStacks([desired], 'known'),
+      services.map(({ image }) => image),
+    );
+    await keepImages(deps, replaced, signal);
     for (const group of orderBuilds(services)) {
       const images = group.map(({ image }) => image);
       ctx.note(`building ${images.join(', ')}`);

@@ -6,6 +6,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { NAMESPACE_LABEL } from '../../core/swarm/objects.ts';
 import { listInventory } from '../../state/inventory.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { keepImages } from './keep-images.ts';
 
 export const toFetchedKey = ({ node = LOCAL_NODE }: Dependencies, id: string): string => `${node}/${id}`;
 
@@ -37,6 +38,8 @@ export async function fetchImage(
 ): Promise<void> {
   const { engine, state, clock } = deps;
   const before = await engine.observeImages(signal);
+  const replaced = before.filter(({ tags }) => tags.some((known) => isSameReference(known, name)));
+  await keepImages(deps, replaced, signal);
   await transfer();
   const image = (await engine.observeImages(signal)).find(
     ({ id, tags, digests }) => id === name || [...tags, ...digests].some((known) => isSameReference(known, name)),

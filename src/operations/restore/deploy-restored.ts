@@ -31,7 +31,12 @@ export async function loadArchivedImages(
     const archived = manifest.vars[name];
     return !archived || (archived.kind === 'plain' && canonicalJson(archived.value) !== canonicalJson(value));
   });
-  return { images: manifest.images, version: manifest.version, hasOtherVars };
+  return {
+    images: manifest.images,
+    version: manifest.version,
+    hasOtherVars,
+    rebuildsLost: Boolean(synthetic.imitation),
+  };
 }
 
 /** Evaluates a stack at a stored synthetic commit, with the images of its archive. Throws like `evaluateWithImages`. */

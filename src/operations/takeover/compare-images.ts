@@ -14,6 +14,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 /** An image that another tool built, and that a build of the commit replaces. */
 interface ForeignBuild {
   readonly service: string;
+  readonly container: string;
   readonly reference: string;
   readonly id: string;
 }
@@ -30,7 +31,9 @@ export function listForeignBuilds({
     if (!recreated.has(id) || workingDir === desired.projectDir || wasDeployed(applied, name) || images.pins[name])
       return [];
     const service = desired.services.find((other) => other.name === name);
-    return service && findBuildDigest(desired, service) ? { service: name, reference: service.image, id: imageId } : [];
+    return service && findBuildDigest(desired, service)
+      ? { service: name, container: id, reference: service.image, id: imageId }
+      : [];
   });
 }
 
@@ -55,6 +58,15 @@ const CLEANUP_TIMEOUT_MS = 30_000;
 
 const getTemporaryTag = (id: string): string => `windlass-takeover:${formatImage({ id, digest: null })}`;
 
+function createUncomparableFault(stack: string, service: string): Fault {
+  const cure = `run \`docker compose up --detach --build --force-recreate ${service}\` in the old checkout; or, if git is right, run \`windlass apply ${stack} --accept-loss\``;
+  return new Fault(
+    'DATA_NOT_ADOPTED',
+    `cannot compare ${service} of ${stack} with the commit: the engine no longer has the image that it runs`,
+    { data: { stack, service, reason: 'image-gone', cure } },
+  );
+}
+
 /** Runs `build`, and throws DATA_NOT_ADOPTED unless each result has the layers and settings of the image that it replaces. */
 export async function buildAndCompare(
   deps: Dependencies,
@@ -64,20 +76,29 @@ export async function buildAndCompare(
 ): Promise<void> {
   const { engine, state } = deps;
   const { name } = evaluated;
-  const builds = listForeignBuilds(evaluated);
+  const builds: ForeignBuild[] = [];
   const contents = new Map<string, string>();
   try {
-    for (const { id } of builds) {
+    for (const running of listForeignBuilds(evaluated)) {
+      const isListed = findObservedImage(evaluated.index, running.id);
+      const id = isListed ? running.id : ((await engine.findEqualImage(running.container, signal)) ?? running.id);
       const content = await engine.digestImageContent(id, signal);
-      if (content === null) continue;
-      // Add a temporary tag, because the containerd store deletes an image when a build takes its last tag.
+      if (content === null) throw createUncomparableFault(name, running.service);
+      // The clean-up may take a keep tag from an image that no container names, but it leaves this tag alone.
       await engine.tagImage(id, getTemporaryTag(id), signal);
       contents.set(id, content);
+      builds.push({ ...running, id });
     }
     await build();
     const lost = new Set<string>();
-    for (const { service, reference, id } of builds)
-      if (contents.get(id) !== (await engine.digestImageContent(reference, signal))) lost.add(service);
+    for (const { service, reference, id } of builds) {
+      const content = await engine.digestImageContent(reference, signal);
+      if (content === null)
+        throw new Fault('IMAGE_MISSING', `image ${reference} was removed right after its build`, {
+          data: { image: reference, service },
+        });
+      if (content !== contents.get(id)) lost.add(service);
+    }
     const cure = `commit the files and build arguments that it was built from; if git is right, run \`windlass apply ${name} --accept-loss\``;
     if (lost.size > 0)
       throw new Fault(
@@ -86,11 +107,7 @@ export async function buildAndCompare(
         { data: { stack: name, cure } },
       );
   } catch (error) {
-    await handBack(
-      deps,
-      evaluated,
-      builds.filter(({ id }) => contents.has(id)),
-    );
+    await handBack(deps, evaluated, builds);
     throw error;
   }
   // The temporary tag cannot be removed while it is the last one of a running image. Record the image as one that

@@ -74,7 +74,9 @@ async function listDifferences(
     imageId: (evaluated.images.pins[service.name] ?? findObservedImage(index, service.image))?.id,
     isBuilt: findBuildDigest(resolved.desired, service) !== undefined,
   };
-  const differences = compareContainer(container, await deps.engine.readSettings(container.id), successor);
+  const equalId = findObservedImage(index, container.imageId) ? null : await deps.engine.findEqualImage(container.id);
+  const running = { ...container, imageId: equalId ?? container.imageId };
+  const differences = compareContainer(running, await deps.engine.readSettings(container.id), successor);
   const tree = getTreeDir(deps.settings.stateDir, evaluated.name);
   const format = (source: string | null, isReadOnly: boolean): string | null => {
     if (source === null) return null;

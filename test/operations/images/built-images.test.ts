@@ -1,8 +1,15 @@
 // Which of the images that Windlass built are removed, and which are used again.
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
+import { findDeployedRevision } from '../../../src/app/deployments/commit-ids.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
-import { removeUnusedImages } from '../../../src/operations/images/collect-images.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import { isKeepTag, toKeepTag } from '../../../src/core/images/keep-tags.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { removeUnusedImages } from '../../../src/operations/deploy/collect-images.ts';
+import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
 import { recordRollback } from '../../app/record-rollback.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 
@@ -46,17 +53,116 @@ it('removes an old build with its own tag, but not one that was given another', 
   expect(ids.map(isPresent)).toEqual([false, true]);
 });
 
-it('keeps a build until the archive that needs it is removed', async () => {
-  const first = await build(1);
-  const archive = await world.archive('shop', {
-    volumes: {},
-    change: { images: [{ service: 'web', reference: 'shop-web', digest: null, imageId: first }] },
+const collect = (): Promise<void> => world.sim.run(removeUnusedImages(world.ctx, never, () => {}));
+const backUp = async (): Promise<string> => (await world.sim.run(backup(world.ctx, 'shop', { signal: never }))).archive;
+const listTags = (id: string): string[] =>
+  [...world.sim.world.engine.tags].flatMap(([tag, to]) => (to === id ? tag : []));
+
+async function removeArchive(id: string): Promise<void> {
+  await world.sim.run(new ArchiveCatalog(world.ctx.deps).removeArchive((await readCurrentFleet(world.ctx))!, id, true));
+  await collect();
+}
+
+describe.each(['classic', 'containerd'])('in the %s store, an archived build', (store) => {
+  let first: string;
+  let archive: string;
+  beforeEach(async () => {
+    world.sim.world.hasContainerdStore = store === 'containerd';
+    first = await build(1);
+    archive = await backUp();
   });
+
+  it('stays until the archive is removed, also if an earlier release deployed it', async () => {
+    for (const tag of listTags(first).filter(isKeepTag)) world.sim.world.untag(tag);
+    for (const version of [2, 3]) await build(version);
+    expect(listTags(first)).toHaveLength(1);
+    await removeArchive(archive);
+    expect(isPresent(first)).toBe(false);
+  });
+
+  it('is replaced by a new build in a drill once it is gone', async () => {
+    await build(2);
+    const runDrill = () => world.sim.run(drill(world.ctx, 'shop', { signal: never }));
+    expect((await runDrill()).message).not.toContain('new build');
+    await world.sim.run(world.ctx.deps.engine.removeImage(first, never));
+    const before = [...world.sim.world.engine.images.keys()];
+    expect(await runDrill()).toMatchObject({ outcome: 'verified', message: expect.stringContaining('new build') });
+    expect([...world.sim.world.engine.images.keys()]).toEqual(before);
+  });
+});
+
+describe('an archive in trouble', () => {
+  const hide = () => vi.spyOn(world.ctx.deps.archives!.store, 'list').mockResolvedValue([]);
+  const failReads = (code: Fault['code']) => () =>
+    vi.spyOn(world.ctx.deps.archives!.store, 'manifest').mockRejectedValue(new Fault(code, 'trouble'));
+
+  it.each([
+    ['is not listed', hide],
+    ['reads wrong', failReads('ARCHIVE_DAMAGED')],
+    ['is listed but missing', failReads('ARCHIVE_MISSING')],
+    ['cannot be reached', failReads('ARCHIVE_FAILED')],
+  ])('holds back all images while it %s and was never read', async (_what, begin) => {
+    const first = await build(1);
+    await backUp();
+    const trouble = begin();
+    const second = await build(2);
+    for (const version of [3, 4]) await build(version);
+    expect(isPresent(second)).toBe(true);
+    trouble.mockRestore();
+    await collect();
+    expect(isPresent(first)).toBe(true);
+    expect(isPresent(second)).toBe(false);
+  });
+
+  it('keeps its known image for a week after it has vanished', async () => {
+    const first = await build(1);
+    await backUp();
+    for (const version of [2, 3]) await build(version);
+    hide();
+    for (const version of [4, 5]) await build(version);
+    expect(isPresent(first)).toBe(true);
+    await world.sim.clock.advance(8 * 24 * 3600_000);
+    await build(6);
+    await collect();
+    expect(isPresent(first)).toBe(false);
+  });
+});
+
+it.each([
+  ['keeps', { last: 5 }],
+  ['releases', undefined],
+])('%s the build of an archive that only a replica with the retention %j has', async (verb, keep) => {
+  const { archives, state } = world.ctx.deps;
+  const first = await build(1);
+  const archive = await backUp();
   for (const version of [2, 3]) await build(version);
+  Object.assign(archives!, { replicas: [{ name: 'far', keep, store: archives!.store }] });
+  state.archive.replicaEntries.put(`far/${archive}`, (await archives!.store.list())[0]!);
+  await removeArchive(archive);
+  await build(4);
+  expect(isPresent(first)).toBe(verb === 'keeps');
+});
+
+it("keeps a rollback's target that is older than the previous deploy, whatever the run history holds", async () => {
+  const first = await build(1);
+  const { revision } = world.ctx.deps.store.applied('shop')!;
+  const archive = await backUp();
+  for (const version of [2, 3]) await build(version);
+  await recordRollback(world.ctx, 'shop', undefined);
+  await apply();
+  vi.spyOn(world.ctx.deps.store, 'runs').mockReturnValue([]);
+  await removeArchive(archive);
   expect(isPresent(first)).toBe(true);
-  await world.archives.remove(archive);
-  await removeUnusedImages(world.ctx, never, () => {});
-  expect(isPresent(first)).toBe(false);
+  expect(await findDeployedRevision(world.ctx, 'shop', revision.slice(0, 12))).toBe(revision);
+});
+
+it('leaves a build that another controller keeps', async () => {
+  const { engine } = world.sim.world;
+  const first = await build(1);
+  const foreign = toKeepTag('another salt', first);
+  engine.addImage(engine.images.get(first)!, foreign);
+  for (const version of [2, 3]) await build(version);
+  expect(listTags(first)).toEqual([foreign]);
 });
 
 it('rolls back to the previous build without moving the tag back', async () => {

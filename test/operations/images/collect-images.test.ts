@@ -3,10 +3,12 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { checkSpace } from '../../../src/app/system/doctor/space-checks.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import { removeUnusedImages } from '../../../src/operations/deploy/collect-images.ts';
 import { checkRegistry } from '../../../src/operations/images/check-registry.ts';
-import { removeUnusedImages } from '../../../src/operations/images/collect-images.ts';
 import { pullImage } from '../../../src/operations/images/fetched-images.ts';
+import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
 import { recordRollback } from '../../app/record-rollback.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 
@@ -88,18 +90,32 @@ it('spares the images of an archive and of a helper', async () => {
   const archive = await archiveFirst();
   await deploy(2, 3, 4);
   expect(listVersions()).toEqual([1, 2, 3, 4]);
-  await world.archives.remove(archive);
+  await new ArchiveCatalog(world.ctx.deps).removeArchive((await readCurrentFleet(world.ctx))!, archive, true);
   await collect();
   expect(listVersions()).toEqual([2, 3, 4]);
 });
 
-it.each([
-  ['ARCHIVE_FAILED', [1, 2, 3]],
-  ['ARCHIVE_DAMAGED', [2, 3]],
-])('waits for an archive with %s only if that may pass', async (code, kept) => {
-  vi.spyOn(world.ctx.deps.archives!.store, 'list').mockResolvedValue([{ kind: 'damaged', id: 'a', code, why: '' }]);
+it('waits a week for an archive whose manifest is damaged', async () => {
+  const entry = { kind: 'damaged', id: 'a'.repeat(64), code: 'ARCHIVE_DAMAGED', why: '' } as const;
+  vi.spyOn(world.ctx.deps.archives!.store, 'list').mockResolvedValue([entry]);
   await deploy(1, 2, 3);
-  expect(listVersions()).toEqual(kept);
+  expect(listVersions()).toEqual([1, 2, 3]);
+  await world.sim.clock.advance(4 * TWO_DAYS_MS);
+  await collect();
+  expect(listVersions()).toEqual([2, 3]);
+});
+
+it.each(['classic', 'containerd'])('tags a needed image whose tag has moved in the %s store', async (store) => {
+  const { engine } = world.sim.world;
+  world.sim.world.hasContainerdStore = store === 'containerd';
+  configure({ removesPulledImages: false });
+  await deploy(1);
+  world.sim.world.moveTag('far/web:1', 'newer');
+  await apply();
+  expect([...engine.tags.values()]).toContain(findId('far/web:1'));
+  await deploy(2, 3, 4);
+  expect([...engine.tags.values()]).not.toContain(findId('far/web:1'));
+  expect(listVersions()).toEqual([1, 2, 3, 4]);
 });
 
 it('keeps the job images of the deployed and the previous revision', async () => {

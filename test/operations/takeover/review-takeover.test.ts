@@ -187,6 +187,21 @@ describe('the images of a takeover', () => {
     expect(await apply()).toBeUndefined();
   });
 
+  it.each([
+    ['RUN one', undefined],
+    ['RUN two', 'DATA_NOT_ADOPTED'],
+  ])('are compared with %s through an equal image if they are gone, and else not at all', async (committed, code) => {
+    await startBuilt(committed);
+    const running = readImage();
+    buildSimImage(sim.world, 'app:1', { context: join(checkout, 'shop'), labels: { build: 'second' } });
+    sim.world.engine.images.delete(running);
+    const equal = sim.world.engine.imageId('app:1');
+    expect(await apply()).toBe('DATA_NOT_ADOPTED');
+    expect(sim.world.mutatingCalls().map(({ method }) => method)).not.toContain('build');
+    vi.spyOn(sim.deps.engine, 'findEqualImage').mockResolvedValue(equal);
+    expect(await apply()).toBe(code);
+  });
+
   it('are not replaced by another build, also after an interruption, until that loss is accepted', async () => {
     await startBuilt('RUN two');
     const running = readImage();

@@ -5,6 +5,7 @@ import { toAbortFault } from '../../../src/adapters/docker/api/client.ts';
 import { composeLabel, toObservedNetwork, toObservedVolume } from '../../../src/adapters/docker/api/objects.ts';
 import { ContainerCache } from '../../../src/adapters/docker/container-cache.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { separateKeepTags } from '../../../src/core/images/keep-tags.ts';
 import { parseRawJson, toJs } from '../../../src/core/render/raw-json.ts';
 import { joinSharedNetworks } from '../../../src/core/render/shared-networks.ts';
 import type { ContainerDetail, EngineEvent, ObservedImage } from '../../../src/core/state/observed.ts';
@@ -19,12 +20,9 @@ import { CrashError, type SimWorld } from './world.ts';
 function listImages(engine: SimWorld['engine']): readonly ObservedImage[] {
   const tags = new Map<string, string[]>();
   for (const [tag, id] of engine.tags) tags.set(id, [...(tags.get(id) ?? []), tag]);
-  return [...engine.images.values()].map(({ id, digests, labels }) => ({
-    id,
-    tags: tags.get(id) ?? [],
-    digests,
-    labels,
-  }));
+  return [...engine.images.values()].map(({ id, digests, labels }) =>
+    separateKeepTags({ id, tags: tags.get(id) ?? [], digests, labels }),
+  );
 }
 
 const createGlobalEvent = (action: string, atMs: number): EngineEvent => ({
@@ -377,6 +375,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         const found = engine.images.has(id) ? id : engine.imageId(id);
         return found === null ? null : (world.builtContents.get(found) ?? found);
       }),
+    // A simulated build of the same content gets the same ID.
+    findEqualImage: async () => null,
     // Simulated images have no files.
     digestImageFiles: async () => new Map(),
     digestFile: async () => null,

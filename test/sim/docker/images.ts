@@ -54,11 +54,21 @@ export function buildSimImage(
     .map((file) => [relative(context, file), readFileSync(file, 'utf8')]);
   const content = JSON.stringify([instructions, bases, files, args]);
   const version = JSON.stringify([content, labels]);
+  const { engine } = world;
+  const replaced = engine.imageId(reference);
   world.builtContents.set(world.addImage(reference, { version, labels: labels ?? {} }), content);
+  if (world.hasContainerdStore && replaced && ![...engine.tags.values()].includes(replaced))
+    engine.images.delete(replaced);
 }
 
-export function removeSimImage({ engine }: SimWorld, id: string): boolean {
+/** Like the engine, it takes a tag or an ID, and removes an image together with its last tag. */
+export function removeSimImage({ engine }: SimWorld, name: string): boolean {
+  const id = engine.tags.get(name) ?? name;
   const tags = [...engine.tags].filter(([, target]) => target === id);
+  if (name !== id && tags.length > 1) {
+    engine.untag(name);
+    return true;
+  }
   if (tags.length > 1 || [...engine.containers.values()].some(({ spec }) => spec.imageId === id)) return false;
   for (const [tag] of tags) engine.untag(tag);
   engine.images.delete(id);

@@ -4,6 +4,7 @@ import http from 'node:http';
 import https from 'node:https';
 import type { Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { raceAbort } from '../../../core/async/race.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
@@ -72,6 +73,12 @@ const CONNECTION_ERROR_CODES = new Set([
   'HPE_INVALID_CONSTANT',
   'ERR_STREAM_PREMATURE_CLOSE',
 ]);
+
+/** The engine reads images without a lock, so these requests can fail while it removes any other image. */
+const IMAGE_READS = /^\/(?:images\/(?:.+\/)?json|system\/df)$/;
+const IMAGE_READ_DELAYS_MS = [50, 200, 500, 1_000];
+/** containerd's words for a part that has just been removed. They come with status 404, like an unknown image. */
+const REMOVED_PART = /content digest \S+ not found|snapshot \S+ does not exist/;
 
 export interface ApiClient {
   readonly host: EngineHost;
@@ -205,7 +212,28 @@ export function openApiClient(
     throw classifyEngineError(redact(extractErrorMessage(text)) || `status ${status}`, 'ENGINE_REFUSED', { status });
   }
 
-  async function send(request: ApiRequest): Promise<ApiResponse> {
+  function send(request: ApiRequest): Promise<ApiResponse> {
+    return request.method === 'GET' && IMAGE_READS.test(request.path) ? readImages(request) : exchange(request);
+  }
+
+  /** Repeats a failed read. If it keeps failing, the error has no status, so that no caller takes the image for absent. */
+  async function readImages(request: ApiRequest): Promise<ApiResponse> {
+    for (let attempt = 0; ; attempt++) {
+      const response = await exchange({ ...request, accept: [404, 500] });
+      const { status, body } = response;
+      if (status < 300) return response;
+      const message = redact(extractErrorMessage(body.toString('utf8'))) || `status ${status}`;
+      if (status === 404 && /^\/images\/.+\//.test(request.path) && !REMOVED_PART.test(message)) {
+        if (request.accept?.includes(status)) return response;
+        throw classifyEngineError(message, 'ENGINE_REFUSED', { status });
+      }
+      const delayMs = IMAGE_READ_DELAYS_MS[attempt];
+      if (delayMs === undefined) throw new Fault('ENGINE_REFUSED', message);
+      await sleep(delayMs);
+    }
+  }
+
+  async function exchange(request: ApiRequest): Promise<ApiResponse> {
     const deadline = AbortSignal.timeout(request.deadlineMs ?? limits.deadlineMs);
     const signal = request.signal ? AbortSignal.any([request.signal, deadline]) : deadline;
     try {

@@ -1,5 +1,6 @@
 // Maps Docker Engine API objects to observed state. Fields that the engine omits get empty defaults.
 
+import { separateKeepTags } from '../../../core/images/keep-tags.ts';
 import { toNetworkSpec } from '../../../core/plan/externals.ts';
 import type { Endpoint } from '../../../core/render/endpoint.ts';
 import type { Resources } from '../../../core/state/desired.ts';
@@ -187,13 +188,13 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
 }
 
 export function toObservedImage(api: ApiImage): ObservedImage {
-  return {
+  return separateKeepTags({
     id: api.Id,
     // The engine reports placeholders for a dangling image.
     tags: (api.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
     digests: (api.RepoDigests ?? []).filter((digest) => digest !== '<none>@<none>'),
     labels: api.Labels ?? {},
-  };
+  });
 }
 
 export function toContainerDetail(api: ApiInspect): ContainerDetail {

@@ -10,7 +10,7 @@ import { formatAge } from '../../../core/status/format-condition.ts';
 import { getBackupSettings } from '../../../operations/archive/backup-settings.ts';
 import { getMainStore } from '../../../operations/archive/store-presence.ts';
 import { OperationContext } from '../../../operations/context.ts';
-import { listOldImages } from '../../../operations/images/collect-images.ts';
+import { listOldImages } from '../../../operations/deploy/collect-images.ts';
 import { type DiskReading, describeDiskUse, mergeReadings } from '../../../operations/nodes/disk-readings.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { EngineDisk, WatchedDisk } from '../../../ports/disks.ts';

@@ -17,6 +17,7 @@ import { removeAbandonedProofs } from '../../databases/proof-containers.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { closeRun } from '../../guards/interrupted-runs.ts';
 import { withGate } from '../../guards/with-stack-run.ts';
+import { findKeepTag } from '../../images/keep-images.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { toFirstBootName } from '../first-boot.ts';
@@ -162,10 +163,13 @@ async function removeScratchStack(ctx: OperationContext, name: string, signal: A
     }
   // Compose labels what it builds. An image that a container uses is not removed.
   const built = new Set(state.stack.builtImages.get(name)?.map(({ id }) => id));
-  for (const { id, labels, tags } of images) {
+  for (const image of images) {
+    const { id, labels, tags } = image;
+    if (!built.has(id) && labels['com.docker.compose.project'] !== getProjectName(name)) continue;
     const own = tags.filter((tag) => tag.startsWith(`${getProjectName(name)}-`));
-    if (built.has(id) || labels['com.docker.compose.project'] === getProjectName(name))
-      for (const image of tags.length === 0 ? [id] : own) await deps.engine.removeImage(image, signal);
+    const keepTag = findKeepTag(deps, image);
+    if (keepTag && own.length === tags.length) await deps.engine.removeImage(keepTag, signal);
+    for (const reference of tags.length === 0 ? [id] : own) await deps.engine.removeImage(reference, signal);
   }
   if (built.size > 0) state.stack.builtImages.delete(name);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);

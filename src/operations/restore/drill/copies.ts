@@ -1,6 +1,7 @@
 // Restores backups of a stack and its providers as isolated copies, for a drill, a rehearsal or `backups open`.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
+import { listLostBuilds } from '../../../core/images/archived-images.ts';
 import type { Imitation, Variant } from '../../../core/render/variant.ts';
 import { formatStackId, getProjectName } from '../../../core/state/stack-id.ts';
 import type { HookRecord } from '../../../core/status/event.ts';
@@ -142,6 +143,8 @@ export interface CopyRequest extends Pick<Variant, 'rehearsal'> {
   readonly purpose?: CopyPurpose;
   /** Set for `backups open`, whose copies have other names than those of a drill. */
   readonly opened?: { readonly toName: (stack: string) => string };
+  /** Receives a sentence for each copy that runs a new build instead of its archived image. By default, it is noted. */
+  readonly onRebuild?: (line: string) => void;
 }
 
 export interface Copies extends StartedCopy {
@@ -220,7 +223,7 @@ export const toCopyRestoreId = (id: string, memberIndex: number): string =>
 async function restoreCopy(
   ctx: OperationContext,
   member: Member,
-  { id, members, rehearsal, opened, purpose = { subjects: [] } }: CopyRequest,
+  { id, members, rehearsal, opened, onRebuild, purpose = { subjects: [] } }: CopyRequest,
   running: readonly EvaluatedStack[],
   { signal, note = () => {}, onStep = note, onTransfer }: CopyOptions,
 ): Promise<StartedCopy> {
@@ -260,6 +263,11 @@ async function restoreCopy(
     note: rehearsal ? () => {} : onStep,
     backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     async deploy(restoreCtx, first, operation, signal) {
+      const lost = listLostBuilds(manifest, first.resolved.desired, first.index);
+      if (lost.length > 0)
+        (onRebuild ?? note)(
+          `the archived image of ${lost.join(', ')} in ${stack} is gone, so the copy runs a new build of the archived files, and a restore needs --images current`,
+        );
       started = await startCopy(restoreCtx, first, {
         manifest,
         purpose,

@@ -83,6 +83,7 @@ async function runDrill(
   let archive = '';
   let bulk: readonly BulkData[] = [];
   let evidence: Evidence | undefined;
+  const rebuilds: string[] = [];
   try {
     const neighbours = await findNeighbours(ctx, stack, signal);
     await archiveStatelessNeighbours(ctx, neighbours, signal);
@@ -101,7 +102,8 @@ async function runDrill(
     const isolatedCtx = createIsolatedContext(ctx);
     const isolated: string[] = [];
     const purpose = { subjects: [], onIsolated: (services: readonly string[]) => void isolated.push(...services) };
-    const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members, purpose }, options);
+    const onRebuild = (line: string): void => void rebuilds.push(line);
+    const { evaluated } = await restoreCopies(ctx, isolatedCtx, { id, members, purpose, onRebuild }, options);
     const { manifest } = members.at(-1)!;
     // Move on to the next sample of bulk data only now, so that one that could not be restored is tried again.
     if (bulk.length > 0) deps.state.stack.drillRounds.put(stack, round + 1);
@@ -111,6 +113,7 @@ async function runDrill(
         ({ service, tables }) => `database ${service} has its ${describeTables(tables)}`,
       ),
       ...bulk.map(describeSample),
+      ...rebuilds,
       ...describeLostMetadata(restored ? [restored] : []),
     ];
     if (isolated.length > 0) {
@@ -153,7 +156,9 @@ async function runDrill(
     return recordResult(deps, run, { archive, code: '', evidence, ...result });
   } catch (error) {
     const fault = asFault(signal.aborted ? signal.reason : error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
-    const message = fault.message + (isCircumstance(fault.code) ? '' : mentionBulkData(bulk));
+    const message = isCircumstance(fault.code)
+      ? fault.message
+      : [fault.message + mentionBulkData(bulk), ...rebuilds].join('; ');
     if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
       runUnfenced(() => run.finish('cancelled', fault.message));
     else

@@ -15,6 +15,7 @@ import type { ImagePins } from '../../../core/state/image-pin.ts';
 import { assessHealth, type Health, type HealthProblem } from '../../../core/status/health.ts';
 import { recordDroppedLimits } from '../../../state/created-records.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { keepDeployedImages } from '../../images/keep-images.ts';
 import { advanceTags } from '../../images/stack-images.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -98,8 +99,9 @@ export class ComposeRuntime implements StackRuntime {
     return containerId ? readLogTail(this.#deps, containerId) : [];
   }
 
-  finishDeploy(stack: EvaluatedStack, { signal }: RunContext): Promise<void> {
-    return advanceTags({ deps: this.#deps, observer: this.#observer }, stack, signal);
+  async finishDeploy(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+    await keepDeployedImages(this.#deps, stack, ctx);
+    await advanceTags({ deps: this.#deps, observer: this.#observer }, stack, ctx.signal);
   }
 
   async *scale(

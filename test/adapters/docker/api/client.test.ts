@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type ApiClient, openApiClient } from '../../../../src/adapters/docker/api/client.ts';
-import { type FakeEngine, openFakeEngine } from '../fake-engine.ts';
+import { type FakeEngine, type Handler, openFakeEngine } from '../fake-engine.ts';
 
 let engine: FakeEngine;
 let client: ApiClient;
@@ -18,6 +18,30 @@ beforeEach(() => start());
 afterEach(async () => {
   client.close();
   await engine.stop();
+});
+
+describe('a read of images', () => {
+  const REMOVED = 'NotFound: content digest sha256:0a: not found';
+  const fail =
+    (times: number, status: number, message: string): Handler =>
+    (_request, response) =>
+      times-- > 0 ? response.writeHead(status).end(JSON.stringify({ message })) : response.end('[]');
+
+  test.each([
+    ['/images/json', 500, 'layer does not exist'],
+    ['/images/json', 404, 'No such image: sha256:0a'],
+    ['/images/app/json', 404, REMOVED],
+  ])('from %s is repeated after %d %s', async (path, status, message) => {
+    engine.on(`GET ${path}`, fail(1, status, message));
+    expect(await get(path)).toEqual([]);
+  });
+
+  test('tells an absent image from one that stays unreadable', async () => {
+    engine.on('GET /images/app/json', fail(1, 404, 'No such image: app'));
+    await expect(get('/images/app/json')).rejects.toMatchObject({ code: 'IMAGE_MISSING' });
+    engine.on('GET /images/app/json', fail(100, 404, REMOVED));
+    await expect(get('/images/app/json', { accept: [404] })).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
+  });
 });
 
 describe('API version negotiation', () => {
