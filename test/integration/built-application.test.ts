@@ -80,6 +80,7 @@ it('keeps the image of a release for as long as a rollback or a backup needs it'
   sql("create table orders as select 'tea' as item");
   await run('apply', '--yes');
 
+  // The first release brings the settings of `protect`.
   const first = await release('1');
   const second = await release('2');
   // The settings of `protect` have backed up the first release before its update.

@@ -15,6 +15,7 @@ import { deleteBuiltImage } from '../images/built-images.ts';
 import { listSwarmProjects, recordTaskImages, toFetchedKey } from '../images/fetched-images.ts';
 import { findImages, findKeepTag, keepImages } from '../images/keep-images.ts';
 import { listDeclaredImages, listNeededImages, listPinnedImages } from '../images/needed-images.ts';
+import { releaseRestoredVersions } from './restored-versions.ts';
 import { listRollbackImages } from './rollback-target.ts';
 
 /**
@@ -56,6 +57,7 @@ export async function removeUnusedImages(
       if (!signal.aborted) log(`cannot ${action}: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
     };
   const report = reportFailure('remove old images');
+  await releaseRestoredVersions(ctx).catch(reportFailure('release the archives of earlier restores'));
   const survey = await surveyImages(ctx, deps.settings.removesPulledImages === true).catch(report);
   if (!survey) return;
   for (const image of (await selectOldImages(ctx, survey, signal).catch(report)) ?? [])

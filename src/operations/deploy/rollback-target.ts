@@ -133,7 +133,7 @@ async function listCandidates(
  * Lists the versions older than the one at `index`. The list starts at the first one whose commit still exists and that
  * would deploy something different.
  */
-async function listOlderVersions(
+export async function listOlderVersions(
   ctx: OperationContext,
   stack: string,
   versions: readonly DeployedVersion[],

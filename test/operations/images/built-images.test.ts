@@ -9,6 +9,8 @@ import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { removeUnusedImages } from '../../../src/operations/deploy/collect-images.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
+import { restore } from '../../../src/operations/restore/restore.ts';
 import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
 import { recordRollback } from '../../app/record-rollback.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -154,6 +156,21 @@ it("keeps a rollback's target that is older than the previous deploy, whatever t
   await removeArchive(archive);
   expect(isPresent(first)).toBe(true);
   expect(await findDeployedRevision(world.ctx, 'shop', revision.slice(0, 12))).toBe(revision);
+});
+
+it('releases a restored archive and its build once no rollback returns to them', async () => {
+  const { sim, ctx } = world;
+  const first = await build(1);
+  const archive = await backUp();
+  await build(2);
+  const planned = await sim.run(planRestore(ctx, { stack: 'shop', archive, safety: 'none' }, never));
+  if (planned.kind === 'wait') throw new Error(planned.why);
+  await sim.run(restore(ctx, planned.plan, { signal: never, backup: world.backup }));
+  expect(await build(3)).not.toBe(first);
+  await expect(removeArchive(archive)).rejects.toMatchObject({ code: 'ARCHIVE_IN_USE' });
+  await build(4);
+  await removeArchive(archive);
+  expect(isPresent(first)).toBe(false);
 });
 
 it('leaves a build that another controller keeps', async () => {
