@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { arbitraryNumbers, Choices } from '../model/choices.ts';
 import { StoreJudge } from './judge.ts';
 import { MISHAPS, type Mishap } from './mishaps.ts';
-import { drawTroubles, playTrouble } from './troubles.ts';
+import { drawTroubles, KEEP_LAST, playTrouble } from './troubles.ts';
 import { isGood, type StoreSetup, StoreWorld, selectStore } from './world.ts';
 
 /**
@@ -16,8 +16,6 @@ import { isGood, type StoreSetup, StoreWorld, selectStore } from './world.ts';
 export type HistoryKind = 'short' | 'long' | 'troubles';
 
 const MIN_BACKUPS = { short: 8, long: 60, troubles: 8 };
-/** All but the long history keep this many archives, so that some expire. */
-const KEEP_LAST = 3;
 /** A history of troubles takes these in turn, by its seed. The others take the first. */
 const SETUPS: readonly StoreSetup[] = [
   { format: 'restic', hasReplica: true },

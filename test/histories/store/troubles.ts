@@ -5,6 +5,9 @@ import type { Choices } from '../model/choices.ts';
 import { type FileKind, listFilesOfKind } from './mishaps.ts';
 import type { StoreWorld } from './world.ts';
 
+/** A history with troubles keeps this many archives, so that some expire. */
+export const KEEP_LAST = 3;
+
 /** Each function starts the trouble of one file, and returns the function that ends it. */
 const WAYS = {
   away(file: string) {
@@ -61,6 +64,9 @@ export async function playTrouble(
     world.passTime(choices);
     await world.runController();
   }
+  // Retention may have spared every archive, so the operator removes one that is beyond `keep`, which starts a prune.
+  const outdated = [...world.contents.keys()].at(-KEEP_LAST - 1);
+  if (nights > 1 && outdated) await world.tryCommand('backups', 'remove', outdated, '--yes');
   for (const end of ends) end();
   await world.tryCommand('backups', 'check');
   return `${notes.join(', ')}; nights: ${nights}`;
