@@ -107,7 +107,8 @@ export function openArchiveBackend(
     const memory = openStoreMemory(state, replica, location);
     if (replica !== undefined) noteReplicaLocation(state, replica, location);
     const diskRoot = replica !== undefined && at.kind === 'dir' ? openFolderFiles(join(location, '/')) : null;
-    const identity = { location, replica, readDisk: diskRoot ? () => readDiskId(diskRoot) : undefined };
+    const isForeign = (signature: string): boolean => !signature.includes(key().publicKey);
+    const identity = { location, replica, isForeign, readDisk: diskRoot ? () => readDiskId(diskRoot) : undefined };
     const opened = openArchiveStore(at, {
       ...tools,
       recipients,

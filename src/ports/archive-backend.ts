@@ -24,8 +24,8 @@ export interface StoreEncryption {
 export interface StoreLosses {
   /** Marks the disk that answers now as one of several. Returns false unless the store is a replica in a folder. */
   addDisk(): Promise<boolean>;
-  /** Stops waiting for the manifests and restic repositories that are missing. Returns false if none is. */
-  giveUpMissing(): Promise<boolean>;
+  /** Stops waiting for the manifests and restic repositories that are missing, and returns their archives' IDs. */
+  giveUpMissing(): Promise<readonly string[]>;
 }
 
 /** A secondary store that receives a copy of each archive. */

@@ -152,6 +152,8 @@ export interface StorePlace {
 
 /** What the controller's state records about one store's location, and the disk that last answered there. */
 export interface StoreMemory {
+  /** Whether this process has stored a blob there. The state does not record this. */
+  hasStoredBlobs: boolean;
   /** Returns the ID of that disk, or null if the store has last answered at another location or never. */
   getDisk(): string | null;
   addDisk(disk: string): void;

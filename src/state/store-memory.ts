@@ -39,6 +39,7 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
   };
   const listArchives = (): readonly string[] => storeArchives.get(toId()) ?? deriveArchives();
   return {
+    hasStoredBlobs: false,
     getDisk,
     addDisk: (disk) => storeArchives.put(toId(disk), []),
     enter: (disk, present) => enterPlace(state, replica, { location, disk }, present),
@@ -60,7 +61,10 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
     listNeeds: () => listBelow(archiveNeeds, toNeedsId('')),
     putNeeds: (archive, needs) => archiveNeeds.put(toNeedsId(archive), needs, 'soon'),
     forgetArchive(archive) {
-      deleteIfPresent(expectedArchives, `${toId()} ${archive}`);
+      // A store that was moved may return to its former location, without the archives that have expired meanwhile.
+      const places = [...storeArchives.entries(toStorePrefix(replica)).keys()];
+      const sameDisk = places.filter((place) => (/#([0-9a-f]{16})$/.exec(place)?.[1] ?? '') === (getDisk() ?? ''));
+      for (const place of [toId(), ...sameDisk]) deleteIfPresent(expectedArchives, `${place} ${archive}`);
       deleteIfPresent(archiveNeeds, toNeedsId(archive));
       const remembered = listArchives();
       if (remembered.includes(archive))

@@ -230,7 +230,7 @@ it('starts no second repository in place of a missing one, until that is given u
   await expect(backUp('notes', 'friday')).rejects.toMatchObject({ code: 'ARCHIVE_STORE_GONE' });
   await check();
   expect(fs.existsSync(locate('main', REPOSITORY))).toBe(false);
-  expect(await deps.archives!.losses!.giveUpMissing()).toBe(true);
+  expect(await deps.archives!.losses!.giveUpMissing()).toContain(archives[1]!.id);
   for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
   expect((await deps.archives!.own!.verify(archives[1]!.id, signal, 'full')).wrong).toEqual([]);
 });

@@ -8,6 +8,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { StoreLosses } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { RepositoryFiles } from '../../ports/trees.ts';
+import { listSizes } from '../restic/health/stored-file.ts';
 import type { StoreParts } from './health/store-parts.ts';
 import { formatAcceptCommand } from './with-memory.ts';
 
@@ -35,10 +36,10 @@ export function openStoreLosses(parts: StoreParts, diskRoot: RepositoryFiles | n
       const remembered = new Set([...memory.listNeeds().keys(), ...memory.listExpected()]);
       const missing = remembered.difference(new Set((await store.list()).map(({ id }) => id)));
       const stranded = await listStrandedArchives(parts, () => true);
-      const isNews = missing.size > 0 || !stranded.isSubsetOf(memory.listGivenUp());
+      const givenUp = [...missing, ...stranded.difference(memory.listGivenUp())];
       for (const id of missing) memory.forgetArchive(id);
-      if (isNews) memory.putGivenUp([...stranded]);
-      return isNews;
+      if (givenUp.length > 0) memory.putGivenUp([...stranded]);
+      return givenUp;
     },
   };
 }
@@ -49,13 +50,23 @@ export function openStoreLosses(parts: StoreParts, diskRoot: RepositoryFiles | n
  */
 export async function assertRepositoryIsNew(parts: StoreParts, url: string, replica?: string): Promise<void> {
   const stranded = await listStrandedArchives(parts, (urls) => urls.includes(url));
-  const [archive] = stranded.difference(parts.memory.listGivenUp());
+  const [archive = await findArrivingArchive(parts)] = stranded.difference(parts.memory.listGivenUp());
   if (archive === undefined) return;
   throw new Fault(
     'ARCHIVE_STORE_GONE',
     `the restic repository ${url} is missing, but archive ${archive.slice(0, 12)} needs it; bring it back, or start a new one with \`${formatAcceptCommand(replica)}\``,
     { data: { archive } },
   );
+}
+
+/** Finds a known archive whose blobs are in a store without manifests, as while the store is copied to a new place. */
+async function findArrivingArchive({ store, memory, blobs }: StoreParts): Promise<string | undefined> {
+  const known = [...memory.listNeeds()];
+  if (known.length === 0 || (await store.list()).length > 0) return undefined;
+  const present = await listSizes(blobs, '');
+  // An import, or the backup of another stack, also stores blobs before its manifest.
+  if (memory.hasStoredBlobs) return undefined;
+  return known.find(([, needs]) => needs.some((digest) => present.has(digest)))?.[0];
 }
 
 /** Lists the store for a prune of restic. Throws ARCHIVE_DAMAGED while a manifest is away, as its snapshots may be too. */

@@ -32,6 +32,8 @@ export interface StoreIdentity {
   readonly replica?: string | undefined;
   /** Reads the ID of the disk that answers. Absent where disks cannot take turns. */
   readonly readDisk?: (() => Promise<string>) | undefined;
+  /** Whether another controller has made the signature. */
+  readonly isForeign?: (signature: string) => boolean;
 }
 
 const hasCode = (error: unknown, code: Fault['code']): boolean => error instanceof Fault && error.code === code;
@@ -69,9 +71,13 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     const known = memory.listNeeds();
     const unknown = listed.filter(({ kind, id }) => kind !== 'damaged' && !known.has(id));
     if (unknown.length === 0) return;
+    const expectedCopies = identity.replica === undefined ? new Set() : memory.listExpected();
     for (const { id } of unknown) {
       const stored = await store.manifest(id, 'cached').catch(ignoreFault);
-      if (stored) memory.putNeeds(id, listNeeds(stored.bytes));
+      if (!stored) continue;
+      // Version 0.5.0 also expected the archives of other controllers in a replica, which remove them without notice.
+      if (expectedCopies.has(id) && identity.isForeign?.(stored.signature)) memory.markExpected(id, false);
+      memory.putNeeds(id, listNeeds(stored.bytes));
     }
     // The record of an archive that another process has removed meanwhile would keep its blobs for good.
     const remaining = new Set((await store.list()).map(({ id }) => id));
@@ -169,6 +175,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     async putBlob(source, signal, expected) {
       await assertRecentlyPresent();
       const blob = await store.putBlob(source, signal, expected);
+      memory.hasStoredBlobs = true;
       memory.markBlob(blob.digest, false);
       return blob;
     },

@@ -185,6 +185,13 @@ export function withRepository(
     await repository?.markUnreferenced(places);
   };
 
+  /** `hasBlob` alone would protect the blob from later prunes, and keep the writer's lock open. */
+  async function hasPlainBlob(digest: string): Promise<boolean> {
+    const exists = await store.hasBlob(digest);
+    if (exists) await store.release([digest]);
+    return exists;
+  }
+
   async function listReferenced(): Promise<readonly KeptSnapshot[]> {
     const snapshots: KeptSnapshot[] = [];
     for (const listed of await listAll()) {
@@ -196,7 +203,7 @@ export function withRepository(
         );
       for (const reference of listSnapshotReferences(listed.id, await loadManifest(listed.id))) {
         const { payload, location } = reference;
-        const isElsewhere = async () => (await store.hasBlob(payload.blob.digest)) || (await holdsElsewhere(location));
+        const isElsewhere = async () => (await hasPlainBlob(payload.blob.digest)) || (await holdsElsewhere(location));
         snapshots.push({ ...reference, isElsewhere });
       }
     }

@@ -102,5 +102,5 @@ export class StoreSession {
 export const unusableRepositoryFault = ({ url }: RepositoryFiles): Fault =>
   new Fault(
     'ARCHIVE_DAMAGED',
-    `the restic repository ${url} has lost its key or its config; move that folder away, run \`windlass backups accept\` for its store, and replicate its archives again by their IDs`,
+    `the restic repository ${url} has lost its key or its config; if that file cannot come back, move that folder away, run \`windlass backups accept\` for its store, and replicate its archives again by their IDs`,
   );

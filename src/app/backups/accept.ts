@@ -12,14 +12,17 @@ export interface StoreAcceptance {
   readonly store: string | null;
   /** False if the store still has all its archives and restic repositories, so that nothing changed. */
   readonly wasGone: boolean;
+  /** The archives whose manifest or restic repository was given up. Absent if the whole store was, or nothing. */
+  readonly givenUp?: readonly string[];
 }
 
 export async function acceptArchiveStore({ deps }: OperationContext, { store }: StoreInput): Promise<StoreAcceptance> {
   const { archives } = requireArchiveTools(deps);
   const opened = store === undefined ? { ...archives, store: getMainStore(archives) } : requireReplica(deps, store);
   const isReplaced = await acceptStore(deps, opened, store);
-  const hasGivenUp = (await opened.losses?.giveUpMissing()) ?? false;
-  return { store: store ?? null, wasGone: isReplaced || hasGivenUp };
+  const givenUp = (await opened.losses?.giveUpMissing()) ?? [];
+  if (isReplaced || givenUp.length === 0) return { store: store ?? null, wasGone: isReplaced };
+  return { store: store ?? null, wasGone: true, givenUp };
 }
 
 /**

@@ -12,17 +12,22 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { assertRepositoryIsNew } from '../../../src/adapters/archive/store-losses.ts';
 import { classifyReadError } from '../../../src/adapters/archive/store-rules.ts';
+import { withRepository } from '../../../src/adapters/archive/with-repository.ts';
+import { openFolderFiles } from '../../../src/adapters/restic/repository-files.ts';
 import { listTimelines } from '../../../src/app/backups/timeline.ts';
 import { findLatestArchive } from '../../../src/app/clone/known-archives.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { Replication } from '../../../src/controller/schedules/replication.ts';
-import { encodeGroup } from '../../../src/core/archive/manifest.ts';
+import { encodeGroup, encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { formatRemoteLocation, parseStoreLocation } from '../../../src/core/archive/store-config.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { confirmResticPayloads } from '../../../src/operations/backup/confirm-restic.ts';
 import { collectStatus } from '../../../src/operations/published/collect-status.ts';
+import type { SnapshotReader } from '../../../src/ports/blob-repository.ts';
+import { openStoreMemory } from '../../../src/state/store-memory.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { payloadOf, sampleGroup } from '../../core/archive/sample.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -278,6 +283,45 @@ describe('another place or disk', () => {
     expect(hasCopy(id, 'moved')).toBe(true);
   });
 
+  it('does not miss an archive that was removed while the store was elsewhere', async () => {
+    const id = await backUp();
+    await backUp();
+    renameSync(pathOf('main'), pathOf('moved'));
+    open('moved');
+    await run('backups', 'remove', id, '--yes');
+    renameSync(pathOf('moved'), pathOf('main'));
+    open();
+    expect((await run('backups', 'check')).code).toBe(0);
+  });
+
+  it('does not wait for the archive of another controller that an earlier version saw in a replica', async () => {
+    const archive = await backUp();
+    await replicateDue();
+    const { store } = sim.deps.archives!.replicas![0]!;
+    const { bytes } = encodeGroup(sampleGroup([{ stack: 'shop', archive }]));
+    mkdirSync(pathOf('other'));
+    await store.putManifest(bytes, openArchiveBackend(pathOf('other'), {}, {} as never, sim.deps.state).sign(bytes));
+    const { archiveNeeds } = sim.deps.state.archive;
+    for (const key of archiveNeeds.ids()) archiveNeeds.delete(key);
+    await store.list();
+    expect([...openStoreMemory(sim.deps.state, 'offsite', pathOf('offsite')).listExpected()]).toEqual([archive]);
+  });
+
+  it('gets no restic repository while it has the blobs of known archives, but no manifest yet', async () => {
+    const archive = await backUp();
+    const assertIsNew = () => {
+      const memory = openStoreMemory(sim.deps.state, undefined, pathOf('moved'));
+      const blobs = openFolderFiles(pathOf('moved/blobs/sha256/'));
+      return assertRepositoryIsNew({ store: sim.deps.archives!.own, memory, blobs } as never, 'repository');
+    };
+    open('moved');
+    await assertIsNew();
+    cpSync(pathOf('main/blobs'), pathOf('moved/blobs'), { recursive: true });
+    await expect(assertIsNew()).rejects.toMatchObject({ code: 'ARCHIVE_STORE_GONE', data: { archive } });
+    await run('backups', 'accept');
+    await assertIsNew();
+  });
+
   it('has no last backup as the main store, and keeps the blobs that arrive before their manifests', async () => {
     const id = await backUp();
     cpSync(pathOf('main/blobs'), pathOf('moved/blobs'), { recursive: true });
@@ -326,7 +370,7 @@ describe.each([
     for (const key of archiveNeeds.ids()) archiveNeeds.delete(key);
     disturb(id);
     expect(await getStore().collect()).toMatchObject({ blobs: 0, deferred: expect.stringContaining(id.slice(0, 12)) });
-    expect(await readJson('backups', 'accept', ...flags)).toMatchObject({ wasGone: true });
+    expect(await readJson('backups', 'accept', ...flags)).toMatchObject({ wasGone: true, givenUp: [id] });
     expect(await getStore().collect()).toMatchObject({ blobs: 1 });
   });
 
@@ -337,6 +381,22 @@ describe.each([
     await run('backups', 'accept', ...flags);
     expect(await getStore().remove(id)).toBe(true);
   });
+});
+
+it('holds nothing open after a prune has found an imported restic payload among its blobs', async () => {
+  const { own, sign } = sim.deps.archives!;
+  const { manifest } = await readArchive(sim.deps.archives!, await backUp());
+  const restic = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64) };
+  const { bytes } = encodeManifest({ ...manifest, payloads: [{ ...manifest.payloads[0]!, format: 'tar', restic }] });
+  await own!.putManifest(bytes, sign(bytes));
+  const answers: boolean[] = [];
+  const collect: SnapshotReader['collect'] = async (listKept) => {
+    for (const kept of await listKept()) answers.push(await kept.isElsewhere());
+    return 0;
+  };
+  await withRepository(own!, { collect } as never).collect();
+  expect(answers).toEqual([true]);
+  expect(readdirSync(pathOf('main/incoming'))).toEqual([]);
 });
 
 describe('damage', () => {

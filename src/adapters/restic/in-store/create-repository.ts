@@ -15,7 +15,8 @@ export async function createRepository(
   signal: AbortSignal,
 ): Promise<void> {
   const { files } = options;
-  if ((await files.list('data/')).length > 0) throw unusableRepositoryFault(files);
+  for (const folder of ['data/', 'index/', 'snapshots/'])
+    if ((await files.list(folder)).length > 0) throw unusableRepositoryFault(files);
   await options.beforeCreating?.(files.url);
   const contents = new Map<string, Uint8Array>();
   const draft = { ...options, cacheDirectory: null, files: openMemoryFiles(files.url, contents) };

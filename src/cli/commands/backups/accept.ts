@@ -17,7 +17,12 @@ export const acceptStore: Command = {
     const result = await (await openApp('state')).backups.accept({ store: textFlag(flags, 'store') });
     const name = result.store === null ? 'the archive store' : `replica ${result.store}`;
     if (json) io.json(result);
-    else io.print(result.wasGone ? `${name} starts afresh` : `${name} has not lost its archives; nothing changed`);
+    else if (result.givenUp) {
+      const ids = result.givenUp.map((id) => id.slice(0, 12)).join(', ');
+      io.print(
+        `${name} no longer waits for the missing files of ${ids}; the next prune may delete the rest of their data`,
+      );
+    } else io.print(result.wasGone ? `${name} starts afresh` : `${name} has not lost its archives; nothing changed`);
     return EXIT.done;
   },
 };
