@@ -66,7 +66,7 @@ function readReadme(block: number): string[] {
 /** The host cannot reach npm, so the package was built outside. The rest of the README's install runs here. */
 async function installWindlass(on: SystemdHost): Promise<void> {
   cpSync(release.folder, on.locate('/srv/clone/release'), { recursive: true });
-  await on.run(readReadme(0).slice(1).join('\n'), { ...ANNA, cwd: '/srv/clone' });
+  await on.run(readReadme(1).slice(1).join('\n'), { ...ANNA, cwd: '/srv/clone' });
 }
 
 /** Returns what the terminal has shown. */
@@ -95,7 +95,7 @@ function runOnLaptop(script: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  expect(readReadme(0)[0]).toBe('npm run release -- deb');
+  expect(readReadme(1)[0]).toBe('npm run release -- deb');
   release = await buildRelease(['deb']);
   host = await startSystemdHost({
     hasWindlass: false,
@@ -156,7 +156,7 @@ it("turns running projects into a protected fleet with the README's commands", {
     ],
   ];
   const steps = readGuide('Declare the stacks', 'Start the service', 'Back up the data');
-  expect(steps.map(({ command }) => command)).toEqual(readReadme(1));
+  expect(steps.map(({ command }) => command)).toEqual(readReadme(2));
   let screen = '';
   for (const step of steps)
     screen += await follow(step, step.command.startsWith('sudo') ? dialogues.shift() : undefined);
