@@ -19,6 +19,7 @@ const KEYS = {
     rejectedImages: 'rejected-images/',
     leftData: 'left-data/',
     storage: 'storage/',
+    watchedData: 'watched-data/',
     externalNetworks: 'external-networks/',
     retiredMarks: 'retired-mark/',
     pulledImages: 'pulled-images/',
@@ -312,7 +313,7 @@ describe('clearStack', () => {
     state.clearStack('shop', occasion);
     const deleted = keys.filter((key) => store.value(key) === undefined);
     expect(deleted.sort()).toEqual(
-      [...NESTED, 'health/', 'resumed/', 'held-commit/', 'compared-commits/', 'windows/', 'backup-needs/', ...prefixes]
+      [...NESTED, 'health/', 'resumed/', 'held-commit/', 'compared-commits/', 'windows/', 'backup-needs/', 'watched-data/', ...prefixes]
         .map((prefix) => toKey(prefix, 'shop'))
         .sort(),
     );

@@ -19,6 +19,7 @@ import { getProtection, hasWritableMounts, type Protection } from '../../operati
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
+import { listDataNotices } from '../../operations/storage/vanished-data.ts';
 import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { listStackRequests } from '../requests/activity.ts';
@@ -108,7 +109,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...describeBackups(ctx, name),
     ...withJobs(listJobStatuses(ctx.deps, name)),
     ...withActivities(listRunningWork(ctx.deps, name)),
-    ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
+    ...withLeftBehind(listDataNotices(ctx.deps, name)),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
   });
   return names.map((name) => withRequest(summarize(name), requests.get(name)));

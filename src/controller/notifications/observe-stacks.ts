@@ -158,6 +158,8 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
       const summary = reason === 'DumpReplaced' ? 'backups now stop a database' : 'a dump is unproven';
       notices.push({ content: { ...describe(summary), level: 'warning', topic: 'backup' }, coveredBy: [] });
     }
+    if (reason === 'DataVanished')
+      notices.push({ content: { ...describe('data has vanished'), level: 'warning', topic: 'data' }, coveredBy: [] });
     if (reason === 'VolumeLeft')
       notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.

@@ -101,6 +101,8 @@ export interface ObservedVolume {
   /** Absent for a volume that the engine or a plugin stores itself. */
   readonly backing?: VolumeBacking;
   readonly isInMemory?: true;
+  /** Set only for a volume whose data the engine stores itself, and so deletes with it. */
+  readonly createdAt?: string;
   /** The volume holds no data, and marks a project as moved away. */
   readonly retired?: RetiredMark;
 }

@@ -80,6 +80,7 @@ export type EventReason =
   | 'OldCopyStopped'
   | 'UninstallFailed'
   | 'VolumeLeft'
+  | 'DataVanished'
   | 'WriteAheadLog';
 
 export type NewEvent = Omit<StackEvent, 'seq' | 'atMs' | 'reason'> & { readonly reason: EventReason };

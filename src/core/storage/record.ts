@@ -10,7 +10,9 @@ export interface RecordedUse extends Use {
 
 /** Data that a service no longer gets. It is shown until it is acknowledged, gone or mounted again. */
 export interface LeftBehind extends Pick<Use, 'service' | 'target' | 'location'> {
-  readonly kind: Finding['kind'];
+  readonly kind: Finding['kind'] | 'vanished';
+  /** For data that has vanished, the last archive that holds it, or null if none was found. */
+  readonly archive?: string | null;
   readonly replacement: Finding['replacement'];
   /** The relative paths below the location that stay in use. */
   readonly except: readonly string[];
@@ -77,8 +79,8 @@ export function isSameData(a: Where, b: Where): boolean {
 export const formatAcknowledge = (stack: string): string => `windlass stack acknowledge ${stack}`;
 
 /** Returns why the stack is not Ready, or null if its services have their data. */
-export function describeUnplanned(stack: string, record: StorageRecord | null): string | null {
-  const messages = record?.leftBehind.filter(({ isUnplanned }) => isUnplanned).map(({ message }) => message) ?? [];
+export function describeUnplanned(stack: string, notices: readonly LeftBehind[]): string | null {
+  const messages = notices.filter(({ isUnplanned }) => isUnplanned).map(({ message }) => message);
   if (messages.length === 0) return null;
   return `${messages.join('; ')}; bring the data back, or run \`${formatAcknowledge(stack)}\``;
 }

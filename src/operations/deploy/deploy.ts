@@ -42,6 +42,7 @@ import { getGuardedOperation } from '../reconcile/remedies.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
+import { storeWatchUpdate } from '../storage/vanished-data.ts';
 import { planDeploy } from './deploy-plan.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { withRollbackHint } from './failed-one-shots.ts';
@@ -410,6 +411,7 @@ function recordStart(
   );
   const changedBy = findUnfinishedChange(before);
   const oneShotFailures = countOneShotFailures(isRetry ? before : null, evaluated.snapshot.revision.commit, digest);
+  storeWatchUpdate(run.deps, evaluated);
   if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
   // If the record of the last deploy lists no images, fill them in from the containers before this deploy replaces
   // those.

@@ -5,6 +5,7 @@ import { formatChange } from '../../core/plan/format.ts';
 import type { OperationContext } from '../context.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { recheckWatchedData, storeWatchUpdate } from '../storage/vanished-data.ts';
 
 /** Applies `evaluated.diff.changes`. Throws PLAN_STALE if the stack was deployed since it was evaluated. */
 export function repairDrift(
@@ -21,6 +22,8 @@ export function repairDrift(
   return withStackRun(ctx.deps, entry, { signal: cancel, outermost: true }, async (leaseSignal, run) => {
     if (store.applied(name)?.atMs !== applied?.atMs || JSON.stringify(store.attempt(name)) !== JSON.stringify(attempt))
       throw new Fault('PLAN_STALE', `stack ${name} was deployed while its drift was being checked`);
+    storeWatchUpdate(ctx.deps, evaluated);
+    await recheckWatchedData(ctx.forStack(stack).deps, evaluated, 'changing');
     run.start({
       operation: 'heal',
       trigger,

@@ -18,6 +18,7 @@ import { isSuspended } from '../hooks/supersede.ts';
 import { hasServerDown, isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { recheckWatchedData } from '../storage/vanished-data.ts';
 import { runPartialHeal } from './conclude-deploy.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
 
@@ -140,8 +141,9 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
 async function applyHeal(run: DeployRun, heal: EvaluatedStack, ctx: StepContext, ended: AbortSignal): Promise<void> {
   // The step's end does not cut a repair short, only a wait for a dependency.
   const newer = { signal: ended, endsOneShot: async () => true };
-  const { fault } = await runPartialHeal(run.ctx, heal, () =>
-    run.ctx.runtimeFor(heal.stack).apply(heal, { signal: ctx.signal, newer, note: (line) => ctx.note(line) }),
-  );
+  const { fault } = await runPartialHeal(run.ctx, heal, async () => {
+    await recheckWatchedData(run.ctx.forStack(heal.stack).deps, heal, 'changing');
+    await run.ctx.runtimeFor(heal.stack).apply(heal, { signal: ctx.signal, newer, note: (line) => ctx.note(line) });
+  });
   if (fault) throw fault;
 }

@@ -23,6 +23,7 @@ import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import type { PreviewNodes } from './preview-nodes.ts';
 import { isSyntaxError, type Prediction } from './preview-resolver.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from './stack-risks.ts';
+import { listNewlyVanished } from '../storage/vanished-data.ts';
 
 export interface ReportContext {
   readonly deps: Dependencies;
@@ -126,7 +127,9 @@ function reportChanges({ deps }: ReportContext, evaluated: EvaluatedStack, predi
     ...prediction.assumptions,
   ];
   const leftBehind = publishLeftBehind(deps, evaluated, prediction);
-  const untrue = [...(diff.leaves ?? []), prediction.isGuessed && formatUnset(resolved.desired)];
+  // Vanished data is no work of the pull request, and its message may name a private path.
+  const vanished = listNewlyVanished(evaluated.watchUpdate).map(({ message }) => message);
+  const untrue = [...(diff.leaves ?? []), ...vanished, prediction.isGuessed && formatUnset(resolved.desired)];
   return {
     name,
     outcome: hasChanges || doubtful.length > 0 ? 'changed' : 'unchanged',

@@ -1,6 +1,7 @@
 // The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees.
 
 import { asFault, type Fault, ignoreCodes } from '../../core/fault.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { formatLocation } from '../../core/storage/location.ts';
 import { findUpgradeHold, listUsesToUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -12,6 +13,7 @@ import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
 import { checkDeploy } from '../storage/refuse-deploy.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
+import { listNewlyVanished, refuseEmptyStart, reviewWatchedData } from '../storage/vanished-data.ts';
 import { checkLosses } from '../takeover/check-losses.ts';
 import { checkNodeChange } from './node-change.ts';
 import type { FleetAccess } from './node-handover.ts';
@@ -40,13 +42,18 @@ export async function checkAllStorage(
   deps: Dependencies,
   results: readonly StackEvaluation[],
   getAllowedLoss: (stack: string) => EvaluatedStack['allowedLoss'],
+  readSettings: (evaluated: EvaluatedStack) => Promise<LoadedStack>,
 ): Promise<{ readonly evaluations: readonly StackEvaluation[]; readonly storageFaults: ReadonlyMap<string, Fault> }> {
   const storageFaults = new Map<string, Fault>();
   const check = async (result: StackEvaluation): Promise<StackEvaluation> => {
-    if (result.kind !== 'evaluated' || result.diff.changes.length === 0) return result;
-    if (findForbiddenChange(result) || isRestoring(deps, result)) return result;
-    const { name, diff } = result;
-    const evaluated = { ...result, allowedLoss: getAllowedLoss(name) };
+    if (result.kind !== 'evaluated') return result;
+    const evaluated = await withVanishedData(
+      deps,
+      { ...result, allowedLoss: getAllowedLoss(result.name) },
+      readSettings,
+    );
+    const { name, diff } = evaluated;
+    if (diff.changes.length === 0 || findForbiddenChange(result) || isRestoring(deps, result)) return evaluated;
     // A check that cannot run blocks the deploy too.
     const { leftBehind, copied, fault } = await checkDeploy(deps, evaluated, {
       listCarried: (uses) => listUsesToUpgrade(deps, evaluated, uses).catch(ignoreCodes('NOT_PREVIEWED')),
@@ -69,6 +76,17 @@ export async function checkAllStorage(
     };
   };
   return { evaluations: await Promise.all(results.map(check)), storageFaults };
+}
+
+async function withVanishedData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  readSettings: (evaluated: EvaluatedStack) => Promise<LoadedStack>,
+): Promise<EvaluatedStack> {
+  const { diff } = evaluated;
+  const watchUpdate = await reviewWatchedData(deps, evaluated, { readSettings: () => readSettings(evaluated) });
+  const warnings = [...diff.warnings, ...listNewlyVanished(watchUpdate).map(({ message }) => message)];
+  return { ...evaluated, watchUpdate, diff: { ...diff, warnings } };
 }
 
 export async function findDataFault(
@@ -95,6 +113,7 @@ export async function findDataFault(
     changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
     otherName: () => needsData && checkOtherName(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
+    vanishedData: () => refuseEmptyStart(stack),
     majorVersion: () =>
       !upgrades.includes(name) && findUpgradeHold(deps, stack).catch((error) => asFault(error, 'ENGINE_REFUSED')),
     storage: () => storageFaults.get(name),

@@ -13,6 +13,7 @@ import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
 import { bringsNewValues } from '../hooks/due-phases.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
+import { storeWatchUpdate } from '../storage/vanished-data.ts';
 import type { Slicer, StackEvaluator } from './evaluator.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
@@ -156,6 +157,9 @@ export class EffectiveRevisions {
     const snapshot = applied && (await this.#reader.read(applied.revision).catch(() => null));
     if (!snapshot) return null;
     const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index);
+    // No status is stored for this evaluation, although it may be the only one that finds data gone.
+    const evaluated = evaluation && getEvaluatedStack(evaluation);
+    if (evaluated) storeWatchUpdate(this.#deps, evaluated);
     return evaluation?.kind === 'evaluated' ? evaluation : null;
   }
 

@@ -6,7 +6,7 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { listFailedOneShots } from '../../core/diff/one-shots.ts';
 import { joinsOtherContainers, lacksContainersForDiff } from '../../core/diff/other-containers.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
-import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
+import { asFault, Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { isSameReference } from '../../core/images/pins.ts';
 import { unpinLostBuilds } from '../../core/images/required-images.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
@@ -125,6 +125,7 @@ export class StackEvaluator {
       this.#deps,
       this.#addInferredDependencies([...results, ...rest], snapshot, index),
       (name) => (startsEmpty.includes(name) ? 'any' : 'rollback' in imageOptions ? 'on-disk' : undefined),
+      (evaluated) => this.#readSettings(evaluated, 'rollback' in imageOptions),
     );
     const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
     const kept = [
@@ -172,6 +173,14 @@ export class StackEvaluator {
         ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
         : evaluation;
     });
+  }
+
+  /** A commit that changes only settings deploys nothing, so an earlier revision may have outdated ones. */
+  async #readSettings({ name, stack, snapshot, applied }: EvaluatedStack, isRollback: boolean): Promise<LoadedStack> {
+    const { state, source } = this.#deps;
+    const accepted = state.source.acceptedCommits.get(source.spec.name);
+    if (accepted === null || (!isRollback && snapshot.revision.commit !== applied?.revision)) return stack;
+    return (await this.#fleet.reader.read(accepted).catch(ignoreFault))?.fleet.stacks.get(name) ?? stack;
   }
 
   /** Whether the checks across stacks depend on the containers of other projects. */

@@ -16,6 +16,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
+import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { withoutStall } from './reset-one-shot-attempts.ts';
 import { assessRunningStack } from './update-health.ts';
@@ -52,6 +53,7 @@ export function updateStackStatus(
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
+  if (evaluated) storeWatchUpdate(deps, evaluated);
   const isConverged = CONVERGED.some((kind) => kind === outcome.kind);
   if (evaluated && isConverged && !evaluated.rolledBackFrom) storeWindows(deps, evaluated);
   if (evaluated) trackRevert(deps, evaluated, isConverged);
@@ -72,7 +74,7 @@ export function updateStackStatus(
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
     isManualRollback: evaluated?.rolledBackFrom?.isManual,
     rollbackTarget: evaluated && isRollback(evaluated) ? evaluated.snapshot.revision.commit : undefined,
-    lostData: describeUnplanned(stack, deps.state.stack.storage.get(stack)),
+    lostData: describeUnplanned(stack, listDataNotices(deps, stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,

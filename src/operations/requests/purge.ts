@@ -27,6 +27,7 @@ import {
   removeNodeVolume,
 } from '../runtime/swarm/data/cluster-volumes.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
+import { unwatchVolume } from '../storage/vanished-data.ts';
 
 export const purgeDigest = (plan: PurgePlan): string =>
   sha256(canonicalJson({ operation: 'purge', stack: plan.stack, volumes: plan.volumes }));
@@ -211,6 +212,7 @@ export async function purge(
       throw new Fault('PLAN_STALE', `cannot purge volume ${name}: it was recreated after the purge was approved`, {
         data: { volume: name },
       });
+    unwatchVolume(ctx.deps, plan.stack, name);
     if (volume !== null)
       await (node === undefined
         ? payloads.removeVolume(name, signal)

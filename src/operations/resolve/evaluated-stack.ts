@@ -12,6 +12,7 @@ import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
 import type { Location } from '../../core/storage/location.ts';
 import type { LeftBehind, StorageUpdate } from '../../core/storage/record.ts';
+import type { WatchUpdate } from '../../core/storage/watched-data.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Resolved } from './resolved.ts';
 
@@ -41,6 +42,8 @@ export interface EvaluatedStack {
   readonly copied?: readonly Location[];
   /** Set if the record of the stack's storage is out of date. */
   readonly storageUpdate?: StorageUpdate | undefined;
+  /** The outcome of the search for vanished data. Only `evaluate` sets it. */
+  readonly watchUpdate?: WatchUpdate | undefined;
   /**
    * Which data the deploy may leave behind regardless of the stack's setting: `any` with `--without-data`, and in a
    * rollback `on-disk`, which is data that is not deleted.

@@ -8,6 +8,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { checkStorage } from '../storage/check-storage.ts';
 import { toLeftBehind } from '../storage/review-deploy.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
+import { expectNewStorage, watchRestoredData } from '../storage/vanished-data.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 
 /**
@@ -17,6 +18,7 @@ import type { RestoreJournal } from './restore-journal.ts';
 export async function recordLiveUses(journal: RestoreJournal): Promise<void> {
   const { ctx, plan, record } = journal;
   const applied = ctx.deps.store.applied(plan.target);
+  expectNewStorage(ctx.deps, plan.target);
   if (!applied || record.liveUses || record.switch) return;
   const { observed, absent } = mergeUses(
     listObservedUses(applied.desired, await ctx.observer.observeFor(applied)),
@@ -40,6 +42,7 @@ export async function nameDroppedData(journal: RestoreJournal, evaluated: Evalua
   const { ctx, plan, record } = journal;
   const { deps } = ctx;
   const { index, resolved } = evaluated;
+  await watchRestoredData(deps, evaluated, plan);
   if (!record.liveUses) return;
   const declared = listModelUses(await resolved.project(), { node: ctx.node.name, index });
   const findings = await checkStorage({

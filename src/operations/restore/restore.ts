@@ -217,6 +217,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       ? await restartDeployed(journal, only, signal)
       : await deployArchivedVersion(journal, options, isResumedDeploy);
     await dropDeployedUsers(journal);
+    await nameDroppedData(journal, after);
     updateStackStatus(journal.ctx.deps, target, {
       evaluated: after,
       newest: commit,
@@ -224,7 +225,6 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       outcome: { kind: 'deployed' },
       failures: 0,
     });
-    await nameDroppedData(journal, after);
     if (!only) {
       const { summary, matches } = await compareWithArchive(journal, after, signal);
       journal.report('beside its archive', summary, matches ? {} : { mayDiffer: true });

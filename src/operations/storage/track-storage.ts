@@ -32,6 +32,7 @@ import { holdsData, inspectLocation } from './inspect-location.ts';
 import { checkDeploy } from './refuse-deploy.ts';
 import { isRestoring, toLeftBehind } from './review-deploy.ts';
 import { createLocator } from './swarm-nodes.ts';
+import { listDataNotices, recheckWatchedData } from './vanished-data.ts';
 
 const NO_RECORD: StorageRecord = { atMs: 0, uses: [], leftBehind: [] };
 
@@ -62,6 +63,7 @@ export async function beginStorageChange(
     if (record) storage.put(name, { ...record, atMs, uses: [] });
     return;
   }
+  await recheckWatchedData(deps, evaluated, 'changing');
   const { uses, findings, leftBehind, copied, fault } = await checkDeploy(deps, evaluated, { confirmation });
   if (fault) throw fault;
   for (const { message } of leftBehind) note(message);
@@ -278,14 +280,18 @@ export function handOverLeftBehind({ state }: Dependencies, stack: string, targe
   storage.put(target, { ...record, leftBehind: [...record.leftBehind, ...added] });
 }
 
-/** Stops showing the stack's data that was left behind, and returns it. The data itself stays. */
+/** Stops showing the stack's data that was left behind or has vanished, and returns it. It deletes no data. */
 export function acknowledgeLeftBehind(
-  { state }: Dependencies,
+  deps: Dependencies,
   stack: string,
   isSelected: (data: LeftBehind) => boolean,
 ): readonly LeftBehind[] {
-  const record = state.stack.storage.get(stack);
-  if (!record) return [];
-  state.stack.storage.put(stack, { ...record, leftBehind: record.leftBehind.filter((data) => !isSelected(data)) });
-  return record.leftBehind.filter(isSelected);
+  const { storage, watchedData } = deps.state.stack;
+  const selected = listDataNotices(deps, stack).filter(isSelected);
+  const record = storage.get(stack);
+  if (record) storage.put(stack, { ...record, leftBehind: record.leftBehind.filter((data) => !isSelected(data)) });
+  const watched = watchedData.get(stack);
+  if (watched)
+    watchedData.put(stack, { ...watched, vanished: watched.vanished.filter(({ notice }) => !isSelected(notice)) });
+  return selected;
 }

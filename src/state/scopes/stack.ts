@@ -16,6 +16,7 @@ import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { StorageRecord } from '../../core/storage/record.ts';
+import type { WatchedData } from '../../core/storage/watched-data.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type {
@@ -49,6 +50,8 @@ export function defineStackScope(store: StateStore) {
     leftData: define<readonly string[]>('left-data/', { clearOn: ['purge', 'drill-end'] }),
     /** Where the stack's services keep their data. The record survives an uninstall, because the data does. */
     storage: define<StorageRecord>('storage/', { clearOn: ['purge', 'drill-end'] }),
+    /** Identifies the storage of a deployed stack, and names the data that has vanished from it. */
+    watchedData: define<WatchedData>('watched-data/', { clearOn: 'always' }),
     externalNetworks: define<readonly RecordedNetwork[]>('external-networks/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),

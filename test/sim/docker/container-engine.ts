@@ -260,8 +260,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           networks: [...engine.networks.values()].map(({ id, name, labels, internal }) =>
             toObservedNetwork({ Id: id, Name: name, Labels: labels, Internal: internal }),
           ),
-          volumes: [...engine.volumes.values()].map(({ name, labels, options }) =>
-            toObservedVolume({ Name: name, Labels: labels, Options: options ?? null }),
+          volumes: [...engine.volumes.values()].map(({ name, labels, options, createdAt }) =>
+            toObservedVolume({ Name: name, CreatedAt: createdAt, Labels: labels, Options: options ?? null }),
           ),
           images: listImages(engine),
         };

@@ -70,6 +70,7 @@ export interface SimNetwork {
 }
 
 export interface SimVolume {
+  readonly createdAt: string;
   readonly options?: Readonly<Record<string, string>>;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -207,7 +208,8 @@ export class SimEngine {
 
   addVolume(name: string, labels: Readonly<Record<string, string>>, options?: SimVolume['options']): SimVolume {
     assertValidName(name);
-    const volume: SimVolume = { name, labels, owner: null, ...(options && { options }) };
+    const createdAt = new Date(this.#clock.nowMs()).toISOString();
+    const volume: SimVolume = { name, labels, createdAt, owner: null, ...(options && { options }) };
     this.volumes.set(name, volume);
     this.#emit({ kind: 'volume', action: 'create', id: name, project: labels[composeLabel.project] ?? '' });
     return volume;

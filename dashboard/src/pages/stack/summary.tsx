@@ -107,7 +107,7 @@ function LeftBehindBanner({ messages, actions }: { readonly messages: readonly s
     </Button>
   );
   return (
-    <Banner tone="warn" title="Data was left behind" action={acknowledge}>
+    <Banner tone="warn" title="Data was left behind or has vanished" action={acknowledge}>
       {messages.map((message) => (
         <div key={message}>{message}</div>
       ))}

@@ -46,6 +46,7 @@ export interface ApiNetwork {
 }
 
 export interface ApiVolume {
+  readonly CreatedAt?: string;
   readonly Name: string;
   readonly Driver?: string;
   readonly Options?: Labels | null;
@@ -174,6 +175,9 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
   const labels = api.Labels ?? {};
   const backing = readBacking(api.Driver, api.Options);
   const retired = parseRetiredLabels(labels);
+  const isPlain = (api.Driver ?? 'local') === 'local' && !api.Options?.['device'];
+  // The engine gives the time in its host's zone, which may change.
+  const createdAt = isPlain && new Date(api.CreatedAt ?? '').toJSON();
   return {
     name: api.Name,
     project: labels[composeLabel.project] ?? '',
@@ -182,6 +186,7 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
     ...(labels[NAMESPACE_LABEL] ? { namespace: labels[NAMESPACE_LABEL] } : {}),
     ...(LABELS.restore in labels ? { isRestored: true } : {}),
     ...(retired ? { retired } : {}),
+    ...(createdAt ? { createdAt } : {}),
     ...(backing === null ? { isInMemory: true } : {}),
     ...(backing?.device || backing?.share ? { backing } : {}),
   };

@@ -18,6 +18,7 @@ import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
+import { recheckWatchedData } from '../../storage/vanished-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { finishImageRollback } from '../rollback.ts';
 import { endRollback } from '../rollback-end.ts';
@@ -107,6 +108,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       const hasNewJobs = before !== null && !isNewVersion && (await changesJobs(run.ctx, evaluated, before, after));
       const change = hasNewJobs ? 'jobs' : null;
       await recordDeployedVersion(run.deps, after, isNewVersion ? 'services' : change);
+      await recheckWatchedData(run.ctx.forStack(evaluated.stack).deps, evaluated, 'deployed');
       store.putApplied(after);
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;

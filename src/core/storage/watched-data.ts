@@ -1,0 +1,57 @@
+// What Windlass remembers in order to notice that a volume or folder of a deployed stack was deleted.
+import type { Desired } from '../state/desired.ts';
+import { getHostPath, isAnonymous, isSameLocation, isUnnamed, type Location } from './location.ts';
+import { isVolume, type LeftBehind } from './record.ts';
+import { listDefinedUses } from './stack-uses.ts';
+import type { Use } from './uses.ts';
+
+export interface WatchedUse extends Pick<Use, 'service' | 'target' | 'location' | 'container'> {
+  /**
+   * Tells the volume or folder from a later one of the same name. If it is absent, only missing storage is noticed. Null
+   * means that a deletion would lose nothing, as with a folder from git.
+   */
+  readonly identity?: string | null | undefined;
+}
+
+export interface VanishedData {
+  readonly use: WatchedUse;
+  /** When the storage was replaced, or else when it was found missing. */
+  readonly lostAtMs: number;
+  /** What the status shows. While `isUnplanned` is set, no service starts without the data. */
+  readonly notice: LeftBehind;
+}
+
+export interface WatchedData {
+  /** When the engine showed `uses`. */
+  readonly atMs: number;
+  readonly uses: readonly WatchedUse[];
+  readonly vanished: readonly VanishedData[];
+}
+
+/** A pending change of the record, which the code that acts on an evaluation stores. */
+export interface WatchUpdate {
+  readonly before: WatchedData | null;
+  readonly after: WatchedData;
+}
+
+/** A network share outlives its volume, and a folder in shared memory is meant to end with a reboot. */
+export function isWorthWatching({ isWritable, isEphemeral, location }: Use): boolean {
+  if (!isWritable || isEphemeral || isUnnamed(location)) return false;
+  return !(isVolume(location) && location.share) && !getHostPath(location)?.startsWith('/dev/shm/');
+}
+
+/** The subpaths of a volume are deleted together. */
+export const isSameStorage = (a: Location, b: Location): boolean =>
+  isVolume(a) && isVolume(b) ? a.name === b.name && a.swarmNode === b.swarmNode : isSameLocation(a, b);
+
+/** Lists the services that look for this data. If there is none, git has given the data up or moved it. */
+export function listDataUsers(desired: Desired, { service, target, location }: WatchedUse): readonly string[] {
+  const defined = listDefinedUses(desired);
+  const users = defined.filter(({ location: other }) =>
+    isVolume(other) && isVolume(location) ? other.name === location.name : isSameLocation(other, location),
+  );
+  if (users.length > 0) return users.map((use) => use.service);
+  const mount = defined.find((use) => use.service === service && use.target === target);
+  const isImplied = mount ? isUnnamed(mount.location) : isAnonymous(location);
+  return isImplied && desired.services.some(({ name }) => name === service) ? [service] : [];
+}

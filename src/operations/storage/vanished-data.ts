@@ -1,0 +1,262 @@
+// Notices that a volume or folder of a deployed stack was deleted, and keeps the record of that until the data is restored
+// or the loss is acknowledged. It looks only at the storage of containers that have changed or are about to.
+import { Fault } from '../../core/fault.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
+import { formatAcknowledge, isVolume, type LeftBehind } from '../../core/storage/record.ts';
+import { listDefinedUses, listObservedUses } from '../../core/storage/stack-uses.ts';
+import {
+  isSameStorage,
+  isWorthWatching,
+  listDataUsers,
+  type VanishedData,
+  type WatchedData,
+  type WatchedUse,
+  type WatchUpdate,
+} from '../../core/storage/watched-data.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { selectActiveHold } from '../guards/active-holds.ts';
+import { isRestoredHold } from '../reconcile/request-holds.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { describeVanished, type Loss } from './describe-vanished.ts';
+import { identifyStorage, readCreationTime } from './identify-storage.ts';
+import { isRestoring } from './review-deploy.ts';
+
+interface ReviewOptions {
+  /** Returns the stack's newest declaration, if the evaluated one may have outdated settings. */
+  readonly readSettings?: () => Promise<LoadedStack>;
+  /** Set within a deploy. That may itself have replaced folders, so only a volume can then count as vanished. */
+  readonly stage?: 'changing' | 'deployed';
+}
+
+/** An older release has recorded only the stack's mounts, or only its definition. */
+function readWatchedData({ state, store }: Dependencies, stack: string): WatchedData {
+  const record = state.stack.watchedData.get(stack);
+  if (record) return record;
+  const applied = store.applied(stack);
+  if (!applied) return { atMs: 0, uses: [], vanished: [] };
+  const defined = applied.desired.swarm ? [] : listDefinedUses(applied.desired);
+  const hasRun = ({ service }: WatchedUse): boolean =>
+    applied.desired.services.some(({ name, replicas }) => name === service && replicas > 0);
+  const uses = state.stack.storage.get(stack)?.uses.filter(({ container }) => container) ?? defined.filter(hasRun);
+  return { atMs: 0, uses: uses.filter(isWorthWatching), vanished: [] };
+}
+
+/** Lists the data that was left behind or has vanished. */
+export const listDataNotices = ({ state }: Dependencies, stack: string): readonly LeftBehind[] => [
+  ...(state.stack.watchedData.get(stack)?.vanished.map(({ notice }) => notice) ?? []),
+  ...(state.stack.storage.get(stack)?.leftBehind ?? []),
+];
+
+/** Returns the record that the stack should have, or undefined if there is nothing to store or refuse. It only reads. */
+export async function reviewWatchedData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  { readSettings = async () => evaluated.stack, stage }: ReviewOptions,
+): Promise<WatchUpdate | undefined> {
+  const { name, diff, index } = evaluated;
+  const before = deps.state.stack.watchedData.get(name);
+  const record = readWatchedData(deps, name);
+  const observed = listWatchableUses(evaluated);
+  if (record.uses.length + record.vanished.length + observed.length === 0) return undefined;
+  const isUndisturbed = (use: WatchedUse): boolean =>
+    observed.some((other) => isSameUse(use, other)) && !diff.changes.some(({ service }) => service === use.service);
+  const isAtRest = record.uses.length === observed.length && record.uses.every(isUndisturbed);
+  if (before && !stage && isAtRest && record.vanished.length === 0) return undefined;
+  if (!mayJudge(deps, evaluated, record)) return undefined;
+
+  const isSuspect = (use: WatchedUse): boolean =>
+    use.identity !== null && !isUndisturbed(use) && !(stage && getHostPath(use.location) !== null);
+  const { losses, unread } = await findLosses(deps, evaluated, record.uses.filter(isSuspect));
+  const isLost = ({ location }: WatchedUse): boolean => losses.some(({ use }) => isSameStorage(use.location, location));
+  let uses = record.uses.filter((use) => !isLost(use));
+  let vanished = stage ? record.vanished : await dropReturned(deps, evaluated, record.vanished);
+  if (losses.length + vanished.length > 0) {
+    const settings = await readSettings();
+    const hasOtherData = uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated, losses);
+    const added = await describeVanished(deps, evaluated, settings, losses, hasOtherData);
+    const isRefusing = settings.onDataLeft === 'refuse' && evaluated.allowedLoss !== 'any';
+    const older = vanished.filter(({ notice }) => !added.some((other) => other.notice.message === notice.message));
+    vanished = [...older, ...added].map(({ use, notice, lostAtMs }) => ({
+      use,
+      lostAtMs,
+      notice: { ...notice, isUnplanned: notice.isUnplanned && (isRefusing || (stage !== undefined && !isLost(use))) },
+    }));
+  }
+  // The storage that only an unfinished deploy has used may be deleted in order to try again.
+  if (stage === 'deployed' || (!stage && isAtAppliedVersion(evaluated)))
+    uses = await watchUses(deps, evaluated, before ? uses : uses.filter((use) => !isUndisturbed(use)), {
+      unread,
+      retriesUnwatched: stage !== undefined,
+    });
+  return { before, after: { atMs: index.observed.atMs, uses, vanished } };
+}
+
+/** Whether a volume is left whose deletion would not be noticed, such as a network share. */
+const hasUnwatchedVolume = ({ resolved, index }: EvaluatedStack, losses: readonly Loss[]): boolean =>
+  resolved.desired.volumes.some(
+    ({ name }) =>
+      index.volumes.has(name) && !losses.some(({ use }) => isVolume(use.location) && use.location.name === name),
+  );
+
+const isAtAppliedVersion = ({ applied, attempt, resolved }: EvaluatedStack): boolean =>
+  attempt === null && applied?.desired.digest === resolved.desired.digest;
+
+const isSameUse = (a: WatchedUse, b: WatchedUse): boolean => a.container === b.container && a.target === b.target;
+
+const listWatchableUses = ({ resolved: { desired }, index }: EvaluatedStack): readonly WatchedUse[] =>
+  listObservedUses(desired, index)
+    .filter((use) => use.container !== undefined && isWorthWatching(use))
+    .map(({ isWritable: _isWritable, ...use }) => use);
+
+/** While a stack is stopped or held, the operator or a request may be moving its data. */
+function mayJudge(deps: Dependencies, evaluated: EvaluatedStack, { atMs }: WatchedData): boolean {
+  const { name, stack, index, resolved } = evaluated;
+  const nowMs = deps.clock.nowMs();
+  const isOutdated = index.observed.atMs < atMs && atMs <= nowMs;
+  if (isOutdated || resolved.desired.sandbox || index.observed.engineFault) return false;
+  const hold = selectActiveHold(stack, deps.store.holds(name), nowMs);
+  return (!hold || isRestoredHold(hold)) && !isRestoring(deps, evaluated);
+}
+
+async function findLosses(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  suspects: readonly WatchedUse[],
+): Promise<{ readonly losses: readonly Loss[]; readonly unread: readonly WatchedUse[] }> {
+  const { applied, resolved } = evaluated;
+  const losses: Loss[] = [];
+  const unread: WatchedUse[] = [];
+  for (const use of suspects) {
+    if (listDataUsers(resolved.desired, use).length === 0) continue;
+    // `docker system prune --volumes` removes a completed one-shot with the volumes that its image declares.
+    if (isAnonymous(use.location) && applied?.roles[use.service] === 'completed') continue;
+    if (losses.some((loss) => isSameStorage(loss.use.location, use.location))) continue;
+    const sighting = await identifyStorage(deps, evaluated, use);
+    if (sighting.state === 'unreadable') unread.push(use);
+    else if (sighting.state !== 'present') losses.push({ use, sighting });
+  }
+  return { losses, unread };
+}
+
+/** Drops the data that is back as it was, as when its disk is mounted again. */
+async function dropReturned(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  vanished: readonly VanishedData[],
+): Promise<readonly VanishedData[]> {
+  const open: VanishedData[] = [];
+  for (const entry of vanished) {
+    const { use } = entry;
+    // Unlike a creation time, an inode number is given out again.
+    const sighting = readCreationTime(use.identity) !== null ? await identifyStorage(deps, evaluated, use) : null;
+    if (sighting?.state !== 'present' || sighting.identity !== use.identity) open.push(entry);
+  }
+  return open;
+}
+
+/** Identifies the storage of new containers, and keeps the entries of the services that have no container now. */
+async function watchUses(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  known: readonly WatchedUse[],
+  {
+    unread = [],
+    retriesUnwatched = false,
+  }: { readonly unread?: readonly WatchedUse[]; readonly retriesUnwatched?: boolean } = {},
+): Promise<WatchedUse[]> {
+  const observed = listWatchableUses(evaluated);
+  const isIdle = (use: WatchedUse): boolean =>
+    !observed.some(({ location }) => isSameStorage(location, use.location)) &&
+    !observed.some(({ service, target }) => service === use.service && target === use.target) &&
+    listDataUsers(evaluated.resolved.desired, use).length > 0;
+  const uses = known.filter(isIdle);
+  for (const use of observed) {
+    const same = known.find((old) => isSameUse(old, use) && (old.identity || !retriesUnwatched));
+    const undecided = unread.find((old) => old.identity && isSameStorage(old.location, use.location));
+    uses.push(same ?? undecided ?? { ...use, identity: (await identifyStorage(deps, evaluated, use)).identity });
+  }
+  return uses;
+}
+
+/** Refuses the changes that would start a service without its vanished data. */
+export function refuseEmptyStart({ name, diff, resolved, watchUpdate }: EvaluatedStack): Fault | null {
+  const isChanged = (user: string): boolean => diff.changes.some(({ service }) => service === user);
+  const messages = (watchUpdate?.after.vanished ?? [])
+    .filter(({ use, notice }) => notice.isUnplanned && listDataUsers(resolved.desired, use).some(isChanged))
+    .map(({ notice }) => notice.message);
+  if (messages.length === 0) return null;
+  return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${messages.join('; ')}`, {
+    data: { stack: name, cure: `bring the data back, or run \`${formatAcknowledge(name)}\` to start without it` },
+  });
+}
+
+/** Lists the losses that the update is the first to name. */
+export function listNewlyVanished(update: WatchUpdate | undefined): readonly LeftBehind[] {
+  const isKnown = ({ message, sinceMs }: LeftBehind): boolean =>
+    update?.before?.vanished.some(({ notice }) => notice.message === message && notice.sinceMs === sinceMs) ?? false;
+  return update?.after.vanished.map(({ notice }) => notice).filter((notice) => !isKnown(notice)) ?? [];
+}
+
+/** Stores an evaluation's update, unless the record has changed since. Call this before anything creates storage. */
+export function storeWatchUpdate(deps: Dependencies, { name: stack, watchUpdate }: EvaluatedStack): void {
+  if (!watchUpdate) return;
+  const { watchedData } = deps.state.stack;
+  const { before, after } = watchUpdate;
+  const serialize = (record: WatchedData | null): string =>
+    JSON.stringify([record?.uses ?? [], record?.vanished ?? []]);
+  if (serialize(watchedData.get(stack)) !== serialize(before) || serialize(after) === serialize(before)) return;
+  // The event comes first, so that a crash repeats it instead of losing it.
+  for (const { message, revision } of listNewlyVanished(watchUpdate))
+    publishEvent(deps, { stack, level: 'warning', reason: 'DataVanished', message, revision });
+  watchedData.put(stack, after);
+}
+
+/** Looks again within a deploy, because `docker compose down --volumes` removes the volumes after the containers. */
+export async function recheckWatchedData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  stage: 'changing' | 'deployed',
+): Promise<void> {
+  const reviewed = { ...evaluated, watchUpdate: await reviewWatchedData(deps, evaluated, { stage }) };
+  storeWatchUpdate(deps, reviewed);
+  const fault = stage === 'changing' && refuseEmptyStart(reviewed);
+  if (fault) throw fault;
+}
+
+/** Call this before a purge deletes the volume. */
+export function unwatchVolume(deps: Dependencies, stack: string, volume: string): void {
+  const record = readWatchedData(deps, stack);
+  const uses = record.uses.filter(({ location }) => !isVolume(location) || location.name !== volume);
+  if (uses.length < record.uses.length) deps.state.stack.watchedData.put(stack, { ...record, uses });
+}
+
+/** Call this before a restore exchanges the stack's storage. Even undoing that may change the creation times. */
+export function expectNewStorage({ state }: Dependencies, stack: string): void {
+  const record = state.stack.watchedData.get(stack);
+  if (!record) return;
+  const uses = record.uses.map((use) => (use.identity ? { ...use, identity: undefined } : use));
+  state.stack.watchedData.put(stack, { ...record, uses });
+}
+
+/** Watches the storage of a restored stack, and stops naming the data that is back. It is safe to repeat. */
+export async function watchRestoredData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  plan: RestorePlan,
+): Promise<void> {
+  const { name, index, resolved } = evaluated;
+  if (resolved.desired.sandbox) return;
+  const isRestored = ({ use: { service, target, location }, notice, lostAtMs }: VanishedData): boolean => {
+    // A later archive may hold only what the service wrote after it had started empty.
+    const isFromBefore = plan.archive === notice.archive || (notice.archive && plan.made.madeAtMs < lostAtMs);
+    if (plan.upgrade || !isFromBefore) return false;
+    const source = isVolume(location) ? location.name : location.path;
+    return plan.only?.chosen.some((part) => part.source === source || part.name === `${service}:${target}`) ?? true;
+  };
+  const uses = await watchUses(deps, evaluated, []);
+  const vanished = readWatchedData(deps, name).vanished.filter((entry) => !isRestored(entry));
+  deps.state.stack.watchedData.put(name, { atMs: index.observed.atMs, uses, vanished });
+}

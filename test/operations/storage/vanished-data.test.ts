@@ -1,0 +1,147 @@
+// A volume or folder that was deleted behind Windlass's back is reported, and harmless changes are not.
+import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { findArchivesInUse } from '../../../src/operations/archive/archives-in-use.ts';
+import { listDataNotices, unwatchVolume } from '../../../src/operations/storage/vanished-data.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
+import * as restores from '../restore/restore-fixture.ts';
+
+const REFUSE = 'onDataLeft: refuse';
+const declare = (mounts: string, settings = '') => ({
+  'shop/compose.yaml': `services:\n  db: { ${IMAGE}, volumes: [${mounts}] }\nvolumes: { one: {}, two: {} }\n`,
+  'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${settings}\n`,
+  'shop/conf/a': '1',
+});
+
+async function deployShop(mounts: string, settings = '') {
+  const fleet = await deployFleet(declare('', settings));
+  const { sim } = fleet;
+  const folder = join(sim.dir, 'stacks/shop/tree/shop/data');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'orders'), '42');
+  sim.source.push(declare(mounts, settings));
+  await fleet.converge();
+  return {
+    ...fleet,
+    folder,
+    listNotices: () => listDataNotices(sim.deps, 'shop'),
+    countAlerts: () => sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === 'DataVanished').length,
+    down(volumes = [...sim.world.engine.volumes.keys()]) {
+      sim.world.remove('shop-db-1');
+      for (const name of volumes) sim.world.engine.removeVolume(name);
+    },
+  };
+}
+type Shop = Awaited<ReturnType<typeof deployShop>>;
+
+describe.each<[string, string, (shop: Shop) => unknown]>([
+  ['a named volume', 'one:/data', () => {}],
+  ['an anonymous volume', '/data', () => {}],
+  ['a volume that exists again', 'one:/data', ({ sim }) => sim.world.engine.addVolume('shop_one', {})],
+  ['a volume of an older release', 'one:/data', ({ sim }) => sim.deps.state.stack.watchedData.delete('shop')],
+  ['a folder', './data:/data', ({ folder }) => rmSync(folder, { recursive: true })],
+])('the loss of %s', (_name, mounts, lose) => {
+  it.each(['warn', 'refuse'])('is named until it is acknowledged, with %s', async (setting) => {
+    const shop = await deployShop(mounts, `onDataLeft: ${setting}`);
+    shop.down();
+    lose(shop);
+    await shop.run('apply --yes');
+    shop.sim.crash();
+    await shop.run('apply --yes');
+    expect(shop.listRunning('shop')).toEqual(setting === 'warn' ? ['shop'] : []);
+    expect(JSON.parse((await shop.run('get shop -o json')).out).leftBehind).toMatchObject([
+      { kind: 'vanished', service: 'db', target: '/data' },
+    ]);
+    await shop.run('stack acknowledge shop');
+    await shop.converge();
+    expect(shop.listNotices()).toEqual([]);
+    expect(shop.countAlerts()).toBe(1);
+  });
+});
+
+it.each<[string, string, (shop: Shop) => unknown]>([
+  ['an excluded cache', 'two:/cache', () => {}],
+  ['a purged volume', 'one:/data', ({ sim }) => unwatchVolume(sim.deps, 'shop', 'shop_one')],
+  ['a volume that git gives up', 'one:/data', ({ sim }) => sim.source.push(declare('two:/data', REFUSE))],
+  ['a folder from git', './conf:/conf', ({ folder }) => rmSync(join(folder, '../conf'), { recursive: true })],
+  [
+    'a folder that its copy has replaced',
+    './data:/data',
+    ({ folder }) => {
+      renameSync(folder, `${folder}.old`);
+      cpSync(`${folder}.old`, folder, { recursive: true });
+    },
+  ],
+  [
+    'a failed read',
+    './data:/data',
+    ({ sim }) => vi.spyOn(sim.deps.hostFiles, 'inspect').mockRejectedValue(new Fault('HOST_FILE_UNREADABLE', 'EIO')),
+  ],
+])('reports nothing for %s', async (_name, mounts, change) => {
+  const shop = await deployShop(mounts, `${REFUSE}\nbackup: { volumes: { exclude: [two] } }`);
+  shop.down();
+  change(shop);
+  await shop.converge();
+  expect(shop.countAlerts()).toBe(0);
+});
+
+it('heals by itself once a folder is back', async () => {
+  const shop = await deployShop('./data:/data', REFUSE);
+  const inspect = shop.sim.deps.hostFiles.inspect;
+  const disk = { createdAtMs: 1_000, isEmpty: false };
+  vi.spyOn(shop.sim.deps.hostFiles, 'inspect').mockImplementation(async (path) => {
+    const found = await inspect(path);
+    return found && path === shop.folder ? { ...found, ...disk } : found;
+  });
+  shop.down();
+  await shop.converge();
+  shop.sim.world.stop('shop-db-1');
+  Object.assign(disk, { createdAtMs: 2_000, isEmpty: true });
+  expect((await shop.run('apply --yes')).code).toBe(1);
+  Object.assign(disk, { createdAtMs: 1_000, isEmpty: false });
+  await shop.converge();
+  expect(shop.listNotices()).toEqual([]);
+});
+
+it('obeys a `refuse` that is newer than the deployed revision', async () => {
+  const shop = await deployShop('one:/data');
+  const commit = shop.sim.source.push(declare('one:/data', REFUSE));
+  await shop.startController();
+  await shop.until(() => shop.getReady('shop')?.revision === commit);
+  shop.down();
+  await shop.until(() => shop.getReady('shop')?.reason === 'VolumeChanged');
+  expect(shop.listRunning('shop')).toEqual([]);
+  expect(shop.countAlerts()).toBe(1);
+});
+
+it('keeps the last archive, and restores only what is gone', async () => {
+  const shop = await deployShop('one:/data, two:/more', REFUSE);
+  const { volumes } = new SimArchives(shop.sim);
+  volumes.set('shop_one', { a: '1', b: '2' }).set('shop_two', { a: '1', b: '2' });
+  const archive = (await shop.run('backup shop')).out.trim();
+  volumes.set('shop_one', {});
+  expect((await shop.run('backup shop')).code).toBe(0);
+  shop.down(['shop_one']);
+  expect((await shop.run('apply shop --without-data --yes')).code).toBe(0);
+  expect((await shop.run('get shop')).out).toContain(`request restore shop --archive ${archive} --only one `);
+  expect([...findArchivesInUse(shop.sim.deps).keys()]).toEqual([archive]);
+  await shop.run('stack acknowledge shop');
+  expect(findArchivesInUse(shop.sim.deps).size).toBe(0);
+});
+
+it('ends with the restore', async () => {
+  const { world, archive } = await restores.deployShop({}, `${restores.STACK}${REFUSE}\n`);
+  const { sim } = world;
+  sim.world.remove('shop-web-1');
+  sim.world.engine.removeVolume('shop_data');
+  await windlass(sim, ['apply', '--yes']);
+  expect(listDataNotices(sim.deps, 'shop')).toMatchObject([{ archive, isUnplanned: true }]);
+  await restores.run(world, await restores.planned(world, { archive }));
+  await windlass(sim, ['apply', '--yes']);
+  expect(world.readMount('shop-web-1', '/data')).toBe('old data');
+  expect(listDataNotices(sim.deps, 'shop')).toEqual([]);
+});
