@@ -13,7 +13,7 @@ const ASK_AGAIN_MS = 10_000;
 
 /**
  * How a commit that the controller reports on relates to the awaited one. `same` is the awaited commit, or a later one
- * that left the stack alone. `replaced` is a later one that changed the stack.
+ * that left the stack alone. `replaced` is a later one on the branch that changed the stack.
  */
 export type Relation = 'same' | 'replaced' | 'unknown';
 
@@ -33,7 +33,16 @@ export class AwaitedRevision {
     const change =
       awaited &&
       (await this.#askCached(`compare ${stack} ${commit}`, () => this.#ctx.versions.compare(stack, awaited, commit)));
-    return change === 'same' ? 'same' : change === 'changed' || change === 'broken' ? 'replaced' : 'unknown';
+    if (change === 'same') return 'same';
+    return (change === 'changed' || change === 'broken') && (await this.#isOnBranch(commit)) ? 'replaced' : 'unknown';
+  }
+
+  /** After a change of `ref` or a force push, the controller may still report on a commit that the branch lacks. */
+  async #isOnBranch(commit: string): Promise<boolean> {
+    const { source } = this.#ctx.deps;
+    const tip = await source.tip();
+    if (tip === null || tip === commit) return tip !== null;
+    return (await this.#askCached(`contains ${tip} ${commit}`, () => source.descends(tip, commit))) ?? false;
   }
 
   /**
@@ -43,7 +52,7 @@ export class AwaitedRevision {
   async isApplied(stack: string): Promise<boolean> {
     const ctx = this.#ctx;
     const applied = ctx.deps.store.applied(stack);
-    if (!applied) return false;
+    if (!applied || ctx.deps.store.attempt(stack)?.changedBy) return false;
     if ([applied.revision, applied.firstRevision].some((id) => id?.startsWith(this.#prefix))) return true;
     const change = await this.#askCached(`change ${stack} ${applied.revision}`, async () =>
       findLastChange(ctx, (await readCurrentFleet(ctx))?.fleet, stack, applied.revision),
@@ -61,7 +70,9 @@ export class AwaitedRevision {
     if (!store.conditions(FLEET).some(({ reason }) => isRejectionReason(reason))) return null;
     const tip = await source.tip();
     const accepted = state.source.acceptedCommits.get(source.spec.name);
-    if (tip === null || !(await this.#findIn(tip)) || (await this.#findIn(accepted))) return null;
+    if (tip === null || !(await this.#findIn(tip))) return null;
+    const isCurrent = accepted !== null && (accepted.startsWith(this.#prefix) || (await this.#isOnBranch(accepted)));
+    if (isCurrent && (await this.#findIn(accepted))) return null;
     // The tip is checked again, because the rejection in the fleet's conditions may still describe the previous tip.
     return this.#askCached(`check ${tip}`, () => checkRevision(this.#ctx, tip));
   }

@@ -5,11 +5,13 @@ import type { RequestActivity } from '../../core/request/activity.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Activity } from '../../core/status/activity.ts';
-import { computeStatus } from '../../core/status/compute-status.ts';
-import type { Condition } from '../../core/status/condition.ts';
+import { computeStatus, withDeployInProgress } from '../../core/status/compute-status.ts';
+import { type Condition, findCondition } from '../../core/status/condition.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
 import type { LeftBehind } from '../../core/storage/record.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { dropRetriedFailure } from '../../operations/deploy/report-waiting.ts';
 import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
@@ -149,7 +151,8 @@ function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary
 
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not
- * restore its replica counts, a backup has quiesced its services, or the state directory's disk is full.
+ * restore its replica counts, a backup has quiesced its services, a deploy is under way, or the state directory's disk
+ * is full.
  */
 export function withLiveState(
   ctx: OperationContext,
@@ -160,7 +163,8 @@ export function withLiveState(
   if (ctx.deps.disks?.isStateFull()) return withFullDisk(ctx, previous);
   const failure = unrestored.get(stack);
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
-  if (!failure && !(isReady && isQuiescedByBackup(ctx, stack))) return isReady ? withOutage(previous) : previous;
+  if (!failure && !isReady) return dropRetriedFailure(ctx.deps, stack, previous) ?? previous;
+  if (!failure && !isQuiescedByBackup(ctx, stack)) return withUnfinishedUpdate(ctx, stack, withOutage(previous));
   const { conditions } = computeStatus({
     nowMs: failure?.atMs ?? ctx.deps.clock.nowMs(),
     previous,
@@ -181,6 +185,21 @@ export function withLiveState(
     type === 'Ready' || type === 'Reconciling' || type === 'Stalled';
   return conditions.map((computed) =>
     isOverridden(computed) ? computed : (previous.find(({ type }) => type === computed.type) ?? computed),
+  );
+}
+
+/** `apply` stores a status only at its end, so the old version is still called Ready while it runs, or after its crash. */
+function withUnfinishedUpdate(
+  { deps }: OperationContext,
+  stack: string,
+  conditions: readonly Condition[],
+): readonly Condition[] {
+  const attempt = deps.store.attempt(stack);
+  if (!attempt?.changedBy || findCondition(conditions, 'Ready')?.status !== 'True') return conditions;
+  return withDeployInProgress(
+    conditions,
+    `the deploy of ${shortenRevision(attempt.revision)} has not finished`,
+    attempt.startedAtMs,
   );
 }
 

@@ -61,6 +61,24 @@ export function computeDriftStatus(facts: DriftFacts): Pick<ComputedStatus, 'con
   };
 }
 
+/** Shows a deploy in progress in place of an earlier result. `Retrying` still tells that a failure is unresolved. */
+export function withDeployInProgress(
+  previous: readonly Condition[],
+  message: string,
+  nowMs: number,
+): readonly Condition[] {
+  const values: Partial<Record<ConditionType, ConditionValue>> = {
+    Ready: { status: 'Unknown', reason: 'Progressing', message },
+    Reconciling: { status: 'True', reason: hasUnresolvedFailure(previous) ? 'Retrying' : 'Progressing', message },
+    Stalled: { status: 'False', reason: 'Idle', message: '' },
+  };
+  return previous.map((condition) => {
+    const { type, status, revision } = condition;
+    const value = values[type];
+    return value && value.status !== status ? buildCondition({ previous, nowMs }, type, value, revision) : condition;
+  });
+}
+
 function applyRules(facts: StatusFacts): RuleResult {
   const rule = STATUS_RULES.find((candidate) => candidate.when(facts));
   if (rule === undefined) throw new Error(`no status rule matches the outcome ${facts.outcome.kind}`);

@@ -1,7 +1,11 @@
 // Shows why a deploy is waiting. A task that Swarm cannot place may wait for the whole timeout, and the status is
 // otherwise only updated when the deploy ends.
-import type { Condition } from '../../core/status/condition.ts';
+
+import { withDeployInProgress } from '../../core/status/compute-status.ts';
+import { type Condition, findCondition } from '../../core/status/condition.ts';
 import type { HealthProblem } from '../../core/status/health.ts';
+import { isFailure } from '../../core/status/status-events.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** Returns a function to call with the problems of each observation. It reports only those of Swarm tasks. */
@@ -41,9 +45,27 @@ export function createJobReporter(
   };
 }
 
-/** Replaces the message of a deploy that is in progress. An earlier failure stays visible in Ready. */
+/** Replaces the message of a deploy that is in progress. */
 export const showProgress = ({ store }: Dependencies, stack: string, message: string): void =>
   showMessage(store, stack, message, ({ reason }) => reason === 'Progressing');
+
+/**
+ * Returns the conditions without the error of the attempt before the running one, or null if no retry runs. The stored
+ * conditions keep that error until the retry ends, so that its alert and events are not repeated.
+ */
+export function dropRetriedFailure(
+  deps: Dependencies,
+  stack: string,
+  conditions: readonly Condition[],
+): readonly Condition[] | null {
+  const ready = findCondition(conditions, 'Ready');
+  const attempt = isFailure(ready) ? deps.store.attempt(stack) : null;
+  if (!attempt || attempt.lastFault !== null || attempt.count === 1) return null;
+  // A heal of the deployed revision is no retry of the newer one that the status is about.
+  const isRollback = attempt.operation === 'rollback' && ready?.reason === 'RollbackFailed';
+  if ((attempt.revision !== ready?.revision && !isRollback) || !isLocked(deps, stack)) return null;
+  return withDeployInProgress(conditions, `attempt ${attempt.count} is in progress`, deps.clock.nowMs());
+}
 
 function showMessage(
   store: Dependencies['store'],

@@ -20,10 +20,10 @@ import type { Dependencies } from '../dependencies.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import { listNewlyVanished } from '../storage/vanished-data.ts';
 import type { PreviewNodes } from './preview-nodes.ts';
 import { isSyntaxError, type Prediction } from './preview-resolver.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from './stack-risks.ts';
-import { listNewlyVanished } from '../storage/vanished-data.ts';
 
 export interface ReportContext {
   readonly deps: Dependencies;

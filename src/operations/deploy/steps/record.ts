@@ -20,6 +20,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { recheckWatchedData } from '../../storage/vanished-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { dropRetriedFailure } from '../report-waiting.ts';
 import { finishImageRollback } from '../rollback.ts';
 import { endRollback } from '../rollback-end.ts';
 import { changesJobs, keepDeployedVersions, recordDeployedVersion } from '../version-history.ts';
@@ -114,6 +115,9 @@ export function record(run: DeployRun): Step<DeployTarget> {
       const operation = store.attempt(payload.stack)?.operation;
       if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(run.ctx, evaluated);
       recordSettled(run.deps, payload.stack, operation === 'heal');
+      // The new status is stored only after another observation. The old error must not show again until then.
+      const retried = dropRetriedFailure(run.deps, payload.stack, store.conditions(payload.stack));
+      if (retried) store.putConditions(payload.stack, retried);
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);
       if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);

@@ -10,6 +10,7 @@ import { readUpdateConfig } from '../../../core/diff/update-config.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import { createAndStart } from './compose-up.ts';
 import type { ConvergeRun } from './converge-run.ts';
+import { splitAtFailingDependencies } from './failing-dependencies.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
 import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
 import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts';
@@ -18,7 +19,7 @@ import { rollOut } from './rollout.ts';
 import { stopForOneShots } from './stop-early.ts';
 import { stopService } from './stop-service.ts';
 import { clearOwnersOfMissingVolumes } from './volume-owners.ts';
-import { waitUntilCompleted, waitUntilHealthy } from './wait.ts';
+import { getCheckMs, waitUntilCompleted, waitUntilHealthy } from './wait.ts';
 
 export async function converge(run: ConvergeRun): Promise<void> {
   const fault = findForbiddenChange(run.evaluated);
@@ -29,17 +30,22 @@ export async function converge(run: ConvergeRun): Promise<void> {
   await removeContainers(run, removals.first);
   await repairInPlace(run, new Set(removals.first.map((change) => change.id)));
   const started = new Set<string>();
-  for (const stage of stages) {
-    const changes = run.changes.filter(
-      (change) => affectsProcess(change) && stage.services.has(change.service) && !removals.first.includes(change),
-    );
-    await waitForDependencies(run, changes, started);
-    if (stage === stages.at(-1)) await removeContainers(run, removals.orphans);
-    await stopForOneShots(run, stage);
-    await stopPredecessors(run, stage);
-    await convergeStage(run, stage, changes);
-    for (const change of changes.filter(startsContainer)) started.add(change.service);
-  }
+  for (const planned of stages)
+    for (const [position, stage] of (await splitAtFailingDependencies(run, planned)).entries()) {
+      const changes = run.changes.filter(
+        (change) => affectsProcess(change) && stage.services.has(change.service) && !removals.first.includes(change),
+      );
+      // If another change has repaired a dependency, only its next health check shows that.
+      const mayBeRepaired = changes.length < run.changes.length;
+      for (const name of stage.awaited)
+        await waitUntilHealthy(run, name, mayBeRepaired ? getCheckMs(run.desired, name) : 0);
+      await waitForDependencies(run, changes, started);
+      if (planned === stages.at(-1) && position === 0) await removeContainers(run, removals.orphans);
+      await stopForOneShots(run, stage);
+      await stopPredecessors(run, stage);
+      await convergeStage(run, stage, changes);
+      for (const change of changes.filter(startsContainer)) started.add(change.service);
+    }
   await removeUnusedNetworks(run);
 }
 

@@ -1,14 +1,13 @@
 // Judges the health of a Compose stack again and again while its deploy waits for the containers to stay up (to
 // settle).
 import { listProjectContainers } from '../../../core/diff/containers.ts';
-import { parseGoDuration } from '../../../core/diff/update-config.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
-import { readSetting } from '../../../core/state/service-fields.ts';
 import { assessHealth, type Health } from '../../../core/status/health.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { hasJustRestarted } from './start-service.ts';
+import { getCheckMs } from './wait.ts';
 
 /** How long a settling deploy waits for the controller to heal a removed container. */
 const MAX_MISSING_MS = 15_000;
@@ -82,11 +81,3 @@ const countRestarts = ({ detail }: ObservedContainer): number => detail?.restart
 
 const isFailing = (container: ObservedContainer, nowMs: number): boolean =>
   container.state === 'restarting' || container.health === 'unhealthy' || hasJustRestarted(container, nowMs);
-
-/** The longest time until the next health check has a result. The engine's defaults stand in for the image's values. */
-function getCheckMs({ services }: Desired, service: string): number {
-  const definition = services.find(({ name }) => name === service);
-  const read = (key: 'interval' | 'timeout'): number =>
-    parseGoDuration((definition && readSetting(definition, `healthcheck.${key}`)) ?? '') || 30_000;
-  return read('interval') + read('timeout');
-}

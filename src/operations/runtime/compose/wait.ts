@@ -2,8 +2,11 @@
 // and a newer commit ends them.
 
 import { createSupersededFault } from '../../../core/async/superseded.ts';
+import { parseGoDuration } from '../../../core/diff/update-config.ts';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { readSetting } from '../../../core/state/service-fields.ts';
 import { formatHealthCheck } from '../health-check-output.ts';
 import { readLogTail } from '../log-tail.ts';
 import type { ConvergeRun } from './converge-run.ts';
@@ -68,10 +71,13 @@ export async function mustFinish(
   return !(await run.newer?.endsOneShot(service, name));
 }
 
-export async function waitUntilHealthy(run: ConvergeRun, service: string): Promise<void> {
+/** A container that fails gets `graceMs` to recover. */
+export async function waitUntilHealthy(run: ConvergeRun, service: string, graceMs = 0): Promise<void> {
+  const { clock } = run.deps;
+  const judgedFromMs = clock.nowMs() + graceMs;
   for (;;) {
     const containers = await run.observeService(service);
-    for (const container of containers) await assertNotFailed(run, container);
+    if (clock.nowMs() >= judgedFromMs) for (const container of containers) await assertNotFailed(run, container);
     if (containers.every(isReady)) return;
     await run.sleep(POLL_MS);
   }
@@ -121,4 +127,12 @@ export function findFailure(container: ObservedContainer): { code: FaultCode; pr
 async function assertNotFailed(run: ConvergeRun, container: ObservedContainer): Promise<void> {
   const failure = findFailure(container);
   if (failure) throw await createContainerFault(run, failure.code, container, failure.problem);
+}
+
+/** The longest time until the next health check has a result. The engine's defaults stand in for the image's values. */
+export function getCheckMs({ services }: Desired, service: string): number {
+  const definition = services.find(({ name }) => name === service);
+  const read = (key: 'interval' | 'timeout'): number =>
+    parseGoDuration((definition && readSetting(definition, `healthcheck.${key}`)) ?? '') || 30_000;
+  return read('interval') + read('timeout');
 }
