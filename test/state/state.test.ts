@@ -313,7 +313,17 @@ describe('clearStack', () => {
     state.clearStack('shop', occasion);
     const deleted = keys.filter((key) => store.value(key) === undefined);
     expect(deleted.sort()).toEqual(
-      [...NESTED, 'health/', 'resumed/', 'held-commit/', 'compared-commits/', 'windows/', 'backup-needs/', 'watched-data/', ...prefixes]
+      [
+        ...NESTED,
+        'health/',
+        'resumed/',
+        'held-commit/',
+        'compared-commits/',
+        'windows/',
+        'backup-needs/',
+        'watched-data/',
+        ...prefixes,
+      ]
         .map((prefix) => toKey(prefix, 'shop'))
         .sort(),
     );

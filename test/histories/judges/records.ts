@@ -18,7 +18,7 @@ interface Place {
 /** The records that the running services see, by their number. */
 export type Sightings = ReadonlyMap<number, Place>;
 
-const findDataMount = ({ Mounts }: Container) => Mounts.find(({ Destination }) => Destination === '/data');
+export const findDataMount = ({ Mounts }: Container) => Mounts.find(({ Destination }) => Destination === '/data');
 const isWriter = (container: Container): boolean => isRunning(container) && findDataMount(container) !== undefined;
 const parseNumbers = (text: string): number[] => (text.match(/^\d+$/gm) ?? []).map(Number);
 
@@ -27,6 +27,8 @@ export class Records {
   /** Where each acknowledged record was last seen. */
   readonly #places = new Map<number, Place>();
   #count = 0;
+  /** The volume that was deleted by hand, until its loss is acknowledged. */
+  #deleted: string | null = null;
 
   constructor(world: World) {
     this.#world = world;
@@ -60,6 +62,7 @@ export class Records {
   async check(project: Project): Promise<void> {
     const visible = await this.read(project);
     const status = await this.#readStatusText();
+    await this.#checkVanished();
     for (const [number, place] of this.#places) {
       const seenAt = visible.get(number);
       if (seenAt) this.#places.set(number, seenAt);
@@ -86,6 +89,25 @@ export class Records {
     for (const [number, { key }] of this.#places)
       if (keys.includes(replaced.get(number)?.key ?? key ?? '')) this.#places.delete(number);
     for (const [number, place] of archived) this.#places.set(number, place);
+  }
+
+  noteDeletion(volume: string): void {
+    this.#deleted = volume;
+    for (const [number, { name }] of this.#places) if (name === volume) this.#places.delete(number);
+  }
+
+  noteDeletionResolved(): void {
+    this.#deleted = null;
+  }
+
+  /** Requires that the status calls the deleted volume vanished, and nothing else. */
+  async #checkVanished(): Promise<void> {
+    const deleted = this.#deleted;
+    const named = (await this.#world.readStatus())?.leftBehind?.filter(({ kind }) => kind === 'vanished') ?? [];
+    const wrong = named.find(({ message }) => deleted === null || !message.includes(deleted));
+    if (wrong) throw new Violation('G6', `the status reports a loss that is none: ${wrong.message}`);
+    if (deleted !== null && named.length === 0)
+      throw new Violation('G2', `the status does not name the deleted ${deleted}`);
   }
 
   /** Stops following the records that the status had named. */

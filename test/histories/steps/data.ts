@@ -1,13 +1,15 @@
-// The steps that copy data or lose Windlass's records of it: backups, signed restores and moves, and a lost state.
-import { readdirSync, rmSync } from 'node:fs';
+// The steps that copy or lose data: backups, signed restores and moves, a deleted volume and a lost state.
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Sightings } from '../judges/records.ts';
+import { findDataMount, type Sightings } from '../judges/records.ts';
 import { Violation, waitFor } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
-import { listDataKeys } from '../model/project.ts';
+import { listDataKeys, listServers } from '../model/project.ts';
+import { getService } from '../system/engine.ts';
 import { findCondition } from '../system/windlass.ts';
 import { REMOTE_NODES } from '../system/world.ts';
-import { expectHead, push, type Scene, type Step, saveValues } from './step.ts';
+import { MAX_DISTURBANCES } from './disturbances.ts';
+import { expectHead, push, requireSuccess, runCommand, type Scene, type Step, saveValues } from './step.ts';
 
 /** A request backs up, copies and deploys, on a remote node through dozens of helper containers. */
 const REQUEST_MS = 240_000;
@@ -104,8 +106,64 @@ export const MOVE: Step = {
   },
 };
 
+const DELETE_VOLUME: Step = {
+  name: 'delete a volume',
+  weight: 5,
+  isPossible: (model, { head }) =>
+    model.phase === 'ready' &&
+    model.disturbances < MAX_DISTURBANCES &&
+    listServers(head.project).some(({ storage }) => storage?.kind === 'volume'),
+  async run(scene, choices) {
+    const { model, world, judge, note } = scene;
+    const { engine, windlass } = world;
+    const service = choices.pick(
+      listServers(world.head.project).filter(({ storage }) => storage?.kind === 'volume'),
+    ).name;
+    const container = (await world.listContainers()).find((found) => getService(found) === service)!;
+    const volume = findDataMount(container)!.Name!;
+    const isArchived = [...(model.backup?.records.values() ?? [])].some(({ name }) => name === volume);
+    note(`${volume} of ${service}`);
+    model.disturbances++;
+    // A running controller could mount the volume again before it is deleted.
+    await windlass.kill();
+    for (const path of [`/containers/${container.Id}?force=1`, `/volumes/${volume}`]) {
+      const { status } = await engine.call('DELETE', path);
+      if (status >= 300) throw new Error(`the engine answers with ${status} for ${path}`);
+    }
+    judge.records.noteDeletion(volume);
+    windlass.start();
+    const status = await judge.waitForStatus('G2', `${volume} is reported`, ({ leftBehind = [] }) =>
+      leftBehind.some(({ kind }) => kind === 'vanished'),
+    );
+    const archive = /--archive (\w+)/.exec(JSON.stringify(status.leftBehind))?.[1];
+    if (isArchived && !archive) throw new Violation('G7', `the status names no archive of ${volume}`);
+    if (archive && !(await windlass.tryCommand('backups', 'remove', archive, '--yes')).err.includes('ARCHIVE_IN_USE'))
+      throw new Violation('G7', `archive ${archive} is not kept for ${volume}`);
+    const fleetFile = join(world.repository.path, 'fleet.yaml');
+    const isRefused = existsSync(fleetFile) && readFileSync(fleetFile, 'utf8').includes('onDataLeft: refuse');
+    if (!isRefused) await expectHead(scene, { replaced: [service] });
+    else {
+      await judge.waitForStatus(
+        'G2',
+        'the heal is refused',
+        (now) => findCondition(now, 'Ready')?.reason === 'VolumeChanged',
+      );
+      if ((await world.listContainers()).some((found) => getService(found) === service))
+        throw new Violation('G2', `${service} has started empty`);
+    }
+    note(isRefused ? 'refused, so acknowledge' : 'acknowledge');
+    requireSuccess(await runCommand(world, 'stack', 'acknowledge', world.stack));
+    judge.records.noteDeletionResolved();
+    await judge.waitForHead();
+    // The acknowledgement also covers the data that earlier commits left behind.
+    judge.records.forgetAllBut(await judge.records.read(world.head.project));
+    await expectHead(scene, { replaced: [service] });
+  },
+};
+
 export const DATA_STEPS: readonly Step[] = [
   MOVE,
+  DELETE_VOLUME,
   {
     name: 'back up',
     weight: 7,

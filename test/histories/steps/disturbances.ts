@@ -5,7 +5,7 @@ import { findCondition } from '../system/windlass.ts';
 import { expectHead, type Scene, type Step } from './step.ts';
 
 /** Each heal within an hour doubles the delay of the next, which would soon pass the bound of G5. */
-const MAX_DISTURBANCES = 4;
+export const MAX_DISTURBANCES = 4;
 
 const findNetwork = ({ NetworkSettings }: Container): string | undefined =>
   Object.keys(NetworkSettings.Networks).find((name) => name !== 'none');

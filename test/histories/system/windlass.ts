@@ -24,6 +24,7 @@ export interface StackStatus {
   readonly applied: { readonly revision: string } | null;
   readonly attempt: object | null;
   readonly lastRehearsal?: { readonly revision: string; readonly outcome: string; readonly message: string };
+  readonly leftBehind?: readonly { readonly kind: string; readonly message: string }[];
   readonly activities?: readonly object[];
   readonly lastRun: { readonly operation: string; readonly outcome: string } | null;
 }
