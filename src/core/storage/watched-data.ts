@@ -1,6 +1,6 @@
 // What Windlass remembers in order to notice that a volume or folder of a deployed stack was deleted.
 import type { Desired } from '../state/desired.ts';
-import { getHostPath, isAnonymous, isSameLocation, isUnnamed, type Location } from './location.ts';
+import { isAnonymous, isSameLocation, isUnnamed, type Location } from './location.ts';
 import { isVolume, type LeftBehind } from './record.ts';
 import { listDefinedUses } from './stack-uses.ts';
 import type { Use } from './uses.ts';
@@ -34,10 +34,10 @@ export interface WatchUpdate {
   readonly after: WatchedData;
 }
 
-/** A network share outlives its volume, and a folder in shared memory is meant to end with a reboot. */
+/** A network share outlives its volume. */
 export function isWorthWatching({ isWritable, isEphemeral, location }: Use): boolean {
   if (!isWritable || isEphemeral || isUnnamed(location)) return false;
-  return !(isVolume(location) && location.share) && !getHostPath(location)?.startsWith('/dev/shm/');
+  return !(isVolume(location) && location.share);
 }
 
 /** The subpaths of a volume are deleted together. */

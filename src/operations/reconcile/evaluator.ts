@@ -411,6 +411,7 @@ export class StackEvaluator {
       applied,
       attempt,
       failedOneShots,
+      editedFiles: input.edited,
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
       rolledBackFrom: null,
       // A sandboxed copy of a stack gets no backup or rehearsal before its update, because it is itself the rehearsal.

@@ -40,6 +40,8 @@ export interface EvaluatedStack {
   readonly leftBehind?: readonly LeftBehind[];
   /** The data that seems to have been copied to its new place. Only `evaluate` sets it. */
   readonly copied?: readonly Location[];
+  /** The mounted files that were edited or deleted since Windlass wrote them. */
+  readonly editedFiles?: readonly string[];
   /** Set if the record of the stack's storage is out of date. */
   readonly storageUpdate?: StorageUpdate | undefined;
   /** The outcome of the search for vanished data. Only `evaluate` sets it. */

@@ -1,5 +1,5 @@
 // Notices that a volume or folder of a deployed stack was deleted, and keeps the record of that until the data is restored
-// or the loss is acknowledged. It looks only at the storage of containers that have changed or are about to.
+// or the loss is acknowledged. It reads nothing from a node unless containers have changed or are about to.
 import { Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
@@ -23,6 +23,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { describeVanished, type Loss } from './describe-vanished.ts';
 import { identifyStorage, readCreationTime } from './identify-storage.ts';
 import { isRestoring } from './review-deploy.ts';
+import { startsContainer } from '../../core/diff/stages.ts';
 
 interface ReviewOptions {
   /** Returns the stack's newest declaration, if the evaluated one may have outdated settings. */
@@ -61,8 +62,9 @@ export async function reviewWatchedData(
   const record = readWatchedData(deps, name);
   const observed = listWatchableUses(evaluated);
   if (record.uses.length + record.vanished.length + observed.length === 0) return undefined;
+  // A heal looks only at what it repairs, so that a disk that hangs holds up no other service.
   const isUndisturbed = (use: WatchedUse): boolean =>
-    observed.some((other) => isSameUse(use, other)) && !diff.changes.some(({ service }) => service === use.service);
+    observed.some((other) => isSameUse(use, other)) && !diff.changes.some(({ service }) => service === use.service || diff.situation !== 'drift');
   const isAtRest = record.uses.length === observed.length && record.uses.every(isUndisturbed);
   if (before && !stage && isAtRest && record.vanished.length === 0) return undefined;
   if (!mayJudge(deps, evaluated, record)) return undefined;
@@ -150,8 +152,10 @@ async function dropReturned(
   const open: VanishedData[] = [];
   for (const entry of vanished) {
     const { use } = entry;
+    // A container that keeps running still has the empty folder.
+    const isRemounted = evaluated.diff.changes.some((change) => change.service === use.service && startsContainer(change));
     // Unlike a creation time, an inode number is given out again.
-    const sighting = readCreationTime(use.identity) !== null ? await identifyStorage(deps, evaluated, use) : null;
+    const sighting = isRemounted && readCreationTime(use.identity) !== null ? await identifyStorage(deps, evaluated, use) : null;
     if (sighting?.state !== 'present' || sighting.identity !== use.identity) open.push(entry);
   }
   return open;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { findDataMount, type Sightings } from '../judges/records.ts';
 import { Violation, waitFor } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
-import { listDataKeys, listServers } from '../model/project.ts';
+import { getDataKey, listDataKeys, listServers } from '../model/project.ts';
 import { getService } from '../system/engine.ts';
 import { findCondition } from '../system/windlass.ts';
 import { REMOTE_NODES } from '../system/world.ts';
@@ -108,20 +108,22 @@ export const MOVE: Step = {
 
 const DELETE_VOLUME: Step = {
   name: 'delete a volume',
-  weight: 5,
+  weight: 8,
   isPossible: (model, { head }) =>
     model.phase === 'ready' &&
     model.disturbances < MAX_DISTURBANCES &&
-    listServers(head.project).some(({ storage }) => storage?.kind === 'volume'),
+    listServers(head.project).some(({ storage }) => storage?.kind.endsWith('volume')),
   async run(scene, choices) {
     const { model, world, judge, note } = scene;
     const { engine, windlass } = world;
-    const service = choices.pick(
-      listServers(world.head.project).filter(({ storage }) => storage?.kind === 'volume'),
-    ).name;
+    const owner = choices.pick(
+      listServers(world.head.project).filter(({ storage }) => storage?.kind.endsWith('volume')),
+    );
+    const service = owner.name;
     const container = (await world.listContainers()).find((found) => getService(found) === service)!;
-    const volume = findDataMount(container)!.Name!;
-    const isArchived = [...(model.backup?.records.values() ?? [])].some(({ name }) => name === volume);
+    const volume = findDataMount(container)!.Name;
+    if (!volume) return note(`none, because Compose has passed a folder on to ${service}`);
+    const isArchived = [...(model.backup?.records.values() ?? [])].some(({ name, key }) => name === volume && key === getDataKey(owner));
     note(`${volume} of ${service}`);
     model.disturbances++;
     // A running controller could mount the volume again before it is deleted.

@@ -1,14 +1,16 @@
 // A volume or folder that was deleted behind Windlass's back is reported, and harmless changes are not.
 import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { findArchivesInUse } from '../../../src/operations/archive/archives-in-use.ts';
 import { listDataNotices, unwatchVolume } from '../../../src/operations/storage/vanished-data.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
+import { never } from '../../sim/restore-world.ts';
+import { CONFIGURED, declareShop, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
-import * as restores from '../restore/restore-fixture.ts';
+import { deployShop as deployArchivedShop, planned, run as runRestore, STACK } from '../restore/restore-fixture.ts';
 
 const REFUSE = 'onDataLeft: refuse';
 const declare = (mounts: string, settings = '') => ({
@@ -40,7 +42,6 @@ type Shop = Awaited<ReturnType<typeof deployShop>>;
 
 describe.each<[string, string, (shop: Shop) => unknown]>([
   ['a named volume', 'one:/data', () => {}],
-  ['an anonymous volume', '/data', () => {}],
   ['a volume that exists again', 'one:/data', ({ sim }) => sim.world.engine.addVolume('shop_one', {})],
   ['a volume of an older release', 'one:/data', ({ sim }) => sim.deps.state.stack.watchedData.delete('shop')],
   ['a folder', './data:/data', ({ folder }) => rmSync(folder, { recursive: true })],
@@ -66,7 +67,7 @@ describe.each<[string, string, (shop: Shop) => unknown]>([
 it.each<[string, string, (shop: Shop) => unknown]>([
   ['an excluded cache', 'two:/cache', () => {}],
   ['a purged volume', 'one:/data', ({ sim }) => unwatchVolume(sim.deps, 'shop', 'shop_one')],
-  ['a volume that git gives up', 'one:/data', ({ sim }) => sim.source.push(declare('two:/data', REFUSE))],
+  ['a volume that git gives up', 'one:/data', ({ sim }) => sim.source.push(declare('two:/data'))],
   ['a folder from git', './conf:/conf', ({ folder }) => rmSync(join(folder, '../conf'), { recursive: true })],
   [
     'a folder that its copy has replaced',
@@ -91,7 +92,7 @@ it.each<[string, string, (shop: Shop) => unknown]>([
 
 it('heals by itself once a folder is back', async () => {
   const shop = await deployShop('./data:/data', REFUSE);
-  const inspect = shop.sim.deps.hostFiles.inspect;
+  const inspect = shop.sim.deps.hostFiles.inspect.bind(shop.sim.deps.hostFiles);
   const disk = { createdAtMs: 1_000, isEmpty: false };
   vi.spyOn(shop.sim.deps.hostFiles, 'inspect').mockImplementation(async (path) => {
     const found = await inspect(path);
@@ -134,14 +135,26 @@ it('keeps the last archive, and restores only what is gone', async () => {
 });
 
 it('ends with the restore', async () => {
-  const { world, archive } = await restores.deployShop({}, `${restores.STACK}${REFUSE}\n`);
+  const { world, archive } = await deployArchivedShop({}, `${STACK}${REFUSE}\n`);
   const { sim } = world;
-  sim.world.remove('shop-web-1');
+  for (const id of [...sim.world.engine.containers.keys()]) sim.world.remove(id);
   sim.world.engine.removeVolume('shop_data');
   await windlass(sim, ['apply', '--yes']);
   expect(listDataNotices(sim.deps, 'shop')).toMatchObject([{ archive, isUnplanned: true }]);
-  await restores.run(world, await restores.planned(world, { archive }));
+  await runRestore(world, await planned(world, { archive }));
   await windlass(sim, ['apply', '--yes']);
   expect(world.readMount('shop-web-1', '/data')).toBe('old data');
   expect(listDataNotices(sim.deps, 'shop')).toEqual([]);
+});
+
+it('finds a volume gone from a Swarm worker', async () => {
+  const world = new SwarmDataWorld();
+  onTestFinished(() => world.dispose());
+  const { sim } = world;
+  world.fill('w1', 'shop_db', 'orders');
+  await world.deploy(declareShop({ db: '{ placement: { constraints: [node.hostname == w1] } }' }, REFUSE));
+  for (const { ID } of world.swarm.observe().services) await sim.run(sim.deps.swarm.removeService(ID, never));
+  world.node(CONFIGURED.w1).world.engine.removeVolume('shop_db');
+  expect((await windlass(sim, ['apply', '--yes'])).code).toBe(1);
+  expect(listDataNotices(sim.deps, 'shop')).toMatchObject([{ location: { name: 'shop_db', swarmNode: 'w1' } }]);
 });

@@ -19,6 +19,7 @@ import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { findEditedMounts } from '../../../core/diff/mounts.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
   return {
@@ -34,7 +35,10 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       assertUnblocked(deps, 'deploy-step', { stack: evaluated.name, desired: evaluated.resolved.desired });
       if (!run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return { satisfied: true };
       if ((await listMissingStandIns(deps, evaluated.resolved.desired)).length > 0) return { satisfied: false };
-      const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
+      // A container that is missing has no change of its own for its edited files.
+      const edited = evaluated.diff.changes.some(
+        ({ cause, repair, service }) => cause === 'file-edited' || (repair === 'create' && mountsEditedFiles(evaluated, service)),
+      );
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);
       const { kept, emptied } = planRetention(deps, evaluated, true);
@@ -60,6 +64,9 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
     },
   };
 }
+
+const mountsEditedFiles = ({ resolved, editedFiles = [] }: EvaluatedStack, name: string): boolean =>
+  resolved.desired.services.some((service) => service.name === name && findEditedMounts(service, editedFiles).length > 0);
 
 /**
  * Records which of the revision's files already exist although Windlass did not write them. If a service's file is
