@@ -15,6 +15,8 @@ export interface MountSourceInfo {
   readonly inode: string;
   /** Absent if the file system does not record it. */
   readonly createdAtMs?: number;
+  /** The birth time even if it equals the change time, as in a new folder. On an old kernel, it always does. */
+  readonly reportedBirthMs?: number;
   /** A file without content or a directory without entries. A directory that may not be listed is not empty. */
   readonly isEmpty: boolean;
 }

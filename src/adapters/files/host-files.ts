@@ -125,17 +125,16 @@ async function inspectPath(path: string): Promise<MountSourceInfo | null> {
     await refuseDanglingLink(path);
     return null;
   }
-  const isEmpty = stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n;
   return {
     kind: getFileKind(stats),
     realPath: (await unlessMissing(path, realpath(path))) ?? path,
     inode: String(stats.ino),
-    // Where there is no birth time, Node reports zero or the change time instead. In a new, empty folder, the
-    // two times really are equal.
-    ...(stats.birthtimeNs > 0n && (isEmpty || stats.birthtimeNs !== stats.ctimeNs)
+    // Where there is no birth time, Node reports zero or the change time instead.
+    ...(stats.birthtimeNs > 0n && stats.birthtimeNs !== stats.ctimeNs
       ? { createdAtMs: Number(stats.birthtimeMs) }
       : {}),
-    isEmpty,
+    ...(stats.birthtimeNs > 0n && { reportedBirthMs: Number(stats.birthtimeMs) }),
+    isEmpty: stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n,
   };
 }
 

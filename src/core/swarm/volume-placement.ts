@@ -71,6 +71,8 @@ export const listDeclaredConstraints = (spec: ServiceSpec): readonly string[] =>
   listConstraints(toStartedSpec(spec) ?? spec);
 
 export interface VolumeUse {
+  /** The host name of the node from which the data has vanished. It counts if nothing else tells the node. */
+  readonly vanishedFrom?: string | undefined;
   readonly name: string;
   /** The services that mount the volume. One that is not deployed yet has no ID. */
   readonly users: readonly { readonly ID?: string; readonly Spec: ServiceSpec }[];
@@ -128,7 +130,8 @@ export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlaceme
   const unpinned = users.filter((_, index) => pins[index] === null).map(({ Spec }) => Spec);
   const global = unpinned.find(({ Mode }) => Mode?.Global ?? Mode?.GlobalJob);
   if (global) return ambiguous(name, 'global', `service ${global.Name} is global, so each node has its own`);
-  const [swarmNode] = known;
+  const swarmNode =
+    known[0] ?? swarm.nodes.find((node) => getHostname(node) === use.vanishedFrom && node.Status.State === 'ready');
   if (known.length > 1) return ambiguous(name, 'several-nodes', `tasks use it on ${formatNodes(known)}`);
   if (!swarmNode) {
     const service = unpinned[0];

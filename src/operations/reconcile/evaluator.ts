@@ -47,6 +47,7 @@ import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getTreeDir, withoutOmittedFiles } from '../stack-paths.ts';
 import { reviewRunningStack } from '../storage/track-storage.ts';
+import { recordLostOverlayFolder } from '../storage/vanished-data.ts';
 import { recordUnchangedContainers } from '../takeover/keep-containers.ts';
 import { TakeoverReviewer } from '../takeover/review-takeover.ts';
 import { checkAllStorage, findDataFault } from './data-checks.ts';
@@ -313,7 +314,9 @@ export class StackEvaluator {
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {
       if (error instanceof InvalidStack) return { kind: 'invalid', name, diagnostics: error.diagnostics };
-      return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), evaluated: null };
+      const fault = asFault(error, 'COMPOSE_FAILED');
+      await recordLostOverlayFolder(this.#deps, { name, stack, snapshot }, fault);
+      return { kind: 'refused', name, stack, fault, evaluated: null };
     }
     const images = selectStackImages(this.#deps, stack, resolved.desired, index, imageOptions);
     return { ...(await this.#compare(stack, snapshot, resolved, images, index)), name };

@@ -1,10 +1,11 @@
 // Describes data that has vanished: how much it matters, which archive holds it, and the command that restores it.
 import { basename, join, relative } from 'node:path';
 import { hasData } from '../../core/archive/lost-data.ts';
-import type { Manifest } from '../../core/archive/manifest.ts';
+import { type Manifest, readManifest } from '../../core/archive/manifest.ts';
 import { raceAbort } from '../../core/async/race.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
+import { readBackupSettings } from '../../core/plan/setting-changes.ts';
 import { classifyPlace, findNamedKind } from '../../core/protect/classify.ts';
 import { quoteWord } from '../../core/request/commands.ts';
 import { type BackupDataSource, formatSourceGlob, isIncludedInBackup } from '../../core/spec/backup-selection.ts';
@@ -13,9 +14,6 @@ import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
 import type { VanishedData, WatchedUse } from '../../core/storage/watched-data.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
-import { getBackupSettings } from '../archive/backup-settings.ts';
-import { readArchive } from '../archive/read-archive.ts';
-import { findDamage } from '../archive/verification-records.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { toTreeName } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -25,7 +23,13 @@ import { readCreationTime, type Sighting } from './identify-storage.ts';
 /** A store that does not answer must not hold up a heal. */
 const SEARCH_TIMEOUT_MS = 10_000;
 
+type DescribedStack = Pick<EvaluatedStack, 'name' | 'stack' | 'snapshot'> & {
+  readonly resolved: Pick<EvaluatedStack['resolved'], 'desired'>;
+};
+
 export interface Loss {
+  /** What the operator must do before a restore can run. */
+  readonly preparation?: string;
   readonly use: WatchedUse;
   readonly sighting: Sighting;
 }
@@ -33,7 +37,7 @@ export interface Loss {
 /** `settings` is the stack's newest declaration. A cache that no backup keeps is left out. */
 export async function describeVanished(
   deps: Dependencies,
-  evaluated: EvaluatedStack,
+  evaluated: DescribedStack,
   settings: LoadedStack,
   losses: readonly Loss[],
   hasOtherData: boolean,
@@ -44,7 +48,7 @@ export async function describeVanished(
   for (const loss of losses) {
     const source = toBackupSource(deps, evaluated, loss.use);
     const isCache = looksLikeCache(evaluated, loss.use, source);
-    const isExcluded = !isIncludedInBackup(getBackupSettings(settings), source);
+    const isExcluded = !isIncludedInBackup(readBackupSettings(settings), source);
     if (isExcluded && (isCache || findNamedKind(basename(source.name)) === 'cache')) continue;
     if (settings.onDataLeft === 'allow' && isAnonymous(loss.use.location)) continue;
     const archive = await raceAbort(findLastArchive(deps, name, source, loss.sighting, signal), signal).catch(
@@ -55,18 +59,22 @@ export async function describeVanished(
     const part = source.kind === 'volume' && isAmbiguous ? `volume:${source.name}` : formatSourceGlob(source);
     found.push({ ...loss, part, archive, isCache });
   }
-  const advise = (archive: string | null): string => {
+  const advise = (archive: string | null, preparation = ''): string => {
     if (archive === null) return 'no archive of it was found';
     const parts = found.filter((other) => other.archive === archive).map(({ part }) => part);
     // A whole restore would also take back the data that is still there, or that a newer archive has.
     const isPartial = hasOtherData || found.some((other) => (other.archive ?? archive) !== archive);
-    const only = isPartial ? ` --only ${quoteWord(parts.join(','))}` : '';
-    return `to restore its last archive, run \`windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"\``;
+    // A partial restore finds an anonymous volume only through its container, which a refused heal does not create.
+    const isNameable =
+      settings.onDataLeft !== 'refuse' ||
+      !found.some((other) => other.archive === archive && isAnonymous(other.use.location));
+    const only = isPartial && isNameable ? ` --only ${quoteWord(parts.join(','))}` : '';
+    return `to restore ${only ? 'it' : 'the whole stack'} from its last archive, ${preparation}run \`windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"\``;
   };
-  return found.map(({ use, sighting, archive, isCache }) => {
+  return found.map(({ use, sighting, archive, isCache, preparation }) => {
     const { service, target, location } = use;
     const fate = sighting.state === 'missing' ? 'has vanished' : 'has vanished, and a new one has taken its place';
-    const message = `${formatLocation(location)} with the data of ${service} (${target}) ${fate}; ${advise(archive)}`;
+    const message = `${formatLocation(location)} with the data of ${service} (${target}) ${fate}; ${advise(archive, preparation)}`;
     return {
       use,
       lostAtMs: readCreationTime(sighting.identity) ?? deps.clock.nowMs(),
@@ -90,7 +98,7 @@ export async function describeVanished(
 /** Returns the name by which backups know the data. */
 function toBackupSource(
   { settings: { stateDir } }: Dependencies,
-  { stack, resolved: { desired } }: EvaluatedStack,
+  { stack, resolved: { desired } }: DescribedStack,
   { service, target, location }: WatchedUse,
 ): BackupDataSource {
   if (isAnonymous(location)) return { kind: 'anonymous', name: `${service}:${target}` };
@@ -105,7 +113,7 @@ function toBackupSource(
 }
 
 function looksLikeCache(
-  { resolved }: EvaluatedStack,
+  { resolved }: DescribedStack,
   { service, target }: WatchedUse,
   source: BackupDataSource,
 ): boolean {
@@ -126,9 +134,15 @@ async function findLastArchive(
   for (const entry of await archives.store.list()) {
     signal.throwIfAborted();
     if (entry.kind !== 'archive' || entry.stack !== stack || entry.purpose !== 'backup') continue;
-    if (findDamage(state, entry.id) !== null) continue;
-    const archive = await readArchive(archives, entry.id).catch(ignoreCodes('ARCHIVE_UNTRUSTED', 'ARCHIVE_MISSING'));
-    if (!archive || !holdsSource(archive.manifest, source)) continue;
+    if (state.archive.damagedAtMs.get(entry.id) !== null) continue;
+    const archive = await archives.store
+      .manifest(entry.id, 'cached')
+      .then(({ bytes, signature }) => {
+        archives.check(bytes, signature);
+        return readManifest(bytes);
+      })
+      .catch(ignoreCodes('ARCHIVE_UNTRUSTED', 'ARCHIVE_MISSING'));
+    if (archive?.kind !== 'archive' || !holdsSource(archive.manifest, source)) continue;
     const createdAt = archive.manifest.dataCreatedAt?.[`${source.kind} ${source.name}`];
     if (createdAt === undefined || Date.parse(createdAt) !== readCreationTime(identity)) return entry.id;
   }

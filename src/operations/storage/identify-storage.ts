@@ -24,7 +24,7 @@ export interface Sighting {
   readonly identity: WatchedUse['identity'];
 }
 
-const MISSING: Sighting = { state: 'missing', identity: null };
+export const MISSING: Sighting = { state: 'missing', identity: null };
 
 /** An identity is a creation time, or an inode number where the file system records none. */
 export const readCreationTime = (identity: WatchedUse['identity']): number | null =>
@@ -76,7 +76,8 @@ async function identifyPath(
   const found = await ((await hostFiles.getSides())?.node ?? hostFiles).inspect(path);
   if (!found) return MISSING;
   if (found.kind === 'other') return { state: 'present', identity: null };
-  const identity = found.createdAtMs === undefined ? `inode ${found.inode}` : new Date(found.createdAtMs).toISOString();
+  const bornAtMs = found.createdAtMs ?? found.reportedBirthMs;
+  const identity = bornAtMs === undefined ? `inode ${found.inode}` : new Date(bornAtMs).toISOString();
   const isReplaced = found.kind === 'directory' && found.isEmpty && use.identity && identity !== use.identity;
   return { state: isReplaced ? 'replaced' : 'present', identity };
 }

@@ -1,5 +1,7 @@
 // Notices that a volume or folder of a deployed stack was deleted, and keeps the record of that until the data is restored
 // or the loss is acknowledged. It reads nothing from a node unless containers have changed or are about to.
+
+import { startsContainer } from '../../core/diff/stages.ts';
 import { Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
@@ -16,14 +18,13 @@ import {
 } from '../../core/storage/watched-data.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
-import { isRestoredHold } from '../reconcile/request-holds.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { describeVanished, type Loss } from './describe-vanished.ts';
-import { identifyStorage, readCreationTime } from './identify-storage.ts';
+import { identifyStorage, MISSING, readCreationTime } from './identify-storage.ts';
 import { isRestoring } from './review-deploy.ts';
-import { startsContainer } from '../../core/diff/stages.ts';
 
 interface ReviewOptions {
   /** Returns the stack's newest declaration, if the evaluated one may have outdated settings. */
@@ -64,7 +65,8 @@ export async function reviewWatchedData(
   if (record.uses.length + record.vanished.length + observed.length === 0) return undefined;
   // A heal looks only at what it repairs, so that a disk that hangs holds up no other service.
   const isUndisturbed = (use: WatchedUse): boolean =>
-    observed.some((other) => isSameUse(use, other)) && !diff.changes.some(({ service }) => service === use.service || diff.situation !== 'drift');
+    observed.some((other) => isSameUse(use, other)) &&
+    !diff.changes.some(({ service }) => service === use.service || diff.situation !== 'drift');
   const isAtRest = record.uses.length === observed.length && record.uses.every(isUndisturbed);
   if (before && !stage && isAtRest && record.vanished.length === 0) return undefined;
   if (!mayJudge(deps, evaluated, record)) return undefined;
@@ -80,11 +82,13 @@ export async function reviewWatchedData(
     const hasOtherData = uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated, losses);
     const added = await describeVanished(deps, evaluated, settings, losses, hasOtherData);
     const isRefusing = settings.onDataLeft === 'refuse' && evaluated.allowedLoss !== 'any';
+    // Within a deploy, the plan has already decided about the earlier losses.
+    const isAwaited = (use: WatchedUse): boolean => (stage !== undefined && !isLost(use)) || isRefusing;
     const older = vanished.filter(({ notice }) => !added.some((other) => other.notice.message === notice.message));
     vanished = [...older, ...added].map(({ use, notice, lostAtMs }) => ({
       use,
       lostAtMs,
-      notice: { ...notice, isUnplanned: notice.isUnplanned && (isRefusing || (stage !== undefined && !isLost(use))) },
+      notice: { ...notice, isUnplanned: notice.isUnplanned && isAwaited(use) },
     }));
   }
   // The storage that only an unfinished deploy has used may be deleted in order to try again.
@@ -94,6 +98,33 @@ export async function reviewWatchedData(
       retriesUnwatched: stage !== undefined,
     });
   return { before, after: { atMs: index.observed.atMs, uses, vanished } };
+}
+
+/**
+ * Records the loss of a folder in the overlay. The stack cannot even be resolved without that folder, so there is no
+ * evaluation to review.
+ */
+export async function recordLostOverlayFolder(
+  deps: Dependencies,
+  declared: Pick<EvaluatedStack, 'name' | 'stack' | 'snapshot'>,
+  { code, data }: Fault,
+): Promise<void> {
+  const { name, stack } = declared;
+  const applied = code === 'OVERLAY_UNAVAILABLE' && data['stack'] === name ? deps.store.applied(name) : null;
+  // With another `--overlay`, the folder may still be where it was.
+  if (!applied || applied.desired.overlay?.directory !== deps.hostFiles.overlay) return;
+  if (isHeld(deps, stack) || listUnfinishedRestores(deps).length > 0) return;
+  const before = deps.state.stack.watchedData.get(name);
+  const record = readWatchedData(deps, name);
+  const use = record.uses.find(({ location, identity }) => identity !== null && getHostPath(location) === data['path']);
+  if (!use) return;
+  const uses = record.uses.filter(({ location }) => !isSameStorage(location, use.location));
+  const loss = { use, sighting: MISSING, preparation: 'create the folder with a .keep file in it, and ' };
+  const added = await describeVanished(deps, { ...declared, resolved: applied }, stack, [loss], uses.length > 0);
+  storeWatchUpdate(deps, {
+    name,
+    watchUpdate: { before, after: { ...record, uses, vanished: [...record.vanished, ...added] } },
+  });
 }
 
 /** Whether a volume is left whose deletion would not be noticed, such as a network share. */
@@ -114,13 +145,17 @@ const listWatchableUses = ({ resolved: { desired }, index }: EvaluatedStack): re
     .map(({ isWritable: _isWritable, ...use }) => use);
 
 /** While a stack is stopped or held, the operator or a request may be moving its data. */
+function isHeld({ store, clock }: Dependencies, stack: LoadedStack): boolean {
+  const hold = selectActiveHold(stack, store.holds(stack.name), clock.nowMs());
+  return hold !== null && hold.because !== 'restored';
+}
+
 function mayJudge(deps: Dependencies, evaluated: EvaluatedStack, { atMs }: WatchedData): boolean {
-  const { name, stack, index, resolved } = evaluated;
+  const { stack, index, resolved } = evaluated;
   const nowMs = deps.clock.nowMs();
   const isOutdated = index.observed.atMs < atMs && atMs <= nowMs;
   if (isOutdated || resolved.desired.sandbox || index.observed.engineFault) return false;
-  const hold = selectActiveHold(stack, deps.store.holds(name), nowMs);
-  return (!hold || isRestoredHold(hold)) && !isRestoring(deps, evaluated);
+  return !isHeld(deps, stack) && !isRestoring(deps, evaluated);
 }
 
 async function findLosses(
@@ -152,10 +187,13 @@ async function dropReturned(
   const open: VanishedData[] = [];
   for (const entry of vanished) {
     const { use } = entry;
-    // A container that keeps running still has the empty folder.
-    const isRemounted = evaluated.diff.changes.some((change) => change.service === use.service && startsContainer(change));
+    // A container that was started on an empty folder keeps that one while it runs.
+    const isRemounted =
+      entry.notice.isUnplanned ||
+      evaluated.diff.changes.some((change) => change.service === use.service && startsContainer(change));
     // Unlike a creation time, an inode number is given out again.
-    const sighting = isRemounted && readCreationTime(use.identity) !== null ? await identifyStorage(deps, evaluated, use) : null;
+    const sighting =
+      isRemounted && readCreationTime(use.identity) !== null ? await identifyStorage(deps, evaluated, use) : null;
     if (sighting?.state !== 'present' || sighting.identity !== use.identity) open.push(entry);
   }
   return open;
@@ -205,7 +243,10 @@ export function listNewlyVanished(update: WatchUpdate | undefined): readonly Lef
 }
 
 /** Stores an evaluation's update, unless the record has changed since. Call this before anything creates storage. */
-export function storeWatchUpdate(deps: Dependencies, { name: stack, watchUpdate }: EvaluatedStack): void {
+export function storeWatchUpdate(
+  deps: Dependencies,
+  { name: stack, watchUpdate }: Pick<EvaluatedStack, 'name' | 'watchUpdate'>,
+): void {
   if (!watchUpdate) return;
   const { watchedData } = deps.state.stack;
   const { before, after } = watchUpdate;

@@ -123,7 +123,9 @@ const DELETE_VOLUME: Step = {
     const container = (await world.listContainers()).find((found) => getService(found) === service)!;
     const volume = findDataMount(container)!.Name;
     if (!volume) return note(`none, because Compose has passed a folder on to ${service}`);
-    const isArchived = [...(model.backup?.records.values() ?? [])].some(({ name, key }) => name === volume && key === getDataKey(owner));
+    const isArchived = [...(model.backup?.records.values() ?? [])].some(
+      ({ name, key }) => name === volume && key === getDataKey(owner),
+    );
     note(`${volume} of ${service}`);
     model.disturbances++;
     // A running controller could mount the volume again before it is deleted.

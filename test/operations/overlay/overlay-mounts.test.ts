@@ -315,3 +315,15 @@ describe('an overlay on the node', () => {
     expect(await sources()).toEqual([inOverlay('data')]);
   });
 });
+
+it('names a data folder that has vanished from the overlay', async () => {
+  write(inOverlay('data/orders'), '42');
+  push({ 'compose.yaml': compose('./data:/data') });
+  await converge();
+  rmSync(inOverlay('data'), { recursive: true });
+  expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
+  expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
+  expect(sim.deps.state.stack.watchedData.get('shop')?.vanished).toMatchObject([
+    { notice: { kind: 'vanished', location: { path: inOverlay('data') } } },
+  ]);
+});

@@ -6,8 +6,8 @@ import { Fault } from '../../../src/core/fault.ts';
 import { findArchivesInUse } from '../../../src/operations/archive/archives-in-use.ts';
 import { listDataNotices, unwatchVolume } from '../../../src/operations/storage/vanished-data.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
-import { SimArchives } from '../../sim/sim-archives.ts';
 import { never } from '../../sim/restore-world.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
 import { CONFIGURED, declareShop, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
 import { deployShop as deployArchivedShop, planned, run as runRestore, STACK } from '../restore/restore-fixture.ts';
@@ -152,9 +152,15 @@ it('finds a volume gone from a Swarm worker', async () => {
   onTestFinished(() => world.dispose());
   const { sim } = world;
   world.fill('w1', 'shop_db', 'orders');
-  await world.deploy(declareShop({ db: '{ placement: { constraints: [node.hostname == w1] } }' }, REFUSE));
+  await world.deploy(declareShop({ db: '{ placement: { constraints: [node.role == worker] } }' }, REFUSE));
+  const archive = await world.backUp();
   for (const { ID } of world.swarm.observe().services) await sim.run(sim.deps.swarm.removeService(ID, never));
   world.node(CONFIGURED.w1).world.engine.removeVolume('shop_db');
   expect((await windlass(sim, ['apply', '--yes'])).code).toBe(1);
-  expect(listDataNotices(sim.deps, 'shop')).toMatchObject([{ location: { name: 'shop_db', swarmNode: 'w1' } }]);
+  expect(listDataNotices(sim.deps, 'shop')).toMatchObject([
+    { location: { name: 'shop_db', swarmNode: 'w1' }, archive },
+  ]);
+  await world.execute({ kind: 'Restore', stack: 'shop', archive });
+  expect(world.listVolumes('w1')['shop_db']).toBe('orders');
+  expect(listDataNotices(sim.deps, 'shop')).toEqual([]);
 });

@@ -1,6 +1,7 @@
 // The deploy step that writes the revision's files to the stack's project folder.
 
 import { join } from 'node:path';
+import { findEditedMounts } from '../../../core/diff/mounts.ts';
 import { parseLine, recordIntent } from '../../../core/state/file-record.ts';
 import type { Step } from '../../../engine/step.ts';
 import { addGenerationCopies } from '../../../state/data-generations.ts';
@@ -19,7 +20,6 @@ import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
-import { findEditedMounts } from '../../../core/diff/mounts.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
   return {
@@ -37,7 +37,8 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       if ((await listMissingStandIns(deps, evaluated.resolved.desired)).length > 0) return { satisfied: false };
       // A container that is missing has no change of its own for its edited files.
       const edited = evaluated.diff.changes.some(
-        ({ cause, repair, service }) => cause === 'file-edited' || (repair === 'create' && mountsEditedFiles(evaluated, service)),
+        ({ cause, repair, service }) =>
+          cause === 'file-edited' || (repair === 'create' && mountsEditedFiles(evaluated, service)),
       );
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);
@@ -66,7 +67,9 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
 }
 
 const mountsEditedFiles = ({ resolved, editedFiles = [] }: EvaluatedStack, name: string): boolean =>
-  resolved.desired.services.some((service) => service.name === name && findEditedMounts(service, editedFiles).length > 0);
+  resolved.desired.services.some(
+    (service) => service.name === name && findEditedMounts(service, editedFiles).length > 0,
+  );
 
 /**
  * Records which of the revision's files already exist although Windlass did not write them. If a service's file is

@@ -1,6 +1,8 @@
 // Locates the named volumes and host folders of a Swarm stack. It only inspects them: mounting one would create it.
 import { Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
+import { formatStackId } from '../../../core/state/stack-id.ts';
+import { isVolume } from '../../../core/storage/record.ts';
 import { NAMESPACE_LABEL, type ObservedSwarm } from '../../../core/swarm/objects.ts';
 import {
   describeData,
@@ -46,13 +48,18 @@ export async function locateVolumes(
   const names = new Set([...listMounted(deployed), ...listMounted(declared)]);
   const engines = await listClusterEngines(ctx, swarm, signal);
   const volumes = new Map<string, VolumeLocation | Fault>();
+  const watched = ctx.deps.state.stack.watchedData.get(formatStackId(desired.project, ctx.node.name));
+  const vanished = watched?.vanished.map(({ use }) => use.location) ?? [];
   for (const name of names) {
     const selectUsers = (services: VolumeUse['users']) =>
       services.filter(({ Spec }) => mountsVolume(Spec.TaskTemplate, name));
     const users = selectUsers(listMounted(deployed).includes(name) ? deployed : declared);
-    let placed = placeVolume(swarm, { name, users, copies: new Map() });
+    const vanishedFrom = vanished.find(
+      (location) => (isVolume(location) ? location.name : location.path) === name,
+    )?.swarmNode;
+    let placed = placeVolume(swarm, { name, users, vanishedFrom, copies: new Map() });
     if (!isHostPath(name) && (placed instanceof Fault || !placed.isPinned))
-      placed = placeVolume(swarm, { name, users, ...(await inspectCopies(engines, name, signal)) });
+      placed = placeVolume(swarm, { name, users, vanishedFrom, ...(await inspectCopies(engines, name, signal)) });
     if (placed instanceof Fault) volumes.set(name, placed);
     else {
       const { ID } = placed.swarmNode;
