@@ -230,7 +230,10 @@ export function refuseEmptyStart({ name, diff, resolved, watchUpdate }: Evaluate
     .filter(({ use, notice }) => notice.isUnplanned && listDataUsers(resolved.desired, use).some(isChanged))
     .map(({ notice }) => notice.message);
   if (messages.length === 0) return null;
-  return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${messages.join('; ')}`, {
+  // One command often restores several volumes, and is given only after the last of them.
+  const clauses = messages.flatMap((message) => message.split('; '));
+  const losses = clauses.filter((clause, position) => clauses.lastIndexOf(clause) === position);
+  return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${losses.join('; ')}`, {
     data: { stack: name, cure: `bring the data back, or run \`${formatAcknowledge(name)}\` to start without it` },
   });
 }
