@@ -35,6 +35,8 @@ interface NodeFindings {
   /** The stacks that the operator allows to lose settings of their running containers. */
   readonly acceptsLoss: readonly string[];
   readonly upgrades: readonly string[];
+  /** The evaluation plans a restore, which is how vanished data comes back. */
+  readonly plansRestore: boolean;
 }
 
 /** Runs the storage check on the stacks that have changes, and adds what it finds to their diffs as warnings. */
@@ -93,7 +95,7 @@ export async function findDataFault(
   deps: Dependencies,
   fleet: FleetAccess,
   stack: EvaluatedStack,
-  { leaving, renames, conflicts, storageFaults, startsEmpty, acceptsLoss, upgrades }: NodeFindings,
+  { leaving, renames, conflicts, storageFaults, startsEmpty, acceptsLoss, upgrades, plansRestore }: NodeFindings,
 ): Promise<Fault | null> {
   const { name, diff, attempt, applied, resolved } = stack;
   const needsData = !startsEmpty.includes(name);
@@ -113,7 +115,7 @@ export async function findDataFault(
     changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
     otherName: () => needsData && checkOtherName(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
-    vanishedData: () => refuseEmptyStart(stack),
+    vanishedData: () => !plansRestore && refuseEmptyStart(stack),
     majorVersion: () =>
       !upgrades.includes(name) && findUpgradeHold(deps, stack).catch((error) => asFault(error, 'ENGINE_REFUSED')),
     storage: () => storageFaults.get(name),

@@ -148,6 +148,7 @@ export class StackEvaluator {
       conflicts,
       storageFaults,
       startsEmpty,
+      plansRestore: 'archived' in imageOptions,
       upgrades: fleetOutgoing.upgrades ?? [],
       acceptsLoss: fleetOutgoing.acceptsLoss ?? [],
     };

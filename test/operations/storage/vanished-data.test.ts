@@ -10,7 +10,7 @@ import { never } from '../../sim/restore-world.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { CONFIGURED, declareShop, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
-import { deployShop as deployArchivedShop, planned, run as runRestore, STACK } from '../restore/restore-fixture.ts';
+import { deployPrograms, execute, planWork, readData, STACK } from '../restore/partial-fixture.ts';
 
 const REFUSE = 'onDataLeft: refuse';
 const declare = (mounts: string, settings = '') => ({
@@ -134,16 +134,19 @@ it('keeps the last archive, and restores only what is gone', async () => {
   expect(findArchivesInUse(shop.sim.deps).size).toBe(0);
 });
 
-it('ends with the restore', async () => {
-  const { world, archive } = await deployArchivedShop({}, `${STACK}${REFUSE}\n`);
+it.each([
+  ['a whole restore', {}, 'old rows'],
+  ['a partial restore', { only: ['uploads'] }, 'new rows'],
+])('ends with %s, which is not refused', async (_name, fields, rows) => {
+  const { world, archive } = await deployPrograms({ 'stack.yaml': `${STACK}${REFUSE}\n` });
   const { sim } = world;
-  for (const id of [...sim.world.engine.containers.keys()]) sim.world.remove(id);
-  sim.world.engine.removeVolume('shop_data');
+  for (const { id } of sim.world.containersOf('shop')) sim.world.remove(id);
+  await world.payloads().removeVolume('shop_uploads', never);
   await windlass(sim, ['apply', '--yes']);
   expect(listDataNotices(sim.deps, 'shop')).toMatchObject([{ archive, isUnplanned: true }]);
-  await runRestore(world, await planned(world, { archive }));
+  await execute(world, await planWork(world, { archive, ...fields }));
   await windlass(sim, ['apply', '--yes']);
-  expect(world.readMount('shop-web-1', '/data')).toBe('old data');
+  expect(readData(world)).toMatchObject({ uploads: 'old uploads', rows });
   expect(listDataNotices(sim.deps, 'shop')).toEqual([]);
 });
 
