@@ -8,6 +8,8 @@ import { placeFile, placeFolder } from '../../src/adapters/files/saved-files.ts'
 import { cloneCheckout } from '../../src/bootstrap/new-host/clone-checkout.ts';
 import { describeOpenFolders, prepareFolders } from '../../src/bootstrap/new-host/created-folders.ts';
 import { planCheckout } from '../../src/bootstrap/new-host/plan-checkout.ts';
+import { claimStateDir } from '../../src/bootstrap/new-host/state-claim.ts';
+import { getUnfinishedDir } from '../../src/bootstrap/new-host/unfinished.ts';
 
 const USER = 65_534;
 let dir: string;
@@ -56,6 +58,16 @@ describe.runIf(process.getuid?.() === 0)('a bootstrap as root', () => {
     fs.chownSync(pathOf('system'), USER, USER);
     await place('link/third');
     expect(fs.readdirSync(pathOf('system'))).toEqual(['first', 'third']);
+  });
+
+  it("claims no state directory through a user's link", async () => {
+    fs.mkdirSync(pathOf('system/scratch/kept'), { recursive: true });
+    fs.symlinkSync('system', getUnfinishedDir(dir));
+    fs.lchownSync(getUnfinishedDir(dir), USER, USER);
+    await expect(claimStateDir(dir, [])).rejects.toMatchObject({ code: 'FILES_FAILED' });
+    expect(fs.readdirSync(pathOf('system/scratch'))).toEqual(['kept']);
+    (await claimStateDir(pathOf('new/state'), [])).release(true);
+    expect(fs.statSync(pathOf('new/state')).mode & 0o777).toBe(0o700);
   });
 
   it('stays in a folder that is replaced with a link', async () => {

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { tryLock } from '../../adapters/archive/store-lock.ts';
 import { fsyncDirectory } from '../../adapters/files/fsync-directory.ts';
+import { withHostFolder } from '../../adapters/files/host-folders.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { UsageError } from '../../core/usage-error.ts';
@@ -38,9 +39,17 @@ export async function claimStateDir(stateDir: string, ownFiles: readonly string[
   );
   if (foreign.length > 0) throw createNotEmptyError(stateDir, foreign);
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    const { uid } = await withHostFolder(
+      folder,
+      async () => {},
+      ({ handle }) => handle.stat(),
+    );
+    // Root must not resume from what another user has prepared.
+    if (isResumed && process.getuid?.() === 0 && uid !== 0)
+      throw new Fault('FILES_FAILED', `${folder} belongs to user ${uid}; run the bootstrap as that user`);
     fsyncDirectory(stateDir);
   } catch (cause) {
+    if (cause instanceof Fault) throw cause;
     throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
   }
   const lock = await tryLock(join(folder, 'lock'));
