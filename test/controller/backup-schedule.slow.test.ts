@@ -204,6 +204,27 @@ describe('a scheduled backup that fails', () => {
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['running']);
   });
 
+  it('leaves a turn to the other stacks', async () => {
+    const files = ['blog', 'shop', 'wiki'].flatMap((name) => [
+      [`stacks/${name}/compose.yaml`, compose],
+      [`stacks/${name}/stack.yaml`, stack(HOURLY)],
+    ]);
+    const { sim, archives, archiveHours } = await setUp(Object.fromEntries(files));
+    archives.volumes.set('wiki_data', { file: 'of wiki' });
+    for (const name of ['blog_data', 'shop_data']) archives.broken.set(name, new Fault('PAYLOAD_FAILED', 'no'));
+    archives.during = (name) => (archives.broken.has(name) ? sim.clock.sleep(5 * MINUTE) : undefined);
+    await sim.clock.advance(70 * MINUTE);
+    expect(await archiveHours('wiki')).toEqual([1]);
+  });
+
+  it('on a full store stops the service once for each scheduled time', async () => {
+    const { sim, archives, backups } = await setUp();
+    sim.deps.archives!.store.freeBytes = async () => null;
+    archives.broken.set('shop_data', new Fault('ARCHIVE_NO_SPACE', 'full'));
+    await sim.clock.advance(130 * MINUTE);
+    expect(backups().map(({ outcome }) => outcome)).toEqual(['failed', 'failed']);
+  });
+
   it('does not keep the stack from being deployed', async () => {
     const { sim, archives } = await setUp();
     archives.volumes.delete('shop_data');

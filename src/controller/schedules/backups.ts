@@ -78,7 +78,10 @@ export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) =
       for (const stack of new Set([...listInDeployOrder(fleet, node), ...others.filter(owns)]))
         if (await isBackupDue(ctx, snapshot, stack)) due.push(toRun(stack));
         else if (wantsFirstBackup(scope, stack)) due.push(toFirstRun(stack));
-      return due.sort((a, b) => findScheduledMs(deps, a.stack!) - findScheduledMs(deps, b.stack!));
+      // A retry is overdue only since its backoff has ended, or two stacks that fail slowly would take every turn.
+      const findDueMs = ({ stack = '' }: DueRun): number =>
+        Math.max(findScheduledMs(deps, stack), deps.state.stack.backupFailures.get(stack)?.nextMs ?? 0);
+      return due.sort((a, b) => findDueMs(a) - findDueMs(b));
     },
   };
 }
