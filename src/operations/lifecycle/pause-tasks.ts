@@ -22,25 +22,36 @@ export async function planTaskPause(
   for (const container of await listRunningContainers(ctx, project, true, signal)) {
     if (!services.includes(container.service)) continue;
     const task = requireReachable(container, 'pause');
-    if ((await readState(task, signal)) === 'running') planned.push(task);
+    if ((await readState(task, signal)) !== 'paused') planned.push(task);
   }
   return planned;
 }
 
-/** It is idempotent, and skips the tasks that Swarm has given up since. */
+/** It is idempotent. Returns an error if Swarm has given up one of the tasks since. */
 export async function unpauseTasks(
   ctx: OperationContext,
   project: string,
   ids: readonly string[],
   signal: AbortSignal,
-): Promise<void> {
-  if (ids.length === 0) return;
-  const containers = (await listRunningContainers(ctx, project, true, signal)).filter(({ id }) => ids.includes(id));
-  await awaitAll(
-    containers.map(async (container) => {
-      const task = requireReachable(container, 'unpause');
-      if ((await readState(task, signal)) === 'paused') await task.engine.unpause(task.id, signal);
-    }),
+): Promise<Fault | null> {
+  const pending = new Set(ids);
+  // Swarm reports a paused task as running, so nobody would notice one that a single listing has missed.
+  for (let listing = 0; listing < 2 && pending.size > 0; listing++) {
+    const containers = (await listRunningContainers(ctx, project, true, signal)).filter(({ id }) => pending.has(id));
+    await awaitAll(
+      containers.map(async (container) => {
+        const task = requireReachable(container, 'unpause');
+        const state = await readState(task, signal);
+        if (state === 'paused') await task.engine.unpause(task.id, signal);
+        if (state === 'paused' || state === 'running') pending.delete(task.id);
+      }),
+    );
+  }
+  const [lost] = pending;
+  if (lost === undefined) return null;
+  return new Fault(
+    'SERVICE_UNHEALTHY',
+    `the paused container ${lost.slice(0, 12)} no longer runs, and its successor may not see the data under its host name`,
   );
 }
 

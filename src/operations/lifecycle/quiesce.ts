@@ -154,9 +154,9 @@ async function restartOnSwarm(
   options: RestartOptions,
 ): Promise<Fault | null> {
   const paused = quiesced.filter(({ how }) => how === 'pause').map(({ id }) => id);
-  const [, fault] = await awaitAll([
+  const [lost, fault] = await awaitAll([
     unpauseTasks(ctx, getProjectName(stack), paused, options.signal),
     restartServices(ctx, stack, quiesced, options),
   ]);
-  return fault;
+  return lost ?? fault;
 }

@@ -123,6 +123,8 @@ describe('a backup', () => {
     if (crashes) {
       await expect(world.backUp()).rejects.toThrow();
       expect(worker.container(id).state).toBe('paused');
+      const observed = await world.swarm.observe();
+      vi.spyOn(world.swarm, 'observe').mockResolvedValueOnce({ ...observed, tasks: [] });
       world.restart();
       await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
     } else await world.backUp();
