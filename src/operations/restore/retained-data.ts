@@ -115,13 +115,18 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
     if (mayBeInUse(ctx, retained)) return;
     const holder = retained.node === undefined ? null : ctx.forNode(retained.node);
     const candidates = holder ? (await holder.deps.engine.observe({ inspect: 'known' })).containers : containers;
-    const users = candidates.filter((container) =>
-      container.mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name)),
-    );
+    const mountsData = ({ mounts }: ObservedContainer): boolean =>
+      mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name));
+    const users = candidates.filter(mountsData);
     // Finished job containers are kept only for their logs, so they do not count as users.
     const isUser = (user: ObservedContainer): boolean =>
       holder ? !isTaskContainer(user) || !hasEnded(user) : !user.oneOff || user.state === 'running';
     if (users.some(isUser)) return;
+    // The engine refuses to remove a mounted volume. Nothing protects a mounted folder, so a second listing must agree.
+    if (retained.kind !== 'volume') {
+      const again = await (holder ?? ctx).deps.engine.observe({ inspect: 'known' });
+      if (again.containers.filter(mountsData).some(isUser)) return;
+    }
     if (!holder) for (const user of users) await runtime.remove(user.id, signal);
     if (retained.kind !== 'volume') await removeDataFolder((holder ?? ctx).deps, retained.name, signal);
     else if (holder) await removeNodeVolume(holder, retained.name, signal);

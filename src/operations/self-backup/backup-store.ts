@@ -23,6 +23,8 @@ export class BackupStore {
   readonly #controller: string;
   /** The authentic entries of the last listing. An ID is the digest of its manifest, so they cannot change. */
   #known = new Map<string, BackupEntry>();
+  /** The entries of earlier listings that are now away or read wrong. They may return, so they expire in their turn. */
+  #missed: readonly BackupEntry[] = [];
   /** The entries of the last listing that nobody can use. A damaged one would block the garbage collection. */
   #unusable: readonly string[] = [];
   #lastCheck: { readonly mark: string; readonly entries: readonly BackupEntry[] } | null = null;
@@ -48,6 +50,7 @@ export class BackupStore {
         const entry = this.#known.get(listed.id) ?? (await this.#readEntry(listed.id));
         if (entry) known.set(entry.id, entry);
       }
+    this.#missed = [...this.#missed, ...this.#known.values()].filter(({ id }) => !known.has(id));
     [this.#known, this.#unusable] = [known, unusable];
     return [...known.values()].sort((a, b) => compareRanks(b, a));
   }
@@ -119,8 +122,14 @@ export class BackupStore {
     }
     // One read may have been wrong, and one listing incomplete, so a second listing must agree with each removal.
     const suspects = this.#unusable;
-    const kept = [...entries, ...(await this.list())].filter(({ id }) => !expired.includes(id));
-    for (const id of [...expired, ...suspects.filter((id) => this.#unusable.includes(id))]) await store.remove(id);
+    const listed = await this.list();
+    const oldest = entries.findLast(({ id }) => !expired.includes(id));
+    this.#missed = this.#missed.filter((entry) => oldest && compareRanks(entry, oldest) >= 0);
+    const kept = [...listed, ...this.#missed].filter(({ id }) => !expired.includes(id));
+    const damaged = this.#unusable.filter((id) => suspects.includes(id) && !kept.some((entry) => entry.id === id));
+    for (const id of [...expired, ...damaged]) await store.remove(id);
+    // The store collects nothing while it has a manifest that it cannot read.
+    if (damaged.length < this.#unusable.length) return;
     await store.collect(kept.flatMap(({ id, blob }) => (blob ? [id, blob.digest] : id)));
   }
 }

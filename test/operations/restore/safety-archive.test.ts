@@ -118,6 +118,11 @@ describe('the safety archive of a restore', () => {
     await world.sim.clock.advance(RESTORE_GRACE_MS + SAFETY_RETRY_MS);
     expect(await removeExpiredData(world.ctx, never)).toEqual([]);
     putBlob.mockRestore();
+    const first = getSafetyId(world);
+    vi.spyOn(world.archives, 'verify').mockResolvedValueOnce({ wrong: [{}] } as never);
+    expect(await complete(world)).toHaveLength(1);
+    expect(await listSafetyIds(world)).toContain(first);
+    await world.sim.clock.advance(SAFETY_RETRY_MS);
     expect(await complete(world)).toEqual([]);
     expect(await removeExpiredData(world.ctx, never)).toEqual(['shop_data_before_g1']);
     expect(await readVolumes(world)).toEqual({ data: 'late shop_data' });

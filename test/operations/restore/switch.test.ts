@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
@@ -59,7 +59,16 @@ describe.each(['rename', 'copy', 'refused'] as const)('a switch on a host whose 
     expect(existsSync(join(world.sim.dir, 'stacks/shop/tree/.generation-1'))).toBe(false);
     expect(await removeExpiredData(world.ctx, never)).toEqual([]);
     await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
-    expect([...(await removeExpiredData(world.ctx, never))].sort()).toEqual([retained, 'shop_data_before_g1']);
+    const { engine } = world.sim.deps;
+    const observed = await engine.observe({ inspect: 'known' });
+    const user = observed.containers.find(({ mounts }) => mounts.length > 0)!;
+    const reader = { ...user, mounts: [{ ...user.mounts[0]!, source: retained }] };
+    // The first listing misses a container that mounts the folder.
+    vi.spyOn(engine, 'observe')
+      .mockResolvedValueOnce(observed)
+      .mockResolvedValueOnce({ ...observed, containers: [reader] });
+    expect(await removeExpiredData(world.ctx, never)).toEqual(['shop_data_before_g1']);
+    expect(await removeExpiredData(world.ctx, never)).toEqual([retained]);
     expect([volumes(world), existsSync(retained), readDeclared(world)]).toEqual([['shop_data'], false, NEW]);
   });
 

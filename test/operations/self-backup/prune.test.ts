@@ -34,4 +34,17 @@ it('prunes only behind a backup that reads back, and spares those that were away
   await whileDisturbed(`manifests/${away!.id}.json`, null, () => backups.prune(signal));
   expect(await store.list()).toHaveLength(11);
   for (const entry of [misread, away]) expect((await store.verify(entry!.id)).wrong).toEqual([]);
+
+  for (const content of ['{}', null]) {
+    const [last] = await backups.list();
+    for (let step = 1; step <= 8; step++)
+      await backups.put({ generation: 0, madeAtMs: last!.madeAtMs + step }, Buffer.from(`${content} ${step}`), signal);
+    const [, disturbed] = await backups.list();
+    await whileDisturbed(`manifests/${disturbed!.id}.json`, content, async () => {
+      await backups.list();
+      await backups.prune(signal);
+    });
+    expect(await store.list()).toHaveLength(11);
+    expect(await backups.isIntact(disturbed!.id, signal)).toBe(true);
+  }
 });

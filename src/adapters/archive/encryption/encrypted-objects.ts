@@ -1,8 +1,9 @@
 // Encrypts the content and names of a remote store's blobs, manifests and signatures. Nothing is written in plaintext
 // except markers, the small objects with which writers and garbage collection announce themselves. Objects that were
 // stored before encryption was turned on remain readable and can be removed.
+import { createHash } from 'node:crypto';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreFault } from '../../../core/fault.ts';
 import type { StoreEncryption } from '../../../ports/archive-backend.ts';
 import type { ListingFreshness } from '../../../ports/file-cache.ts';
 import {
@@ -143,13 +144,25 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     return [...new Map([...(await this.#listPlain(folder)), ...encrypted].map((info) => [info.key, info])).values()];
   }
 
-  /** Removes the plaintext copies of encrypted blobs once no plaintext archive is left. */
+  /** Removes the plaintext copies of encrypted blobs that read back, once no plaintext archive is left. */
   async removeSuperseded(mayDelete: () => boolean): Promise<void> {
     const plainBlobs = await this.#listPlain(PLAIN_BLOBS);
     if (plainBlobs.length === 0 || (await this.#countPlainArchives()) > 0) return;
     const sizes = new Map((await this.#listEncrypted(PLAIN_BLOBS)).map(({ key, sizeBytes }) => [key, sizeBytes]));
     for (const { key, sizeBytes } of plainBlobs)
-      if (sizes.get(key) === sizeBytes && mayDelete()) await this.#objects.remove(key);
+      if (sizes.get(key) === sizeBytes && mayDelete() && (await this.#readsBack(key).catch(ignoreFault)) && mayDelete())
+        await this.#objects.remove(key);
+  }
+
+  /** Whether the encrypted copy of a blob has the digest that its key ends with. */
+  async #readsBack(key: string): Promise<boolean> {
+    const encryptedKey = await this.#locate(key);
+    const stream = encryptedKey === null ? null : await this.#objects.stream(encryptedKey, 0, undefined);
+    if (encryptedKey === null || stream === null) return false;
+    const hash = createHash('sha256');
+    for await (const chunk of this.#decryptStream(encryptedKey, stream, { fromByte: 0, endByte: undefined }, undefined))
+      hash.update(chunk);
+    return key.endsWith(hash.digest('hex'));
   }
 
   abortStaleUploads(olderThanMs: number): Promise<void> {

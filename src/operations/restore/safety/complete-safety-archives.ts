@@ -107,6 +107,9 @@ async function completeSafetyArchive(journal: RestoreJournal, signal: AbortSigna
     first.payloads.some((old) => isSamePayload(old, identity));
   const previous = await locatePreviousData(journal, isArchived, signal);
   const archive = await writeArchive(journal, first, previous, signal);
+  // The first archive and the previous data are removed on the strength of this archive.
+  if ((await getMainStore(archives).verify(archive ?? firstId, signal)).wrong.length > 0)
+    throw new Fault('ARCHIVE_DAMAGED', `archive ${archive ?? firstId} does not read back as it was written`);
 
   const omitted = [...previous.inUse, ...previous.gone];
   const remark =

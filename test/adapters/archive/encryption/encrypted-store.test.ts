@@ -1,6 +1,6 @@
 // Tests what an encrypted store reveals, and how it handles wrong keys, changed recipients and plaintext archives.
 import { randomBytes } from 'node:crypto';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import {
   computeStoreKeyId,
   deriveNameKey,
@@ -181,7 +181,8 @@ describe('changing recipients', () => {
 it('keeps plaintext archives usable, depends on none of their blobs, and collects those with the last one', async () => {
   const old = await putArchive(openStore(openObjects()), 1);
   const plainBlobs = listKeys('blobs/');
-  const encryption = encryptObjects(openObjects(), host);
+  const objects = openObjects();
+  const encryption = encryptObjects(objects, host);
   const store = openStore(encryption);
   expect((await store.verify(old)).wrong).toEqual([]);
   const id = await putArchive(store, 2);
@@ -189,6 +190,11 @@ it('keeps plaintext archives usable, depends on none of their blobs, and collect
   expect([await listKinds(store), listKeys('blobs/')]).toEqual([[id, old], plainBlobs]);
   expect(await checkEncryption({ encryption, recipients: [] })).toMatchObject([{ ok: true, warning: true }]);
   expect(await store.remove(old)).toBe(true);
+  vi.spyOn(objects, 'stream')
+    .mockResolvedValueOnce(chunksOf('wrong'.repeat(99)))
+    .mockResolvedValueOnce(null);
+  await store.collect();
+  expect(listKeys('blobs/')).toHaveLength(2);
   await store.collect();
   expect(listKeys().filter((key) => !key.startsWith('age-v1/'))).toEqual([NOTICE_KEY, NOTICE_SIGNATURE_KEY]);
   expect((await store.verify(id)).wrong).toEqual([]);
