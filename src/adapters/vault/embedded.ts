@@ -158,7 +158,7 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
       for (const scope of scopes) checkScope(scope);
       for (const scope of scopes) {
         const row = findRow(key, scope);
-        // Include the timestamp, because row IDs restart at 1 in a recreated vault.
+        // Include the timestamp, because row IDs restart at 1 in a recreated vault. `wasInVault` reads the scope.
         if (row !== null) return `${scope}#${row.id}@${row.updatedAtMs}`;
       }
       return null;

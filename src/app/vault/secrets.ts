@@ -1,6 +1,7 @@
 // Lists, reads, sets and removes single secrets. Only `revealSecret` returns a value.
 
 import type { OperationContext } from '../../operations/context.ts';
+import { forgetSecret } from '../../operations/resolve/secrets.ts';
 import type { Scope } from '../../ports/vault.ts';
 import { notifyController } from '../system/controller-link.ts';
 import {
@@ -72,6 +73,7 @@ export async function setSecret(ctx: OperationContext, { key, scope, value }: Se
 /** Throws VAULT_SECRET_MISSING. */
 export async function removeSecret(ctx: OperationContext, name: SecretName): Promise<RemoveSecretResult> {
   if (!(await requireVault(ctx).remove(name.key, name.scope))) throw createMissingFault(name);
+  forgetSecret(ctx.deps, name.key, name.scope);
   emitAuditEvent(ctx, name.scope, 'SecretRemoved', `${describeSecret(name)} was removed manually`);
   return { ...name, removed: true };
 }

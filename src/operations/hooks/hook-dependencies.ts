@@ -25,7 +25,7 @@ import { loadPinnedModel } from '../images/pin-model.ts';
 import { getNodeFacts } from '../nodes/node-facts.ts';
 import { listNodesInUse } from '../nodes/nodes-in-use.ts';
 import type { Resolved } from '../resolve/resolved.ts';
-import { openSecrets } from '../resolve/secrets.ts';
+import { openSecrets, wasInVault } from '../resolve/secrets.ts';
 import { readDrain } from '../runtime/compose/stop-service.ts';
 import { getStacksDir, getTreeDir } from '../stack-paths.ts';
 import { prepareJobProject } from './job-project.ts';
@@ -150,7 +150,11 @@ export function createHookDeps(
           const wanted = new Set(Object.values(values).flatMap((value) => findTokens(value)));
           if (wanted.size === 0) return values;
           const needed = secrets.filter(({ ref }) => wanted.has(ref));
-          const secretValues = (await openSecrets(deps, snapshot.listing, needed, { mint: true })).values;
+          // A secret that the vault has lost must not be generated again.
+          const mintable = needed.map((secret) =>
+            wasInVault(deps, stack.name, secret) ? { ...secret, policy: null } : secret,
+          );
+          const secretValues = (await openSecrets(deps, snapshot.listing, mintable, { mint: true })).values;
           const getSecret = (ref: string): string => {
             const value = secretValues.get(ref);
             if (value === undefined) throw new Fault('VAULT_SECRET_MISSING', `cannot read secret ${ref}`);

@@ -11,6 +11,7 @@ import { getHostPath, isSameLocation } from '../../core/storage/location.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { wasInVault } from '../resolve/secrets.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import { formatFiles, holdsData, inspectLocation, MAX_FILES_SHOWN } from '../storage/inspect-location.ts';
 
@@ -34,15 +35,17 @@ export async function checkStrandedData(deps: Dependencies, evaluated: Evaluated
 }
 
 /**
- * Refuses a first deploy that would generate new secrets for existing containers or volumes. A database keeps the
+ * Refuses a deploy that would generate new secrets for existing containers or volumes. A database keeps the
  * password that it was created with, and its container may hold the last copy of it.
  */
 function checkLostSecrets(
   { state }: Dependencies,
   { name, applied, attempt, resolved, index }: EvaluatedStack,
 ): Fault | null {
-  const { desired, unminted } = resolved;
-  if (applied || attempt || unminted.length === 0) return null;
+  const { desired } = resolved;
+  // A deployed stack may get further secrets, but none that it already had.
+  const unminted = resolved.unminted.filter((secret) => (applied ? wasInVault({ state }, name, secret) : !attempt));
+  if (unminted.length === 0) return null;
   const [existing] = [
     ...listWorkloads(index, desired.project).map(({ kind, name }) => `${kind} ${name}`),
     ...desired.volumes

@@ -91,6 +91,28 @@ export async function fingerprintSecrets(
   return marks;
 }
 
+/**
+ * Whether the built-in vault had the secret when the stack was last resolved. If it is absent now, then `vault.db` is
+ * away or was replaced. An external vault is not judged, because its own tools may delete a secret on purpose.
+ */
+export function wasInVault({ state }: Pick<Dependencies, 'state'>, stack: string, { ref, scopes }: SecretRef): boolean {
+  const mark = state.stack.resolveMetadata.get(stack)?.marks[ref];
+  return scopes.some((scope) => mark?.startsWith(`${scope}#`));
+}
+
+/** Allows a new value for a secret that the operator has removed. */
+export function forgetSecret({ state }: Pick<Dependencies, 'state'>, key: string, scope: string): void {
+  for (const [stack, metadata] of state.stack.resolveMetadata.entries()) {
+    const removed = metadata.secrets.filter(
+      (secret) => secret.key === key && metadata.marks[secret.ref]?.startsWith(`${scope}#`),
+    );
+    if (removed.length === 0) continue;
+    // Null would match the absent secret, and make the stored result look current.
+    const marks = { ...metadata.marks, ...Object.fromEntries(removed.map(({ ref }) => [ref, ''])) };
+    state.stack.resolveMetadata.put(stack, { ...metadata, marks });
+  }
+}
+
 function requireVault(deps: SecretBackends): NonNullable<Dependencies['vault']> {
   if (!deps.vault) throw new Fault('VAULT_UNREACHABLE', 'no vault is configured');
   return deps.vault;

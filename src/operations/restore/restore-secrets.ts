@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { selectVaultValues } from './rotated-secrets.ts';
-import { describeSecretCopies, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
+import { describeSecretCopies, findConfirmed, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
 
 /** Runs before the stack is rendered, so that rendering finds the archived secrets instead of generating new ones. */
 export async function restoreSecrets(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
@@ -25,14 +25,13 @@ export async function restoreSecrets(journal: RestoreJournal, signal: AbortSigna
     const { writes, before } = await planVaultWrites(content, async (key, scope) => {
       const previous = saved?.find((entry) => entry.key === key && entry.scope === scope);
       if (previous && (previous.value !== null || scope === `stack/${target}`)) return previous.value;
-      // A rollback removes a secret that was absent, so one answer that there is none is not enough.
-      const current = (await vault.find(key, [scope])) ?? (await vault.find(key, [scope]));
+      const current = await findConfirmed(vault, key, scope);
       // A shared key that was unset now has either this restore's value or one that the operator has set since.
       return previous && current === previous.written ? null : current;
     });
     journal.save({ vaultBefore: await envelope.seal([await envelope.recipient()], JSON.stringify(before)) });
     for (const { scope, key, value, isShared } of writes) {
-      const current = await vault.find(key, [scope]);
+      const current = await findConfirmed(vault, key, scope);
       if (isShared ? current === null : current !== value) await vault.put(key, scope, value);
     }
     for (const { item, state } of describeSecretCopies(writes)) journal.report(item, state);
@@ -49,7 +48,7 @@ export async function rollBackSecrets(journal: RestoreJournal): Promise<void> {
   const values = JSON.parse(await envelope.open(sealed)) as readonly PreviousVaultValue[];
   for (const { scope, key, value, written, isSpared } of values) {
     if (isSpared) continue;
-    const current = await vault.find(key, [scope]);
+    const current = await findConfirmed(vault, key, scope);
     if (current === value) continue;
     // The operator has changed this shared secret since, and other stacks may depend on it.
     if (written !== undefined && current !== written)

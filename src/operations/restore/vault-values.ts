@@ -171,3 +171,15 @@ export function previewVault(vault: Vault, writes: readonly VaultWrite[], clock:
     check: () => vault.check(),
   };
 }
+
+/** Asks again before a secret counts as absent, because an absent secret may be overwritten or removed. */
+export const findConfirmed = async (vault: Vault, key: string, scope: Scope): Promise<string | null> =>
+  (await vault.find(key, [scope])) ?? (await vault.find(key, [scope]));
+
+export async function copyMissingSecrets(vault: Vault, from: Scope, to: Scope): Promise<void> {
+  for (const { scope, key } of await vault.list()) {
+    if (scope !== from || (await findConfirmed(vault, key, to)) !== null) continue;
+    const value = await findConfirmed(vault, key, from);
+    if (value !== null) await vault.put(key, to, value);
+  }
+}

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Kv2Input, openKv2 } from '../../../src/adapters/vault/kv2.ts';
 import type { MintPolicy } from '../../../src/core/spec/ref.ts';
 import { openSecrets } from '../../../src/operations/resolve/secrets.ts';
+import { copyMissingSecrets } from '../../../src/operations/restore/vault-values.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { Scope, Vault } from '../../../src/ports/vault.ts';
 import { type Kv2Double, type Misbehave, startKv2 } from './kv2-double.ts';
@@ -71,6 +72,17 @@ describe('reading and writing', () => {
       expect([...store.secrets.values()].flat()).toHaveLength(1);
     },
   );
+
+  it("keeps the value of a move's target that was not found once", async () => {
+    const vault = open();
+    for (const key of ['db', 'smtp']) await vault.put(key, 'stack/old', 'moved');
+    await vault.put('db', 'stack/new', 'kept');
+    let misses = 1;
+    const find: Vault['find'] = async (...args) => (args[0] === 'db' && misses-- > 0 ? null : vault.find(...args));
+    await copyMissingSecrets({ ...vault, find }, 'stack/old', 'stack/new');
+    expect(await vault.find('db', ['stack/new'])).toBe('kept');
+    expect(await vault.find('smtp', ['stack/new'])).toBe('moved');
+  });
 
   it('concurrent callers get the same value', async () => {
     const values = await Promise.all([open(), open(), open()].map((vault) => vault.mint('db', 'fleet', policy)));

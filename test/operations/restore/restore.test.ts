@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
+import { removeSecret } from '../../../src/app/vault/secrets.ts';
 import { readManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
@@ -664,6 +665,19 @@ describe('a stack on generation names whose state was lost', () => {
       await world.sim.apply();
     }
     expect(volumes(world)).toContain('another');
+  });
+
+  it('gets no new password if only the vault is lost, but gets one after `vault rm`', async () => {
+    const { world } = await deployShop();
+    const vault = world.ctx.deps.vault!;
+    vault.mark = async (key, scopes) => ((await vault.find(key, scopes)) === null ? null : `${scopes[0]}#1@0`);
+    await world.sim.apply();
+    world.secrets.clear();
+    expect(await world.sim.evaluate()).toMatchObject([{ kind: 'refused', fault: { code: 'VAULT_SECRET_LOST' } }]);
+    world.secrets.set('stack/shop PASSWORD', 'old secret');
+    await removeSecret(world.ctx, { key: 'PASSWORD', scope: 'stack/shop' });
+    expect((await world.sim.apply())!.failures.size).toBe(0);
+    expect(world.secrets.has('stack/shop PASSWORD')).toBe(true);
   });
 
   it.each(['container shop-web-1', 'volume shop_'])(

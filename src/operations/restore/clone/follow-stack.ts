@@ -9,6 +9,7 @@ import { runLifecycleAction } from '../../lifecycle/start-stop.ts';
 import { isRestoredHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { handOverLeftBehind } from '../../storage/track-storage.ts';
+import { copyMissingSecrets } from '../vault-values.ts';
 
 // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
 export const FOLLOW_GIT = { then: 'follow-git' } as const;
@@ -35,11 +36,7 @@ export async function followStack(
   if (rejected) rejectedImages.put(target, rejected);
   handOverLeftBehind(deps, stack, target);
   // The keys that the deployed revision uses came with the archive. A newer commit may need the others.
-  for (const { scope, key } of (await deps.vault?.list()) ?? []) {
-    if (scope !== `stack/${stack}` || (await deps.vault?.find(key, [`stack/${target}`])) !== null) continue;
-    const value = await deps.vault?.find(key, [`stack/${stack}`]);
-    if (typeof value === 'string') await deps.vault?.put(key, `stack/${target}`, value);
-  }
+  if (deps.vault) await copyMissingSecrets(deps.vault, `stack/${stack}`, `stack/${target}`);
   for (const [older, replacement] of listReplacements(deps))
     if (replacement === stack)
       markReplaced(
