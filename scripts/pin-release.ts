@@ -1,5 +1,6 @@
-// `node scripts/pin-release.ts CHECKOUT FOLDER`: records what a built release stores and prints, for test/compat.
+// `node scripts/pin-release.ts CHECKOUT FOLDER [--small]`: records what a built release stores and prints, for test/compat.
 // Needs root, the engine, the test images and restic. Run it once per release; never rewrite an existing folder.
+// `--small` records four local stacks and a partial restore, and leaves out the other stacks and the second controller.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,6 +24,8 @@ import {
   exec,
   FLEET,
   git,
+  IS_SMALL,
+  isRecorded,
   PLAIN_COMPOSE,
   ROOT,
   removeStacks,
@@ -31,14 +34,23 @@ import {
 } from './pin-release/installation.ts';
 import { signIn } from './pin-release/sign-ins.ts';
 
-if (process.argv.length !== 4) throw new Error('usage: pin-release.ts CHECKOUT FOLDER');
-const [checkout, target] = process.argv.slice(2).map((path) => resolve(path)) as [string, string];
+if (process.argv.length !== (IS_SMALL ? 5 : 4)) throw new Error('usage: pin-release.ts CHECKOUT FOLDER [--small]');
+const [checkout, target] = process.argv.slice(2, 4).map((path) => resolve(path)) as [string, string];
 const program = join(checkout, 'dist/main.js');
 
 /** The ID of each stack's archive. */
 type Archives = Readonly<Record<string, string>>;
 
-const windlass = (...args: string[]): Promise<string> => exec(ROOT, program, args);
+function windlass(...args: string[]): Promise<string> {
+  console.error(`${new Date().toISOString()} windlass ${args.join(' ')}`);
+  // A release may fail to list the images while another program removes one.
+  return exec(ROOT, program, args).catch((error) =>
+    /ENGINE_REFUSED/.test(error.stderr) ? exec(ROOT, program, args) : Promise.reject(error),
+  );
+}
+
+const request = (...args: string[]): Promise<string> =>
+  exec(FLEET, program, ['request', ...args, '--reason', 'test', '--yes']);
 const writeNote = (stack: string, text: string): Promise<string> =>
   exec(ROOT, 'docker', ['exec', '-i', `${stack}-web-1`, 'tee', '/data/note'], text);
 const pack = (name: string, folder: string, ...paths: string[]): Promise<string> =>
@@ -60,22 +72,33 @@ async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<vo
 async function deployAndBackUp(): Promise<Archives> {
   await windlass('apply', '--yes');
   await exec(ROOT, program, ['vault', 'set', 'token'], 'pinned value');
-  for (const stack of ['pin-shop', 'pin-wiki', 'pin-photos', 'pin-jobs']) await writeNote(stack, 'archived');
+  for (const stack of ['pin-shop', 'pin-queue']) await writeNote(stack, 'archived');
+  // Data under a generated host name gives the archive a caveat. With less than 640 KiB, a repository has no reserve.
+  const script = 'echo 42 > /spool/rabbit@$(hostname); head -c 660000 /dev/urandom > /spool/filler';
+  await exec(ROOT, 'docker', ['exec', 'pin-queue-web-1', 'sh', '-c', script]);
+  const archives: Record<string, string> = { 'pin-shop': await windlass('backup', 'pin-shop') };
+  if (!IS_SMALL) await backUpOtherStacks(archives);
+  await Promise.all(
+    ['pin-notes', 'pin-site', 'pin-queue'].map(async (stack) => {
+      archives[stack] = await windlass('backup', stack);
+    }),
+  );
+  for (const stack of ['pin-shop', 'pin-queue']) await writeNote(stack, 'damaged');
+  return archives;
+}
+
+async function backUpOtherStacks(archives: Record<string, string>): Promise<void> {
+  for (const stack of ['pin-wiki', 'pin-photos', 'pin-jobs']) await writeNote(stack, 'archived');
   const sql = "CREATE TABLE orders AS SELECT generate_series(1, 3) AS id, 'archived' AS note";
   await exec(ROOT, 'docker', ['exec', 'pin-db-db-1', 'psql', '-U', 'postgres', '-c', sql]);
-  const archives: Record<string, string> = {};
-  for (const name of ['shop', 'cache', 'edge@attic', 'notes', 'site', 'wiki', 'photos', 'db', 'jobs'])
+  for (const name of ['cache', 'edge@attic', 'wiki', 'photos', 'db', 'jobs'])
     archives[`pin-${name}`] = await windlass('backup', `pin-${name}`);
   retireResticRepository();
   await writeNote('pin-library', 'archived on the controller');
-  await hosts.attic.docker('exec', 'pin-album-web-1', 'sh', '-c', 'printf "archived in the attic" > /data/note');
+  await node!.docker('exec', 'pin-album-web-1', 'sh', '-c', 'printf "archived in the attic" > /data/note');
   for (const stack of ['pin-library', 'pin-album@attic']) archives[stack] = await windlass('backup', stack);
   await windlass('backups', 'export', archives['pin-library']!, join(target, 'pin-library.bak'));
   await windlass('backups', 'drill', 'pin-jobs');
-  await windlass('backups', 'replicate');
-  await windlass('backups', 'export', archives['pin-shop']!, join(target, 'pin-shop.bak'));
-  await writeNote('pin-shop', 'damaged');
-  return archives;
 }
 
 /** Rehearses and deploys an update that leaves a volume with data behind. */
@@ -99,31 +122,48 @@ async function runScheduledJob(): Promise<void> {
   await waitFor('the new schedule', async () => (await windlass('get', 'pin-jobs')).includes('30 2 * * *'));
 }
 
-/**
- * Lets a controller deploy a stack, run a job, a restore and an upgrade, and announce another request. Then records its
- * API.
- */
-async function recordController(archives: Archives): Promise<void> {
-  const request = (...args: string[]): Promise<string> =>
-    exec(FLEET, program, ['request', ...args, '--reason', 'test', '--yes']);
+/** Gives the controller a stack to deploy, a restore and an upgrade to run, and another request to announce. */
+async function requestOtherWork(archives: Archives): Promise<void> {
   await commit({ 'stacks/pin-paused/compose.yaml': PLAIN_COMPOSE });
   await request('restore', 'pin-shop', '--archive', archives['pin-shop']!, '--id', 'undo');
   await exec(FLEET, program, ['approve', 'undo', '--yes']);
   await commit({ 'stacks/pin-db/compose.yaml': composeWithPostgres(18) });
   await request('upgrade', 'pin-db', '--id', 'postgres-18', '--approve');
   await request('purge', 'pin-cache', '--volumes', 'all', '--id', 'waiting', '--no-approve');
+}
+
+async function awaitOtherWork(): Promise<void> {
+  await waitFor('the restore', async () => /state +succeeded/.test(await windlass('requests', 'undo')));
+  await waitFor('the upgrade', async () => /state +succeeded/.test(await windlass('requests', 'postgres-18')));
+  await runScheduledJob();
+  await windlass('wait', 'pin-paused', 'pin-db');
+  await windlass('suspend', 'pin-paused', '--reason', 'maintenance');
+}
+
+/** Lets a controller carry out the requests, and then records its API. */
+async function recordController(archives: Archives): Promise<void> {
+  if (!IS_SMALL) await requestOtherWork(archives);
+  await request(
+    'restore',
+    'pin-queue',
+    '--archive',
+    archives['pin-queue']!,
+    '--only',
+    'data',
+    '--id',
+    'part',
+    '--approve',
+  );
   const controller = spawn(program, ['run'], { cwd: ROOT, env: ENVIRONMENT, stdio: ['ignore', 'inherit', 'pipe'] });
   const exited = once(controller, 'exit');
   let log = '';
   controller.stderr.on('data', (chunk) => (log += chunk)).pipe(process.stderr);
   try {
-    await waitFor('the restore', async () => /state +succeeded/.test(await windlass('requests', 'undo')));
-    await waitFor('the upgrade', async () => /state +succeeded/.test(await windlass('requests', 'postgres-18')));
-    await runScheduledJob();
-    await windlass('wait', 'pin-paused', 'pin-db');
-    await windlass('suspend', 'pin-paused', '--reason', 'maintenance');
+    await waitFor('the partial restore', async () => /request part (succeeded|failed|refused)/.test(log));
+    if (!log.includes('request part succeeded')) throw new Error('the partial restore has not succeeded');
+    if (!IS_SMALL) await awaitOtherWork();
     await exec(ROOT, 'git', ['clone', '-q', 'fleet', 'clone']);
-    const readPublished = (): Promise<string> => exec(join(ROOT, 'clone'), program, ['requests', 'undo']);
+    const readPublished = (): Promise<string> => exec(join(ROOT, 'clone'), program, ['requests', 'part']);
     await waitFor('the status document', async () => (await readPublished()).includes('succeeded'));
     const address = /listening on (http\S+)/.exec(log)![1]!;
     writeJson('sign-ins.json', await signIn(address, provider));
@@ -146,7 +186,6 @@ async function recordApi(address: string, archives: Archives): Promise<void> {
   const paths = [
     '/session',
     '/stacks',
-    '/stacks?node=attic',
     '/stacks/pin-edge@attic',
     '/stacks/pin-edge@attic/hooks',
     '/stacks/pin-edge@attic/hooks/graph?phase=post_install',
@@ -160,15 +199,15 @@ async function recordApi(address: string, archives: Archives): Promise<void> {
     '/backups',
     '/backups/timeline?stack=pin-shop',
     '/backups/replicas',
-    `/backups/${archives['pin-edge@attic']}?store=offsite`,
+    `/backups/${archives['pin-queue']}?store=offsite`,
     '/requests',
-    '/requests/undo',
-    '/requests/postgres-18',
+    '/requests/part',
+    ...(IS_SMALL ? [] : ['/requests/undo', '/requests/postgres-18', '/stacks?node=attic']),
     '/cli/addresses/pin-edge',
-    '/cli/requests/undo/receipt',
+    '/cli/requests/part/receipt',
   ];
   const answers = [];
-  for (const path of paths) {
+  for (const path of paths.filter(isRecorded)) {
     const response = await get(path);
     answers.push({ path, status: response.status, body: await response.json() });
   }
@@ -177,6 +216,9 @@ async function recordApi(address: string, archives: Archives): Promise<void> {
 }
 
 async function recordCommands(archives: Archives): Promise<void> {
+  const listed: { id: string; stack: string }[] = JSON.parse(await windlass('backups', 'list', '-o', 'json'));
+  const safety = listed.find(({ id, stack }) => stack === 'pin-queue' && id !== archives[stack])!;
+  const show = (stack: string): string[] => ['backups', 'show', archives[stack] ?? stack];
   const onController = {
     get: ['get'],
     'get-stack': ['get', 'pin-shop'],
@@ -192,16 +234,18 @@ async function recordCommands(archives: Archives): Promise<void> {
     events: ['events'],
     'backups-list': ['backups', 'list'],
     'backups-list-encrypted': ['backups', 'list', '--store', 'offsite'],
-    'backups-show': ['backups', 'show', archives['pin-shop']!],
-    'backups-show-overlay': ['backups', 'show', archives['pin-notes']!],
-    'backups-show-packed': ['backups', 'show', archives['pin-site']!],
-    'backups-show-restic': ['backups', 'show', archives['pin-photos']!],
-    'backups-show-restic-local': ['backups', 'show', archives['pin-library']!],
-    'backups-show-restic-node': ['backups', 'show', archives['pin-album@attic']!],
-    'backups-show-dump': ['backups', 'show', archives['pin-db']!],
+    'backups-show': show('pin-shop'),
+    'backups-show-overlay': show('pin-notes'),
+    'backups-show-packed': show('pin-site'),
+    'backups-show-restic': show('pin-photos'),
+    'backups-show-restic-local': show('pin-library'),
+    'backups-show-restic-node': show('pin-album@attic'),
+    'backups-show-dump': show('pin-db'),
+    'backups-show-restic-caveat': show('pin-queue'),
+    'backups-show-partial': ['backups', 'show', safety.id],
     requests: ['requests'],
-    'request-upgrade': ['requests', 'postgres-18'],
-    request: ['requests', 'undo'],
+    'request-partial': ['requests', 'part'],
+    ...(!IS_SMALL && { 'request-upgrade': ['requests', 'postgres-18'], request: ['requests', 'undo'] }),
     'trust-status': ['trust', 'status'],
     'vault-list': ['vault', 'list'],
     validate: ['validate'],
@@ -210,41 +254,56 @@ async function recordCommands(archives: Archives): Promise<void> {
   const inClone = {
     'published-backups': ['backups', 'list', '--published'],
     'published-requests': ['requests', '--published'],
-    'published-receipt': ['requests', 'undo', '--receipt', '--published'],
+    'published-receipt': ['requests', 'part', '--receipt', '--published'],
   };
   for (const [cwd, commands] of Object.entries({ '.': onController, clone: inClone }))
     for (const [name, args] of Object.entries(commands)) {
+      if (!args.every(isRecorded)) continue;
       const output = JSON.parse(await exec(join(ROOT, cwd), program, [...args, '-o', 'json']));
       writeJson(`goldens/${name}.json`, { args, cwd, atMs: Date.now(), output });
     }
 }
 
-await ensurePostgresImages();
+if (!IS_SMALL) await ensurePostgresImages();
 await using cleanup = new AsyncDisposableStack();
 mkdirSync(ROOT);
 cleanup.defer(() => rmSync(ROOT, { recursive: true, force: true }));
 mkdirSync(target);
 cleanup.defer(removeStacks);
-const { hosts } = cleanup.adopt(await startHosts(['attic']), (set) => set.stop());
+// Only on a small disk does a repository get its reserve with the first backup.
+mkdirSync(join(ROOT, 'state/archives'), { recursive: true, mode: 0o700 });
+await exec(ROOT, 'mount', ['-t', 'tmpfs', '-o', 'size=1000m,mode=700', 'none', 'state/archives']);
+cleanup.defer(async () => void (await exec(ROOT, 'umount', ['--lazy', 'state/archives'])));
+const node = IS_SMALL ? undefined : cleanup.adopt(await startHosts(['attic']), (set) => set.stop()).hosts.attic;
 const replica = cleanup.adopt(await SftpDouble.start(), (server) => server.stop());
 const provider = cleanup.adopt(await startTestProvider(), ({ close }) => void close());
 let isReceiverUp = false;
 const receiver = cleanup.adopt(await startReceiver(() => isReceiverUp), ({ stop }) => void stop());
 
-await recordEncryptedMainStore(program, replica, target);
-await createInstallation(program, { node: hosts.attic, replica, receiverUrl: receiver.url, issuer: provider.issuer });
+if (!IS_SMALL) await recordEncryptedMainStore(program, replica, target);
+await createInstallation(program, { node, replica, receiverUrl: receiver.url, issuer: provider.issuer });
 const archives = await deployAndBackUp();
-await renameVolume();
-await rollBack();
+await windlass('backups', 'replicate');
+if (!IS_SMALL) await renameVolume().then(rollBack);
 await windlass('recovery-kit', 'kit.age');
 await recordController(archives);
+if (IS_SMALL) await removeStacks().then(() => console.error('removed the stacks'));
+await windlass('backups', 'export', archives['pin-shop']!, join(target, 'pin-shop.bak'));
 await commit({ 'stacks/pin-new/compose.yaml': PLAIN_COMPOSE });
 await recordCommands(archives);
 for (const file of ['windlass.yaml', 'kit.age']) cpSync(join(ROOT, file), join(target, file));
 await git('bundle', 'create', '-q', join(target, 'fleet.bundle'), '--all');
 // The reserve holds only random bytes, which would enlarge the fixture.
 rmSync(join(ROOT, 'state/reserve'), { force: true });
-await pack('state.tar.gz', ROOT, 'state', 'overlay', 'api-token', 'client-secret', 'restic', 'restic-password');
+await pack(
+  'state.tar.gz',
+  ROOT,
+  'state',
+  'overlay',
+  'api-token',
+  'client-secret',
+  ...(IS_SMALL ? [] : ['restic', 'restic-password']),
+);
 await pack('encrypted-store.tar.gz', replica.pathOf(''), 'store');
 const restores = {
   'pin-shop': 'pin-shop',
@@ -255,9 +314,11 @@ const restores = {
 };
 writeJson('digests.json', await computeDigests(checkout, join(ROOT, 'state/archives'), archives, restores));
 
-// The packed state still holds the queue. Without the last commit, this pass has nothing to add to it.
-await git('reset', '-q', '--hard', 'HEAD~');
-isReceiverUp = true;
-// The pass exits with 1, because pin-held is rolled back.
-await windlass('run', '--once').catch((error) => (error.code === 1 ? '' : Promise.reject(error)));
-writeJson('notifications.json', receiver.messages);
+if (!IS_SMALL) {
+  // The packed state still holds the queue. Without the last commit, this pass has nothing to add to it.
+  await git('reset', '-q', '--hard', 'HEAD~');
+  isReceiverUp = true;
+  // The pass exits with 1, because pin-held is rolled back.
+  await windlass('run', '--once').catch((error) => (error.code === 1 ? '' : Promise.reject(error)));
+  writeJson('notifications.json', receiver.messages);
+}

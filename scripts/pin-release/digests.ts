@@ -7,7 +7,7 @@ import {
   SECOND_FLEET,
 } from '../../test/compat/digest-inputs.ts';
 import { POSTGRES } from '../../test/integration/app-images/postgres-images.ts';
-import { exec, ROOT } from './installation.ts';
+import { exec, IS_SMALL, isRecorded, ROOT } from './installation.ts';
 
 /** These paths are those of the release, not of this checkout. */
 const MODULE_PATHS = [
@@ -28,10 +28,11 @@ export async function computeDigests(
 ): Promise<object> {
   const loaded = await Promise.all(MODULE_PATHS.map((path) => import(join(checkout, path))));
   const modules: Modules = Object.assign({}, ...loaded);
-  const images = ['windlass-test/busybox:1', `${POSTGRES}:15`];
+  const images = ['windlass-test/busybox:1', ...(IS_SMALL ? [] : [`${POSTGRES}:15`])];
   const imageIds = (await exec(ROOT, 'docker', ['image', 'inspect', '--format', '{{.Id}}', ...images])).split('\n');
   const planned = [];
   for (const [target, stack] of Object.entries(restores)) {
+    if (!isRecorded(stack)) continue;
     const request = { stack, target, archive: archives[stack]!, imageIds };
     planned.push({ ...request, digest: await computeArchiveDigest(modules, store, request) });
   }

@@ -17,7 +17,27 @@ export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
 const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
 export const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
 export const RESTIC_BACKUP = 'backup: { restic: ["**"], quiesce: auto }\n';
-const LOCAL_STACKS = ['shop', 'paused', 'cache', 'site', 'notes', 'wiki', 'photos', 'db', 'jobs', 'held', 'library'];
+const LOCAL_STACKS = [
+  'shop',
+  'paused',
+  'cache',
+  'site',
+  'notes',
+  'wiki',
+  'photos',
+  'db',
+  'jobs',
+  'held',
+  'library',
+  'queue',
+];
+export const IS_SMALL = process.argv[4] === '--small';
+const SMALL_STACKS = ['shop', 'notes', 'site', 'queue', 'new'];
+
+/** Whether the recording has all stacks that a path or command names. */
+export const isRecorded = (text: string): boolean =>
+  !IS_SMALL || [...text.matchAll(/pin-([a-z]+)/g)].every(([, name]) => SMALL_STACKS.includes(name!));
+
 /** With more files than this, an archive packs them. */
 const MAX_UNPACKED_FILES = 256;
 
@@ -48,7 +68,7 @@ export const scheduledJob = (cron: string): string =>
 export const ENVIRONMENT = { PATH: process.env['PATH'], HOME: ROOT, WINDLASS_KIT_PASSPHRASE: KIT_PASSPHRASE };
 
 interface Servers {
-  readonly node: Host;
+  readonly node: Host | undefined;
   readonly replica: SftpDouble;
   readonly receiverUrl: string;
   readonly issuer: string;
@@ -65,6 +85,7 @@ export const git = (...args: string[]): Promise<string> => exec(FLEET, 'git', ar
 
 export function writeFiles(folder: string, files: Readonly<Record<string, string>>): void {
   for (const [path, text] of Object.entries(files)) {
+    if (!isRecorded(path)) continue;
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), text, { mode: 0o600 });
   }
@@ -106,8 +127,17 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-library/stack.yaml': `${STACK}${RESTIC_BACKUP}`,
     'stacks/pin-album/compose.yaml': composeWithVolume('data'),
     'stacks/pin-album/stack.yaml': `${STACK}node: attic\n${RESTIC_BACKUP}`,
+    'stacks/pin-queue/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["data:/data", "spool:/spool"] } }\nvolumes: { data: {}, spool: {} }\n`,
+    'stacks/pin-queue/stack.yaml': `${STACK}backup: { restic: [spool], quiesce: auto }\n`,
     ...Object.fromEntries(pages),
   });
+}
+
+function connectNode(node: Host): object {
+  const { host, sshKeyFile, knownHostsFile } = node.getSettings('ssh');
+  cpSync(sshKeyFile!, join(ROOT, 'node-key'));
+  cpSync(knownHostsFile!, join(ROOT, 'known_hosts'));
+  return { host, sshKeyFile: 'node-key', knownHostsFile: 'known_hosts' };
 }
 
 export async function createInstallation(
@@ -116,9 +146,6 @@ export async function createInstallation(
 ): Promise<void> {
   await exec(ROOT, 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'admin', '-f', 'key']);
   await createFleet(join(ROOT, 'key.pub'));
-  const { host, sshKeyFile, knownHostsFile } = node.getSettings('ssh');
-  cpSync(sshKeyFile!, join(ROOT, 'node-key'));
-  cpSync(knownHostsFile!, join(ROOT, 'known_hosts'));
   mkdirSync(replica.pathOf('store'));
   const url = `sftp://${USER}@127.0.0.1:${replica.port}/store`;
   const login = { sshKeyFile: 'replica-key', hostKey: replica.fingerprint };
@@ -136,9 +163,9 @@ export async function createInstallation(
       overlay: 'overlay',
       sources: [{ url: 'fleet', ref: 'main', status: {} }],
       reconcile: { settle: '1s' },
-      nodes: { attic: { host, sshKeyFile: 'node-key', knownHostsFile: 'known_hosts' } },
+      nodes: node && { attic: connectNode(node) },
       archives: {
-        restic: { repository: join(ROOT, 'restic'), passwordFile: 'restic-password' },
+        restic: IS_SMALL ? undefined : { repository: join(ROOT, 'restic'), passwordFile: 'restic-password' },
         replicas: [{ name: 'offsite', kind: 'sftp', url, ...login, encrypt: true }],
       },
       notify: [{ name: 'hook', kind: 'webhook', url: receiverUrl }],
@@ -167,8 +194,9 @@ export async function removeStacks(): Promise<void> {
   // `compose down` leaves the container of a job's last run, and with it the volume.
   const jobs = await docker('ps', '--all', '--quiet', '--filter', 'label=dev.windlass.job=pin-jobs/job/cleanup');
   if (jobs !== '') await docker('rm', '--force', ...jobs.split('\n'));
-  for (const name of LOCAL_STACKS) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
-  // The restore, the upgrade and the rename left these volumes, and no container names them any more.
-  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db)_data');
+  for (const name of LOCAL_STACKS)
+    if (isRecorded(`pin-${name}`)) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
+  // The restores, the upgrade and the rename left these volumes, and no container names them any more.
+  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db|queue)_data');
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
 }

@@ -13,7 +13,14 @@ import {
   type Restore,
   SECOND_FLEET,
 } from './digest-inputs.ts';
-import { FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, Installation, LATER_RELEASES } from './release.ts';
+import {
+  FIFTH_RELEASE,
+  FIRST_RELEASE,
+  FOURTH_RELEASE,
+  Installation,
+  LATER_RELEASES,
+  SIXTH_RELEASE,
+} from './release.ts';
 
 const CURRENT = {
   DirStore,
@@ -60,8 +67,8 @@ describe.each([
   );
 });
 
-it('has the digests of releases 8752a3cb and 4423572d for new stacks, which get the corrected templates of the bundled apps', async () => {
+it('has the digests of the releases since 8752a3cb for new stacks, which get the corrected templates of the bundled apps', async () => {
   const digests = await computeDeployDigests(CURRENT, SECOND_FLEET, (bundled) => bundled);
-  expect(digests).toEqual(FOURTH_RELEASE.readJson('digests.json').correctedDeploy);
-  expect(digests).toEqual(FIFTH_RELEASE.readJson('digests.json').correctedDeploy);
+  for (const release of [FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])
+    expect(digests).toEqual(release.readJson('digests.json').correctedDeploy);
 });

@@ -1,9 +1,16 @@
 // A kit that a release wrote, and its backup in the replica, bring the controller back with the current program.
 import { readFileSync, rmSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
-import { FIFTH_RELEASE, FOURTH_RELEASE, Installation, KIT_PASSPHRASE, THIRD_RELEASE } from './release.ts';
+import {
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  Installation,
+  KIT_PASSPHRASE,
+  SIXTH_RELEASE,
+  THIRD_RELEASE,
+} from './release.ts';
 
-it.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])(
+it.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
   'restores the controller of release $name from its kit',
   { timeout: 240_000 },
   async (release) => {

@@ -53,8 +53,9 @@ export const SECOND_RELEASE = new Release('1b478c4c');
 export const THIRD_RELEASE = new Release('3e1ec3ae');
 export const FOURTH_RELEASE = new Release('8752a3cb');
 export const FIFTH_RELEASE = new Release('4423572d');
-/** These have nodes, an overlay, an encrypted replica, notifications and the API. */
-export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE];
+export const SIXTH_RELEASE = new Release('8e99bf17');
+/** These have an overlay, an encrypted replica and the API. */
+export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE];
 export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
 /** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
 export const RECORDED_FOLDER = '/tmp/windlass-pin';
@@ -130,7 +131,7 @@ export class Installation {
     config.sources[0].url = this.pathOf('fleet');
     Object.assign(config, { state: this.pathOf('state'), overlay: this.pathOf('overlay') });
     config.notify[0].url = receiver.url;
-    config.nodes.attic = { host: `unix://${this.pathOf('no-attic.sock')}` };
+    if (config.nodes) config.nodes.attic = { host: `unix://${this.pathOf('no-attic.sock')}` };
     writeFileSync(this.pathOf('windlass.yaml'), stringify(config));
   }
 

@@ -19,13 +19,14 @@ import {
   RECORDED_FOLDER,
   RELEASES,
   SECOND_RELEASE,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
 } from './release.ts';
 
 type Listed = { id: string; stack: string };
 
 /** test/integration/released-restic.test.ts verifies the archives of these stacks, which need restic. */
-const RESTIC_STACKS = ['pin-photos', 'pin-library', 'pin-album@attic'];
+const RESTIC_STACKS = ['pin-photos', 'pin-library', 'pin-album@attic', 'pin-queue'];
 
 const listIds = (archives: Listed[]): string[] =>
   archives.flatMap(({ id, stack }) => (RESTIC_STACKS.includes(stack) ? [] : id));
@@ -67,6 +68,7 @@ describe.each([
   { release: THIRD_RELEASE, versions: [6, 6] },
   { release: FOURTH_RELEASE, versions: [6, 6] },
   { release: FIFTH_RELEASE, versions: [6, 6] },
+  { release: SIXTH_RELEASE, versions: [6, 6] },
 ])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
     await using installation = await Installation.unpack(release);
@@ -94,20 +96,34 @@ describe.each([
     const { bytes } = await openContent({ envelope, hide: () => {} }, path, await buffer(store.readBlob(blob.digest)));
     expect(String(bytes)).toBe('TOKEN=not-in-git\n');
   });
+});
 
-  it('has queued notifications that are delivered in order, as the release delivered them', async () => {
-    await using installation = await Installation.unpack(release);
-    const queued = release
-      .readJson('notifications.json')
-      .map(({ sentAt: _, ...message }: { sentAt: string }) => message);
-    expect(queued.map(({ status }: { status: string }) => status)).toEqual(
-      expect.arrayContaining(['firing', 'notice']),
-    );
-    // Without an engine, the pass deploys nothing. It fails, and reports the outage after the queued messages.
-    const pass = installation.run(['run', '--once', '--host', `unix://${installation.pathOf('no-engine.sock')}`]);
-    await expect(pass).rejects.toMatchObject({ code: 1 });
-    expect(installation.messages.slice(0, queued.length)).toMatchObject(queued);
-  });
+describe.each([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])(
+  'release $name',
+  { timeout: 60_000 },
+  (release) => {
+    it('has queued notifications that are delivered in order, as the release delivered them', async () => {
+      await using installation = await Installation.unpack(release);
+      const queued = release
+        .readJson('notifications.json')
+        .map(({ sentAt: _, ...message }: { sentAt: string }) => message);
+      expect(queued.map(({ status }: { status: string }) => status)).toEqual(
+        expect.arrayContaining(['firing', 'notice']),
+      );
+      // Without an engine, the pass deploys nothing. It fails, and reports the outage after the queued messages.
+      const pass = installation.run(['run', '--once', '--host', `unix://${installation.pathOf('no-engine.sock')}`]);
+      await expect(pass).rejects.toMatchObject({ code: 1 });
+      expect(installation.messages.slice(0, queued.length)).toMatchObject(queued);
+    });
+  },
+);
+
+it('reads the safety archive of a partial restore by release 8e99bf17', { timeout: 60_000 }, async () => {
+  await using installation = await Installation.unpack(SIXTH_RELEASE);
+  const { id, manifest } = SIXTH_RELEASE.readGolden('backups-show-partial').output;
+  expect(manifest).toMatchObject({ version: 10, purpose: 'safety', only: [expect.stringContaining('data')] });
+  await installation.run(['backups', 'extract', id, 'data/note', '--to', 'rescued']);
+  expect(readFileSync(installation.pathOf('rescued/note'), 'utf8')).toBe('damaged');
 });
 
 it('finds the rehearsal and the mounts that release 3e1ec3ae recorded', async () => {

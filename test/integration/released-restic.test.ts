@@ -1,8 +1,8 @@
 // The restic repositories that a release wrote give their data back. What needs no restic is in test/compat.
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { FIFTH_RELEASE, FOURTH_RELEASE, Installation, THIRD_RELEASE } from '../compat/release.ts';
+import { FIFTH_RELEASE, FOURTH_RELEASE, Installation, SIXTH_RELEASE, THIRD_RELEASE } from '../compat/release.ts';
 import { sweep } from '../sweep.ts';
 
 const OFFSITE = ['--store', 'offsite'];
@@ -48,6 +48,19 @@ describe.each(sweep([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE], [THIRD_RELEA
     });
   },
 );
+
+it('reads a repository of release 8e99bf17 through the spares of its key and config', async () => {
+  await using installation = await Installation.unpack(SIXTH_RELEASE);
+  const { id, manifest } = SIXTH_RELEASE.readGolden('backups-show-restic-caveat').output;
+  const repository = 'state/archives/restic-nodes/local';
+  expect(manifest).toMatchObject({ version: 9, caveats: [{ kind: 'hostname' }] });
+  expect(readdirSync(installation.pathOf(`${repository}/reserve`))).not.toEqual([]);
+  remove(installation, [`${repository}/config`, `${repository}/keys`]);
+  removeCaches(installation);
+  rmSync(installation.pathOnServer('store'), { recursive: true });
+  const [file] = /rabbit@\w+/.exec(manifest.caveats[0].message)!;
+  expect(await readArchived(installation, id, `spool/${file}`)).toBe('42\n');
+});
 
 describe('the plain main store of release 4423572d', () => {
   const nodes = [
