@@ -100,7 +100,6 @@ const KEYS = {
     drilledAtMs: 'archive-drilled/',
     damagedAtMs: 'archive-damaged/',
     imageIds: 'archive-images/',
-    doubtedAtMs: 'archive-doubted/',
     syntheticCommits: 'restored/',
     restoredBlobs: 'restored-blob/',
     groupBackups: 'grouping/',

@@ -4,6 +4,7 @@ import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
 import { requireReplica } from '../../operations/archive/replicate.ts';
 import { acceptStore, getMainStore } from '../../operations/archive/store-presence.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { giveUpArchivedImages } from '../../operations/images/archive-needs.ts';
 import type { Call } from '../call.ts';
 import type { StoreInput } from './list.ts';
 
@@ -20,7 +21,9 @@ export async function acceptArchiveStore({ deps }: OperationContext, { store }: 
   const { archives } = requireArchiveTools(deps);
   const opened = store === undefined ? { ...archives, store: getMainStore(archives) } : requireReplica(deps, store);
   const isReplaced = await acceptStore(deps, opened, store);
-  const givenUp = (await opened.losses?.giveUpMissing()) ?? [];
+  const missing = (await opened.losses?.giveUpMissing()) ?? [];
+  const released = store === undefined ? await giveUpArchivedImages(deps, opened.store) : [];
+  const givenUp = [...new Set([...missing, ...released])];
   if (isReplaced || givenUp.length === 0) return { store: store ?? null, wasGone: isReplaced };
   return { store: store ?? null, wasGone: true, givenUp };
 }

@@ -13,7 +13,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { listArchivedImages, readArchivedImages } from '../images/archive-needs.ts';
 import { deleteBuiltImage } from '../images/built-images.ts';
 import { listSwarmProjects, recordTaskImages, toFetchedKey } from '../images/fetched-images.ts';
-import { findImages, findKeepTag, keepImages } from '../images/keep-images.ts';
+import { dropKeepTag, findImages, findKeepTag, keepImages } from '../images/keep-images.ts';
 import { listDeclaredImages, listNeededImages, listPinnedImages } from '../images/needed-images.ts';
 import { releaseRestoredVersions } from './restored-versions.ts';
 import { listRollbackImages } from './rollback-target.ts';
@@ -61,7 +61,7 @@ export async function removeUnusedImages(
   const survey = await surveyImages(ctx, deps.settings.removesPulledImages === true).catch(report);
   if (!survey) return;
   for (const image of (await selectOldImages(ctx, survey, signal).catch(report)) ?? [])
-    if (!image.isArchived) await releaseImage(deps, image, signal, log).catch(report);
+    if (!image.isArchived) await releaseImage(deps, survey.index, image, signal, log).catch(report);
   await keepNeededImages(deps, survey.index, signal).catch(reportFailure('tag the images that must stay'));
 }
 
@@ -74,14 +74,15 @@ async function keepNeededImages(deps: Dependencies, index: ObservedIndex, signal
 
 async function releaseImage(
   deps: Dependencies,
+  index: ObservedIndex,
   image: OldImage,
   signal: AbortSignal,
   log: (message: string, stack?: string) => void,
 ): Promise<void> {
   const { id, record } = image;
+  if (!record) return dropKeepTag(deps, index, image, signal);
   const keepTag = findKeepTag(deps, image);
   if (keepTag && !(await deps.engine.removeImage(keepTag, signal))) return;
-  if (!record) return;
   // The engine refuses to remove an image by ID while it has several tags, so remove the other tags first.
   for (const tag of listTags(image).slice(1)) await deps.engine.removeImage(tag, signal);
   if (!(await deps.engine.removeImage(id, signal))) return;

@@ -30,8 +30,6 @@ export function defineArchiveScope(store: StateStore) {
     damagedAtMs: new Repository<number>(store, 'archive-damaged/'),
     /** The IDs of the images that the archive's stack ran, copied from its manifest. */
     imageIds: new Repository<readonly string[]>(store, 'archive-images/'),
-    /** Since when the clean-up of images has found the archive missing or unreadable. */
-    doubtedAtMs: new Repository<number>(store, 'archive-doubted/'),
 
     /** When damage was found in the stack's restic data, by stack. A backup that reads back intact deletes it. */
     resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),

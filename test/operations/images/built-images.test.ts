@@ -1,5 +1,6 @@
 // Which of the images that Windlass built are removed, and which are used again.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { acceptArchiveStore } from '../../../src/app/backups/accept.ts';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { findDeployedRevision } from '../../../src/app/deployments/commit-ids.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
@@ -116,15 +117,17 @@ describe('an archive in trouble', () => {
     expect(isPresent(second)).toBe(false);
   });
 
-  it('keeps its known image for a week after it has vanished', async () => {
+  it.each([[[]], [[2, 3]]])('keeps its image until it is given up, if it vanished after builds %j', async (versions) => {
     const first = await build(1);
-    await backUp();
-    for (const version of [2, 3]) await build(version);
+    const archive = await backUp();
+    for (const version of versions) await build(version);
     hide();
     for (const version of [4, 5]) await build(version);
-    expect(isPresent(first)).toBe(true);
-    await world.sim.clock.advance(8 * 24 * 3600_000);
+    await world.sim.clock.advance(30 * 24 * 3600_000);
     await build(6);
+    await collect();
+    expect(isPresent(first)).toBe(true);
+    expect((await acceptArchiveStore(world.ctx, {})).givenUp).toEqual([archive]);
     await collect();
     expect(isPresent(first)).toBe(false);
   });

@@ -95,12 +95,14 @@ it('spares the images of an archive and of a helper', async () => {
   expect(listVersions()).toEqual([2, 3, 4]);
 });
 
-it('waits a week for an archive whose manifest is damaged', async () => {
+it('waits for an archive whose manifest is damaged', async () => {
   const entry = { kind: 'damaged', id: 'a'.repeat(64), code: 'ARCHIVE_DAMAGED', why: '' } as const;
-  vi.spyOn(world.ctx.deps.archives!.store, 'list').mockResolvedValue([entry]);
+  const listing = vi.spyOn(world.ctx.deps.archives!.store, 'list').mockResolvedValue([entry]);
   await deploy(1, 2, 3);
-  expect(listVersions()).toEqual([1, 2, 3]);
   await world.sim.clock.advance(4 * TWO_DAYS_MS);
+  await collect();
+  expect(listVersions()).toEqual([1, 2, 3]);
+  listing.mockRestore();
   await collect();
   expect(listVersions()).toEqual([2, 3]);
 });
@@ -115,6 +117,8 @@ it.each(['classic', 'containerd'])('tags a needed image whose tag has moved in t
   expect([...engine.tags.values()]).toContain(findId('far/web:1'));
   await deploy(2, 3, 4);
   expect([...engine.tags.values()]).not.toContain(findId('far/web:1'));
+  expect(engine.images.has(findId('far/web:1'))).toBe(true);
+  expect([...engine.tags.keys()].join()).not.toContain(findId('far/web:1').slice(7, 19));
   expect(listVersions()).toEqual([1, 2, 3, 4]);
 });
 
