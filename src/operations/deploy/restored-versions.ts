@@ -21,6 +21,19 @@ const isBusy = (deps: Dependencies, stack: string): boolean =>
       deps.store.runs({ stack, outcome: 'running' })[0],
   );
 
+/** A restored stack with plugs has only the IDs of its providers' files, whose content is in the providers' commits. */
+function lendsFiles({ state }: Dependencies, stack: string): boolean {
+  const held = new Set<string>();
+  const borrowed = new Set<string>();
+  for (const commit of state.archive.syntheticCommits.list())
+    for (const { oid, text, blob } of commit.files) {
+      const hasContent = text !== undefined || blob !== undefined;
+      if (commit.stack === stack && hasContent) held.add(oid);
+      if (commit.stack !== stack && !hasContent) borrowed.add(oid);
+    }
+  return !held.isDisjointFrom(borrowed);
+}
+
 async function releaseOfStack(ctx: OperationContext, stack: string): Promise<void> {
   const { state, store } = ctx.deps;
   const isRestored = (revision: string): boolean => state.archive.syntheticCommits.get(revision) !== null;
@@ -30,6 +43,7 @@ async function releaseOfStack(ctx: OperationContext, stack: string): Promise<voi
   const versions = listDeployedVersions(ctx.deps, stack);
   const [target] = (await listOlderVersions(ctx, stack, versions, 0).catch(ignoreFault)) ?? [];
   if (!target || isBusy(ctx.deps, stack) || store.applied(stack)?.atMs !== applied.atMs) return;
+  if (lendsFiles(ctx.deps, stack)) return;
   const position = versions.findIndex(({ revision }) => isRestored(revision));
   const instead = state.stack.rollbacks.get(stack)?.instead;
   if ((position >= 0 && position <= versions.indexOf(target)) || (instead && isRestored(instead))) return;

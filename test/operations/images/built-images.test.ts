@@ -161,7 +161,7 @@ it("keeps a rollback's target that is older than the previous deploy, whatever t
   expect(await findDeployedRevision(world.ctx, 'shop', revision.slice(0, 12))).toBe(revision);
 });
 
-it('releases a restored archive and its build once no rollback returns to them', async () => {
+it('releases a restored archive and its build once no rollback or consumer needs them', async () => {
   const { sim, ctx } = world;
   const first = await build(1);
   const archive = await backUp();
@@ -171,7 +171,14 @@ it('releases a restored archive and its build once no rollback returns to them',
   await sim.run(restore(ctx, planned.plan, { signal: never, backup: world.backup }));
   expect(await build(3)).not.toBe(first);
   await expect(removeArchive(archive)).rejects.toMatchObject({ code: 'ARCHIVE_IN_USE' });
+  // The commit of a restored consumer names its provider's files in this way.
+  const { syntheticCommits } = ctx.deps.state.archive;
+  const files = planned.plan.made.files.map(({ path, mode, oid }) => ({ path, mode, oid }));
+  syntheticCommits.put('c', { ...planned.plan.made, stack: 'consumer', archive: 'another', files });
   await build(4);
+  await expect(removeArchive(archive)).rejects.toMatchObject({ code: 'ARCHIVE_IN_USE' });
+  syntheticCommits.delete('c');
+  await collect();
   await removeArchive(archive);
   expect(isPresent(first)).toBe(false);
 });
