@@ -4,8 +4,7 @@ import { execFile, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { DatabaseSync } from 'node:sqlite';
-import { getKeepTagPrefix } from '../../src/core/images/keep-tags.ts';
+import { removeKeepTags } from '../../scripts/test/keep-tags.ts';
 import { PROGRAM } from '../program.ts';
 import type { Settings } from '../protect.ts';
 
@@ -233,20 +232,8 @@ export class Fleet {
     remove(['ps', '-aq'], 'rm', '-fv');
     remove(['network', 'ls', '-q'], 'network', 'rm');
     remove(['volume', 'ls', '-q'], 'volume', 'rm', '-f');
-    this.#removeKeepTags();
+    removeKeepTags(this.state);
     rmSync(this.dir, { recursive: true, force: true });
-  }
-
-  /** Otherwise each test would leave one more tag on the shared test images. */
-  #removeKeepTags(): void {
-    const file = join(this.state, 'windlass.db');
-    if (!existsSync(file)) return;
-    const database = new DatabaseSync(file, { readOnly: true, timeout: 10_000 });
-    const salt = database.prepare("SELECT body FROM named_values WHERE key = 'salt'").get()?.['body'];
-    database.close();
-    if (typeof salt !== 'string') return;
-    const tags = docker('images', '--format', '{{.Repository}}:{{.Tag}}', `${getKeepTagPrefix(JSON.parse(salt))}*`);
-    if (tags !== '') docker('rmi', '-f', ...tags.split('\n'));
   }
 }
 

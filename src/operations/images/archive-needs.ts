@@ -53,7 +53,8 @@ export async function readArchivedImages(deps: Dependencies, signal: AbortSignal
     signal.throwIfAborted();
     const recorded = imageIds.get(id);
     // An archive that was given up has an empty record, and may have come back all the same.
-    if (recorded === null || (kind === 'archive' && recorded.length === 0)) await recordManifestImages(deps, archives, id);
+    if (recorded === null || (kind === 'archive' && recorded.length === 0))
+      await recordManifestImages(deps, archives, id);
   }
   const listed = new Set(entries.map(({ id }) => id));
   const [unknown] = listed.union(listKnownArchives(deps)).difference(new Set(imageIds.ids()));

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { removeKeepTags } from '../../../scripts/test/keep-tags.ts';
 import type { ShopClient } from '../../shop/client.ts';
 import { ensureShopImage } from '../../shop/image.ts';
 import { Shop } from '../../shop/shop.ts';
@@ -163,6 +164,7 @@ export class ShopWorld {
     this.alerts.close();
     await this.#shop?.client.stop();
     for (const name of [this.stack, this.stock]) await this.engine.removeAll(name);
+    removeKeepTags(this.windlass.state);
     await this.#images.remove();
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
   }

@@ -3,7 +3,7 @@
 // It shares the engine with other tests and has no registry, so it replaces three things in what it is given, and
 // restores them in what it prints: stack names get a prefix, ports on 127.0.0.1 become free ones, and public images
 // become test images.
-import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, execFile, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { removeKeepTags } from '../../../scripts/test/keep-tags.ts';
 import { PROGRAM } from '../../program.ts';
 import { freePort } from '../../servers.ts';
 import { POSTGRES } from '../app-images/postgres-images.ts';
@@ -121,6 +122,8 @@ export class Terminal {
       const ids = await docker(kind, 'ls', list, '--filter', `name=${this.prefix}`);
       if (ids.length > 0) await docker(kind, 'rm', remove, ...ids);
     }
+    const { stdout } = spawnSync('find', [this.#folder, '-name', 'windlass.db'], { encoding: 'utf8' });
+    for (const database of stdout.split('\n').filter(Boolean)) removeKeepTags(dirname(database));
     rmSync(this.#folder, { recursive: true, force: true });
   }
 }

@@ -117,20 +117,23 @@ describe('an archive in trouble', () => {
     expect(isPresent(second)).toBe(false);
   });
 
-  it.each([[[]], [[2, 3]]])('keeps its image until it is given up, if it vanished after builds %j', async (versions) => {
-    const first = await build(1);
-    const archive = await backUp();
-    for (const version of versions) await build(version);
-    hide();
-    for (const version of [4, 5]) await build(version);
-    await world.sim.clock.advance(30 * 24 * 3600_000);
-    await build(6);
-    await collect();
-    expect(isPresent(first)).toBe(true);
-    expect((await acceptArchiveStore(world.ctx, {})).givenUp).toEqual([archive]);
-    await collect();
-    expect(isPresent(first)).toBe(false);
-  });
+  it.each([[[]], [[2, 3]]])(
+    'keeps its image until it is given up, if it vanished after builds %j',
+    async (versions) => {
+      const first = await build(1);
+      const archive = await backUp();
+      for (const version of versions) await build(version);
+      hide();
+      for (const version of [4, 5]) await build(version);
+      await world.sim.clock.advance(30 * 24 * 3600_000);
+      await build(6);
+      await collect();
+      expect(isPresent(first)).toBe(true);
+      expect((await acceptArchiveStore(world.ctx, {})).givenUp).toEqual([archive]);
+      await collect();
+      expect(isPresent(first)).toBe(false);
+    },
+  );
 });
 
 it.each([
