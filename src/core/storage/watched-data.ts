@@ -13,8 +13,26 @@ export interface WatchedUse extends Pick<Use, 'service' | 'target' | 'location' 
   readonly identity?: string | null | undefined;
 }
 
-export interface VanishedData {
+export interface Sighting {
+  readonly state: 'present' | 'missing' | 'replaced' | 'unreadable';
+  readonly identity: WatchedUse['identity'];
+}
+
+export interface Loss {
+  /** What the operator must do before a restore can run. */
+  readonly preparation?: string;
   readonly use: WatchedUse;
+  readonly sighting: Sighting;
+}
+
+export interface VanishedData extends Loss {
+  readonly isCache: boolean;
+  /** How to get the data back. */
+  readonly advice: string;
+  /** The archives that the search could not read. Retention keeps them, because one may be the last with the data. */
+  readonly unreadArchives: readonly string[];
+  /** When to search the archives again, or null if the last archive is known for certain. */
+  readonly searchAtMs: number | null;
   /** When the storage was replaced, or else when it was found missing. */
   readonly lostAtMs: number;
   /** What the status shows. While `isUnplanned` is set, no service starts without the data. */

@@ -24,7 +24,8 @@ export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, strin
     if (backup) needed.set(backup, `the unfinished update of ${stack}`);
   }
   for (const [stack, { vanished }] of state.stack.watchedData.entries())
-    for (const { notice } of vanished) if (notice.archive) needed.set(notice.archive, `the vanished data of ${stack}`);
+    for (const archive of vanished.flatMap(({ notice, unreadArchives }) => [notice.archive, ...unreadArchives]))
+      if (archive) needed.set(archive, `the vanished data of ${stack}`);
   for (const { id, archive, endedAtMs } of state.request.clones.list())
     if (endedAtMs === 0 && archive !== null && !isRequestFinished(deps, id)) needed.set(archive, `the request ${id}`);
   for (const { group, sinceMs, archives } of state.archive.groupBackups.list())

@@ -49,11 +49,11 @@ export async function checkAllStorage(
   const storageFaults = new Map<string, Fault>();
   const check = async (result: StackEvaluation): Promise<StackEvaluation> => {
     if (result.kind !== 'evaluated') return result;
-    const evaluated = await withVanishedData(
-      deps,
-      { ...result, allowedLoss: getAllowedLoss(result.name) },
-      readSettings,
-    );
+    const evaluated = await withVanishedData(deps, {
+      ...result,
+      allowedLoss: getAllowedLoss(result.name),
+      readSettings: () => readSettings(result),
+    });
     const { name, diff } = evaluated;
     if (diff.changes.length === 0 || findForbiddenChange(result) || isRestoring(deps, result)) return evaluated;
     // A check that cannot run blocks the deploy too.
@@ -80,13 +80,9 @@ export async function checkAllStorage(
   return { evaluations: await Promise.all(results.map(check)), storageFaults };
 }
 
-async function withVanishedData(
-  deps: Dependencies,
-  evaluated: EvaluatedStack,
-  readSettings: (evaluated: EvaluatedStack) => Promise<LoadedStack>,
-): Promise<EvaluatedStack> {
+async function withVanishedData(deps: Dependencies, evaluated: EvaluatedStack): Promise<EvaluatedStack> {
   const { diff } = evaluated;
-  const watchUpdate = await reviewWatchedData(deps, evaluated, { readSettings: () => readSettings(evaluated) });
+  const watchUpdate = await reviewWatchedData(deps, evaluated);
   const warnings = [...diff.warnings, ...listNewlyVanished(watchUpdate).map(({ message }) => message)];
   return { ...evaluated, watchUpdate, diff: { ...diff, warnings } };
 }

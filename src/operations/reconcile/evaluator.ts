@@ -361,6 +361,7 @@ export class StackEvaluator {
       ...(await this.#compare(stack, snapshot, resolved, images, index)),
       rolledBackFrom,
       allowedLoss,
+      readSettings: evaluated.readSettings,
       excusableOneShots,
     };
   }

@@ -46,6 +46,8 @@ export interface EvaluatedStack {
   readonly storageUpdate?: StorageUpdate | undefined;
   /** The outcome of the search for vanished data. Only `evaluate` sets it. */
   readonly watchUpdate?: WatchUpdate | undefined;
+  /** Returns the stack's newest declaration, because `stack` may have outdated settings. */
+  readonly readSettings?: (() => Promise<LoadedStack>) | undefined;
   /**
    * Which data the deploy may leave behind regardless of the stack's setting: `any` with `--without-data`, and in a
    * rollback `on-disk`, which is data that is not deleted.

@@ -2,8 +2,9 @@
 import { basename, join, relative } from 'node:path';
 import { hasData } from '../../core/archive/lost-data.ts';
 import { type Manifest, readManifest } from '../../core/archive/manifest.ts';
+import { compareNewestFirst } from '../../core/archive/order.ts';
 import { raceAbort } from '../../core/async/race.ts';
-import { ignoreCodes } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { readBackupSettings } from '../../core/plan/setting-changes.ts';
 import { classifyPlace, findNamedKind } from '../../core/protect/classify.ts';
@@ -12,26 +13,37 @@ import { type BackupDataSource, formatSourceGlob, isIncludedInBackup } from '../
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
-import type { VanishedData, WatchedUse } from '../../core/storage/watched-data.ts';
+import type { Loss, VanishedData, WatchedUse } from '../../core/storage/watched-data.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
+import { toCopyId } from '../../state/store-memory.ts';
+import { findDamage } from '../archive/verification-records.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { toTreeName } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getProjectDir, getTreeDir } from '../stack-paths.ts';
-import { readCreationTime, type Sighting } from './identify-storage.ts';
+import { readCreationTime } from './identify-storage.ts';
 
 /** A store that does not answer must not hold up a heal. */
 const SEARCH_TIMEOUT_MS = 10_000;
+const SEARCH_AGAIN_MS = 300_000;
+
+/** A new loss, or a recorded one whose archive is searched again. */
+type SoughtLoss = Loss & Partial<VanishedData>;
 
 type DescribedStack = Pick<EvaluatedStack, 'name' | 'stack' | 'snapshot'> & {
   readonly resolved: Pick<EvaluatedStack['resolved'], 'desired'>;
 };
 
-export interface Loss {
-  /** What the operator must do before a restore can run. */
-  readonly preparation?: string;
-  readonly use: WatchedUse;
-  readonly sighting: Sighting;
+interface ArchiveSearch {
+  readonly archive: string | null;
+  /** Set if only this replica has the archive. */
+  readonly replica?: string | undefined;
+  readonly unreadArchives: readonly string[];
+}
+
+export function formatLoss({ use: { service, target, location }, sighting }: Loss): string {
+  const fate = sighting.state === 'missing' ? 'has vanished' : 'has vanished, and a new one has taken its place';
+  return `${formatLocation(location)} with the data of ${service} (${target}) ${fate}`;
 }
 
 /** `settings` is the stack's newest declaration. A cache that no backup keeps is left out. */
@@ -39,28 +51,32 @@ export async function describeVanished(
   deps: Dependencies,
   evaluated: DescribedStack,
   settings: LoadedStack,
-  losses: readonly Loss[],
+  losses: readonly SoughtLoss[],
   hasOtherData: boolean,
 ): Promise<readonly VanishedData[]> {
   const { name, snapshot } = evaluated;
   const signal = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
-  const found: (Loss & { readonly part: string; readonly archive: string | null; readonly isCache: boolean })[] = [];
+  const found: (SoughtLoss & ArchiveSearch & { readonly part: string; readonly isCache: boolean })[] = [];
   for (const loss of losses) {
     const source = toBackupSource(deps, evaluated, loss.use);
     const isCache = looksLikeCache(evaluated, loss.use, source);
     const isExcluded = !isIncludedInBackup(readBackupSettings(settings), source);
     if (isExcluded && (isCache || findNamedKind(basename(source.name)) === 'cache')) continue;
     if (settings.onDataLeft === 'allow' && isAnonymous(loss.use.location)) continue;
-    const archive = await raceAbort(findLastArchive(deps, name, source, loss.sighting, signal), signal).catch(
-      () => deps.state.stack.lastBackups.get(name)?.archive ?? null,
-    );
-    if (archive === null && isCache) continue;
+    const lastBackup = isExcluded ? null : deps.state.stack.lastBackups.get(name)?.archive;
+    const guess = (loss.notice ? loss.notice.archive : lastBackup) ?? null;
+    const expected = loss.unreadArchives ?? (guess ? [guess] : []);
+    const search = await raceAbort(findLastArchive(deps, name, source, loss, expected, signal), signal).catch(() => ({
+      archive: guess,
+      unreadArchives: expected,
+    }));
+    if (search.archive === null && isCache) continue;
     const isAmbiguous = evaluated.resolved.desired.services.some((service) => service.name === source.name);
     const part = source.kind === 'volume' && isAmbiguous ? `volume:${source.name}` : formatSourceGlob(source);
-    found.push({ ...loss, part, archive, isCache });
+    found.push({ ...loss, ...search, part, isCache });
   }
-  const advise = (archive: string | null, preparation = ''): string => {
-    if (archive === null) return 'no archive of it was found';
+  const advise = ({ archive, replica, unreadArchives, preparation = '' }: Loss & ArchiveSearch): string => {
+    if (archive === null) return `no ${unreadArchives.length > 0 ? 'readable ' : ''}archive of it was found`;
     const parts = found.filter((other) => other.archive === archive).map(({ part }) => part);
     // A whole restore would also take back the data that is still there, or that a newer archive has.
     const isPartial = hasOtherData || found.some((other) => (other.archive ?? archive) !== archive);
@@ -69,15 +85,23 @@ export async function describeVanished(
       settings.onDataLeft !== 'refuse' ||
       !found.some((other) => other.archive === archive && isAnonymous(other.use.location));
     const only = isPartial && isNameable ? ` --only ${quoteWord(parts.join(','))}` : '';
-    return `to restore ${only ? 'it' : 'the whole stack'} from its last archive, ${preparation}run \`windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"\``;
+    const fetch = replica ? `\`windlass backups fetch ${archive} --from ${replica}\` and ` : '';
+    return `to restore ${only ? 'it' : 'the whole stack'} from its last archive, ${preparation}run ${fetch}\`windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"\``;
   };
-  return found.map(({ use, sighting, archive, isCache, preparation }) => {
+  const nowMs = deps.clock.nowMs();
+  return found.map((loss) => {
+    const { use, sighting, archive, unreadArchives, isCache, preparation = '' } = loss;
     const { service, target, location } = use;
-    const fate = sighting.state === 'missing' ? 'has vanished' : 'has vanished, and a new one has taken its place';
-    const message = `${formatLocation(location)} with the data of ${service} (${target}) ${fate}; ${advise(archive, preparation)}`;
+    const advice = deps.redact(advise(loss));
     return {
       use,
-      lostAtMs: readCreationTime(sighting.identity) ?? deps.clock.nowMs(),
+      sighting,
+      preparation,
+      isCache,
+      advice,
+      unreadArchives,
+      searchAtMs: archive === null || unreadArchives.length > 0 ? nowMs + SEARCH_AGAIN_MS : null,
+      lostAtMs: loss.lostAtMs ?? readCreationTime(sighting.identity) ?? nowMs,
       notice: {
         kind: 'vanished',
         service,
@@ -85,11 +109,12 @@ export async function describeVanished(
         location,
         replacement: null,
         except: [],
-        archive,
-        message: deps.redact(message),
         isUnplanned: !isCache,
         revision: snapshot.revision.commit,
-        sinceMs: deps.clock.nowMs(),
+        sinceMs: nowMs,
+        ...loss.notice,
+        archive,
+        message: deps.redact(`${formatLoss(loss)}; ${advice}`),
       },
     };
   });
@@ -127,26 +152,39 @@ async function findLastArchive(
   { archives, state }: Dependencies,
   stack: string,
   source: BackupDataSource,
-  { identity }: Sighting,
+  { sighting, notice }: SoughtLoss,
+  expected: readonly string[],
   signal: AbortSignal,
-): Promise<string | null> {
-  if (!archives) return null;
-  for (const entry of await archives.store.list()) {
+): Promise<ArchiveSearch> {
+  const unreadArchives: string[] = [];
+  if (!archives) return { archive: null, unreadArchives };
+  const own = (await archives.store.list()).map((entry) => ({ entry, store: archives.store, replica: undefined }));
+  const copies = (archives.replicas ?? []).flatMap(({ name, store }) =>
+    state.archive.replicaEntries.list(toCopyId(name, '')).map((entry) => ({ entry, store, replica: name })),
+  );
+  const backups = [...own, ...copies].flatMap(({ entry, ...place }) =>
+    entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup' ? { ...entry, ...place } : [],
+  );
+  // A manifest that is away or damaged is not listed as the stack's.
+  unreadArchives.push(...expected.filter((id) => !backups.some((backup) => backup.id === id)));
+  for (const { id, madeAtMs, store, replica } of backups.sort(compareNewestFirst)) {
     signal.throwIfAborted();
-    if (entry.kind !== 'archive' || entry.stack !== stack || entry.purpose !== 'backup') continue;
-    if (state.archive.damagedAtMs.get(entry.id) !== null) continue;
-    const archive = await archives.store
-      .manifest(entry.id, 'cached')
+    if (notice && madeAtMs > notice.sinceMs) continue;
+    const archive = await store
+      .manifest(id, 'cached')
       .then(({ bytes, signature }) => {
         archives.check(bytes, signature);
         return readManifest(bytes);
       })
-      .catch(ignoreCodes('ARCHIVE_UNTRUSTED', 'ARCHIVE_MISSING'));
+      .catch(ignoreFault);
+    if (!archive) unreadArchives.push(id);
     if (archive?.kind !== 'archive' || !holdsSource(archive.manifest, source)) continue;
     const createdAt = archive.manifest.dataCreatedAt?.[`${source.kind} ${source.name}`];
-    if (createdAt === undefined || Date.parse(createdAt) !== readCreationTime(identity)) return entry.id;
+    if (createdAt !== undefined && Date.parse(createdAt) === readCreationTime(sighting.identity)) continue;
+    if (findDamage(state, id, replica) === null) return { archive: id, replica, unreadArchives };
+    unreadArchives.push(id);
   }
-  return null;
+  return { archive: null, unreadArchives };
 }
 
 function holdsSource({ payloads, restoreJobs, dataCreatedAt }: Manifest, source: BackupDataSource): boolean {

@@ -6,7 +6,7 @@ import { belongsToHost } from '../../core/protect/system-folders.ts';
 import type { Observed } from '../../core/state/observed.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
-import type { WatchedUse } from '../../core/storage/watched-data.ts';
+import type { Sighting, WatchedUse } from '../../core/storage/watched-data.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
@@ -18,11 +18,6 @@ const NODE_TIMEOUT_MS = 10_000;
 const STABLE_CREATION_API = '1.42';
 /** The files that only keep an empty folder in git. */
 const PLACEHOLDER = /(?:^|\/)\.(?:git)?(?:keep|ignore)$/;
-
-export interface Sighting {
-  readonly state: 'present' | 'missing' | 'replaced' | 'unreadable';
-  readonly identity: WatchedUse['identity'];
-}
 
 export const MISSING: Sighting = { state: 'missing', identity: null };
 

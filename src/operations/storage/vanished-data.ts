@@ -10,6 +10,7 @@ import { listDefinedUses, listObservedUses } from '../../core/storage/stack-uses
 import {
   isSameStorage,
   isWorthWatching,
+  type Loss,
   listDataUsers,
   type VanishedData,
   type WatchedData,
@@ -22,16 +23,12 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { describeVanished, type Loss } from './describe-vanished.ts';
+import { describeVanished, formatLoss } from './describe-vanished.ts';
 import { identifyStorage, MISSING, readCreationTime } from './identify-storage.ts';
 import { isRestoring } from './review-deploy.ts';
 
-interface ReviewOptions {
-  /** Returns the stack's newest declaration, if the evaluated one may have outdated settings. */
-  readonly readSettings?: () => Promise<LoadedStack>;
-  /** Set within a deploy. That may itself have replaced folders, so only a volume can then count as vanished. */
-  readonly stage?: 'changing' | 'deployed';
-}
+/** A point within a deploy. The deploy may itself have replaced folders, so only a volume can then count as vanished. */
+type DeployStage = 'changing' | 'deployed';
 
 /** An older release has recorded only the stack's mounts, or only its definition. */
 function readWatchedData({ state, store }: Dependencies, stack: string): WatchedData {
@@ -56,7 +53,7 @@ export const listDataNotices = ({ state }: Dependencies, stack: string): readonl
 export async function reviewWatchedData(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  { readSettings = async () => evaluated.stack, stage }: ReviewOptions,
+  stage?: DeployStage,
 ): Promise<WatchUpdate | undefined> {
   const { name, diff, index } = evaluated;
   const before = deps.state.stack.watchedData.get(name);
@@ -69,7 +66,9 @@ export async function reviewWatchedData(
     !diff.changes.some(({ service }) => service === use.service || diff.situation !== 'drift');
   const isAtRest = record.uses.length === observed.length && record.uses.every(isUndisturbed);
   if (before && !stage && isAtRest && record.vanished.length === 0) return undefined;
-  if (!mayJudge(deps, evaluated, record)) return undefined;
+  if (!mayJudge(deps, evaluated)) return undefined;
+  // An observation that is older than the record adds nothing to it, but the recorded losses still refuse a start.
+  if (index.observed.atMs < record.atMs && record.atMs <= deps.clock.nowMs()) return { before, after: record };
 
   const isSuspect = (use: WatchedUse): boolean =>
     use.identity !== null && !isUndisturbed(use) && !(stage && getHostPath(use.location) !== null);
@@ -78,18 +77,30 @@ export async function reviewWatchedData(
   let uses = record.uses.filter((use) => !isLost(use));
   let vanished = stage ? record.vanished : await dropReturned(deps, evaluated, record.vanished);
   if (losses.length + vanished.length > 0) {
-    const settings = await readSettings();
-    const hasOtherData = uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated, losses);
-    const added = await describeVanished(deps, evaluated, settings, losses, hasOtherData);
-    const isRefusing = settings.onDataLeft === 'refuse' && evaluated.allowedLoss !== 'any';
-    // Within a deploy, the plan has already decided about the earlier losses.
-    const isAwaited = (use: WatchedUse): boolean => (stage !== undefined && !isLost(use)) || isRefusing;
-    const older = vanished.filter(({ notice }) => !added.some((other) => other.notice.message === notice.message));
-    vanished = [...older, ...added].map(({ use, notice, lostAtMs }) => ({
-      use,
-      lostAtMs,
-      notice: { ...notice, isUnplanned: notice.isUnplanned && isAwaited(use) },
-    }));
+    const settings = (await evaluated.readSettings?.()) ?? evaluated.stack;
+    const isDue = ({ searchAtMs }: VanishedData): boolean => !stage && (searchAtMs ?? Infinity) <= deps.clock.nowMs();
+    const sought = [...vanished.filter(isDue), ...losses];
+    const hasOtherData = uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated, sought);
+    const added = await describeVanished(deps, evaluated, settings, sought, hasOtherData);
+    const isAwaited = async ({ use, notice, isCache }: VanishedData): Promise<boolean> => {
+      if (isCache || evaluated.allowedLoss === 'any') return false;
+      // Within a deploy, the plan has already decided about the earlier losses.
+      if (stage && !isLost(use)) return notice.isUnplanned;
+      if (settings.onDataLeft !== 'refuse') return false;
+      if (notice.isUnplanned) return true;
+      // `refuse` may be newer than the loss. It then holds unless the service has already started empty.
+      if (observed.some(({ service }) => service === use.service)) return false;
+      return (await identifyStorage(deps, evaluated, use)).state === 'missing';
+    };
+    const older = vanished.filter(
+      (entry) => !isDue(entry) && !added.some(({ notice }) => notice.message === entry.notice.message),
+    );
+    vanished = await Promise.all(
+      [...older, ...added].map(async (entry) => ({
+        ...entry,
+        notice: { ...entry.notice, isUnplanned: await isAwaited(entry) },
+      })),
+    );
   }
   // The storage that only an unfinished deploy has used may be deleted in order to try again.
   if (stage === 'deployed' || (!stage && isAtAppliedVersion(evaluated)))
@@ -150,11 +161,9 @@ function isHeld({ store, clock }: Dependencies, stack: LoadedStack): boolean {
   return hold !== null && hold.because !== 'restored';
 }
 
-function mayJudge(deps: Dependencies, evaluated: EvaluatedStack, { atMs }: WatchedData): boolean {
+function mayJudge(deps: Dependencies, evaluated: EvaluatedStack): boolean {
   const { stack, index, resolved } = evaluated;
-  const nowMs = deps.clock.nowMs();
-  const isOutdated = index.observed.atMs < atMs && atMs <= nowMs;
-  if (isOutdated || resolved.desired.sandbox || index.observed.engineFault) return false;
+  if (resolved.desired.sandbox || index.observed.engineFault) return false;
   return !isHeld(deps, stack) && !isRestoring(deps, evaluated);
 }
 
@@ -226,13 +235,13 @@ async function watchUses(
 /** Refuses the changes that would start a service without its vanished data. */
 export function refuseEmptyStart({ name, diff, resolved, watchUpdate }: EvaluatedStack): Fault | null {
   const isChanged = (user: string): boolean => diff.changes.some(({ service }) => service === user);
-  const messages = (watchUpdate?.after.vanished ?? [])
-    .filter(({ use, notice }) => notice.isUnplanned && listDataUsers(resolved.desired, use).some(isChanged))
-    .map(({ notice }) => notice.message);
-  if (messages.length === 0) return null;
+  const awaited = (watchUpdate?.after.vanished ?? []).filter(
+    ({ use, notice }) => notice.isUnplanned && listDataUsers(resolved.desired, use).some(isChanged),
+  );
+  if (awaited.length === 0) return null;
   // One command often restores several volumes, and is given only after the last of them.
-  const clauses = messages.flatMap((message) => message.split('; '));
-  const losses = clauses.filter((clause, position) => clauses.lastIndexOf(clause) === position);
+  const byAdvice = Map.groupBy(awaited, ({ advice }) => advice);
+  const losses = [...byAdvice].flatMap(([advice, entries]) => [...entries.map(formatLoss), advice]);
   return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${losses.join('; ')}`, {
     data: { stack: name, cure: `bring the data back, or run \`${formatAcknowledge(name)}\` to start without it` },
   });
@@ -266,9 +275,9 @@ export function storeWatchUpdate(
 export async function recheckWatchedData(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  stage: 'changing' | 'deployed',
+  stage: DeployStage,
 ): Promise<void> {
-  const reviewed = { ...evaluated, watchUpdate: await reviewWatchedData(deps, evaluated, { stage }) };
+  const reviewed = { ...evaluated, watchUpdate: await reviewWatchedData(deps, evaluated, stage) };
   storeWatchUpdate(deps, reviewed);
   const fault = stage === 'changing' && refuseEmptyStart(reviewed);
   if (fault) throw fault;

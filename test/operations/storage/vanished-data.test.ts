@@ -119,6 +119,68 @@ it('obeys a `refuse` that is newer than the deployed revision', async () => {
   expect(shop.countAlerts()).toBe(1);
 });
 
+it('obeys a `refuse` that is newer than the loss', async () => {
+  const shop = await deployShop('one:/data');
+  const files = declare('one:/data');
+  shop.down();
+  shop.sim.source.push({ ...files, 'shop/compose.yaml': files['shop/compose.yaml'].replace('busybox', 'missing') });
+  await shop.run('apply --yes');
+  expect(shop.countAlerts()).toBe(1);
+  shop.sim.source.push(declare('one:/data', REFUSE));
+  await shop.run('apply --yes');
+  expect(shop.listRunning('shop')).toEqual([]);
+});
+
+it('still refuses on an observation that is older than the record', async () => {
+  const shop = await deployShop('one:/data', REFUSE);
+  const { clock, deps } = shop.sim;
+  shop.down();
+  await shop.run('apply --yes');
+  const observe = deps.engine.observe.bind(deps.engine);
+  const atMs = clock.nowMs() - 1_000;
+  vi.spyOn(deps.engine, 'observe').mockImplementation(async (options) => ({ ...(await observe(options)), atMs }));
+  await shop.run('apply --yes');
+  expect(shop.listRunning('shop')).toEqual([]);
+});
+
+async function loseArchivedVolume() {
+  const shop = await deployShop('one:/data');
+  const archives = new SimArchives(shop.sim);
+  archives.volumes.set('shop_one', { a: '1', b: '2' });
+  const archive = (await shop.run('backup shop')).out.trim();
+  shop.down();
+  return { shop, archives, archive };
+}
+
+it.each(['damaged', 'unlisted'])('keeps an archive that is %s for a while, and then names it', async (trouble) => {
+  const { shop, archive } = await loseArchivedVolume();
+  const { deps, clock } = shop.sim;
+  const list = vi.spyOn(deps.archives!.store, 'list');
+  if (trouble === 'damaged') deps.state.archive.damagedAtMs.put(archive, 1);
+  else list.mockResolvedValue([]);
+  await shop.converge();
+  expect(shop.listNotices()).toMatchObject([{ archive: null }]);
+  expect([...findArchivesInUse(deps).keys()]).toEqual([archive]);
+  list.mockRestore();
+  deps.state.archive.damagedAtMs.delete(archive);
+  await shop.sim.run(clock.sleep(300_000));
+  expect((await shop.run('backup shop')).code).toBe(0);
+  await shop.startController();
+  await shop.until(() => shop.countAlerts() === 2);
+  expect(shop.listNotices()).toMatchObject([{ archive }]);
+});
+
+it('names an archive that only a replica has', async () => {
+  const { shop, archives, archive } = await loseArchivedVolume();
+  const backend = shop.sim.deps.archives!;
+  const { store } = backend;
+  shop.sim.deps.state.archive.replicaEntries.put(`nas/${archive}`, (await store.list())[0]!);
+  vi.spyOn(store, 'list').mockResolvedValue([]);
+  archives.open({ archives: { ...backend, replicas: [{ name: 'nas', store }] } });
+  await shop.converge();
+  expect((await shop.run('get shop')).out).toContain(`backups fetch ${archive} --from nas`);
+});
+
 it('keeps the last archive, and restores only what is gone', async () => {
   const shop = await deployShop('one:/data, two:/more', REFUSE);
   const { volumes } = new SimArchives(shop.sim);
