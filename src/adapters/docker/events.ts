@@ -10,7 +10,7 @@ import { composeLabel } from './api/objects.ts';
 import type { CacheEvent, ContainerCache } from './container-cache.ts';
 import { FILES_HELPER, helperLabel } from './helper/temporary-container.ts';
 
-interface ApiEvent {
+export interface ApiEvent {
   readonly Type?: string;
   readonly Action?: string;
   readonly Actor?: { readonly ID?: string; readonly Attributes?: Readonly<Record<string, string>> | null };

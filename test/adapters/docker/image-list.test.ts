@@ -3,6 +3,8 @@ import { expect, it } from 'vitest';
 import { reuseImageList } from '../../../src/adapters/docker/image-list.ts';
 
 const START = '{"Type":"container","Action":"start"}\n';
+const toEvent = (Action, ID, name = 'windlass-kept:a') =>
+  `${JSON.stringify({ Type: 'image', Action, Actor: { ID, Attributes: { name } } })}\n`;
 const fail = () => {
   throw new Error('no answer');
 };
@@ -29,7 +31,7 @@ function createEngine(overrides = {}) {
   };
   const list = reuseImageList(client, async () => {
     engine.lists += 1;
-    return Array.from({ length: engine.images }, (_, id) => ({ id }));
+    return Array.from({ length: engine.images }, (_, id) => ({ id, tags: id === 1 ? [] : ['app:1'] }));
   });
   return { engine, list };
 }
@@ -42,14 +44,27 @@ it('lists once, and then reads the log from before that list up to now', async (
   expect(engine.queries).toEqual([{ since: '1767225610.000', until: '1767225612.501' }]);
 });
 
+it('follows keep tags without listing, also if it reads an event twice', async () => {
+  const { engine, list } = createEngine({ readLog: () => toEvent('tag', 0) });
+  await list();
+  await list();
+  expect((await list())[0].keepTags).toEqual(['windlass-kept:a']);
+  engine.readLog = () => toEvent('tag', 0) + toEvent('untag', 0);
+  expect((await list())[0].keepTags).toEqual([]);
+  expect(engine.lists).toBe(1);
+});
+
 it.each([
+  ['a keep tag has moved', { readLog: () => toEvent('tag', 0) + toEvent('tag', 2) }],
+  ['a tag has moved', { readLog: () => toEvent('tag', 0, 'app:2') }],
+  ['an image has lost its last tag', { readLog: () => toEvent('untag', 1) }],
   ['an image has changed', { readLog: () => `${START}{"Type":"image","Action":"tag"}\n` }],
   ['the log may have dropped an event', { readLog: () => START.repeat(250) }],
   ['an event is unreadable', { readLog: () => '{"Type":"im' }],
   ['the log cannot be read', { readLog: fail }],
   ['the time cannot be read', { readTime: fail }],
   ['the time is invalid', { readTime: () => '' }],
-  ['the list is old', { readTime: () => '2026-01-01T00:00:26Z' }],
+  ['the list is old', { readTime: () => '2026-01-01T00:00:41Z' }],
   ['the clock went back', { readTime: () => '2026-01-01T00:00:09Z' }],
   ['another engine answers', { id: 'two' }],
 ])('lists again if %s', async (_, change) => {
