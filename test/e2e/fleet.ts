@@ -23,7 +23,13 @@ export interface RunningController {
 }
 
 export function docker(...args: string[]): string {
-  return execFileSync('docker', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
+  for (let attempt = 1; ; attempt++)
+    try {
+      return execFileSync('docker', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
+    } catch (error) {
+      // The containerd store can fail to list the images while another test removes one.
+      if (attempt === 5 || !/^(images|image ls)\b/.test(args.join(' '))) throw error;
+    }
 }
 
 export function inspect(name: string): {

@@ -89,7 +89,9 @@ export class Engine {
     await remove([...volumes.map(({ Name }) => Name), ...this.#seenVolumes].map((volume) => `/volumes/${volume}`));
     const networks: { Id: string }[] = await this.get(`/networks?${byName}`);
     await remove(networks.map(({ Id }) => `/networks/${Id}`));
-    const images: { Id: string; Labels: Record<string, string> | null }[] = await this.get('/images/json');
+    // The containerd store can fail to list the images while another history removes one.
+    const list = () => this.get('/images/json');
+    const images: { Id: string; Labels: Record<string, string> | null }[] = await list().catch(list).catch(list);
     const built = images.filter(({ Labels }) => Labels?.['com.docker.compose.project']?.includes(name));
     await remove(built.map(({ Id }) => `/images/${Id}?force=1`));
   }
