@@ -8,7 +8,7 @@ import { checkRecovery } from '../../src/app/system/doctor/recovery-check.ts';
 import { SelfBackupSchedule } from '../../src/controller/schedules/self-backup.ts';
 import type { ControllerScope } from '../../src/controller/scope.ts';
 import { createRequestSnapshot } from '../../src/core/request/transitions.ts';
-import { BackupStore } from '../../src/operations/self-backup/backup-store.ts';
+import { BackupStore } from '../../src/operations/archive/own-backup-store.ts';
 import { assertControllerGone, findNewestBackup } from '../../src/operations/self-backup/find-backup.ts';
 import { publishEvent } from '../../src/state/event-bus.ts';
 import { until } from '../e2e/fleet.ts';

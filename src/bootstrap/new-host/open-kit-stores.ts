@@ -11,7 +11,7 @@ import { Fault } from '../../core/fault.ts';
 import type { RecoveryKit } from '../../core/self-backup/contents.ts';
 import { type NewLayout, redirectPaths, relocateSetup } from '../../core/self-backup/relocate.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
-import { BackupStore } from '../../operations/self-backup/backup-store.ts';
+import { BackupStore } from '../../operations/archive/own-backup-store.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { openBackupPlaces } from '../backup-places.ts';
 import { parseArchives } from '../settings/archives.ts';

@@ -4,7 +4,7 @@ import { raceAbort, waitAtMost } from '../../core/async/race.ts';
 import { asFault } from '../../core/fault.ts';
 import { isBackingOff } from '../../core/status/backoff.ts';
 import { hasElapsed } from '../../core/status/stored-times.ts';
-import type { BackupStore } from '../../operations/self-backup/backup-store.ts';
+import type { BackupStore } from '../../operations/archive/own-backup-store.ts';
 import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
 import {
   type CopyResult,

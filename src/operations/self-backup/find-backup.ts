@@ -4,7 +4,7 @@ import type { ControllerBackup } from '../../core/self-backup/contents.ts';
 import { type BackupEntry, compareRanks } from '../../core/self-backup/entry.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { BackupStore } from './backup-store.ts';
+import type { BackupStore } from '../archive/own-backup-store.ts';
 import { REFRESH_MS } from './self-backup.ts';
 
 /**

@@ -19,7 +19,7 @@ import type { FileRoot } from '../../ports/installation.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { SelfBackupRecord } from '../../state/records/self-backup.ts';
 import { listUnmarkedKeys, listUnsavedKeys } from '../../state/saved-keys.ts';
-import { BackupStore } from './backup-store.ts';
+import { BackupStore } from '../archive/own-backup-store.ts';
 import {
   type BackupDependencies,
   describeSetup,

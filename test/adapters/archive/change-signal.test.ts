@@ -4,7 +4,7 @@ import { signalByFileSize, signalByListing } from '../../../src/adapters/archive
 import { RemoteStore } from '../../../src/adapters/archive/remote/remote-store.ts';
 import { S3Objects } from '../../../src/adapters/archive/s3/s3-objects.ts';
 import { SftpObjects } from '../../../src/adapters/archive/sftp/sftp-objects.ts';
-import { BackupStore } from '../../../src/operations/self-backup/backup-store.ts';
+import { BackupStore } from '../../../src/operations/archive/own-backup-store.ts';
 import type { BackupSeal } from '../../../src/ports/installation.ts';
 import { S3Double } from './s3/s3-double.ts';
 import { SftpDouble } from './sftp/sftp-double.ts';

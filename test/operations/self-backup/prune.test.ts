@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
-import { BackupStore } from '../../../src/operations/self-backup/backup-store.ts';
+import { BackupStore } from '../../../src/operations/archive/own-backup-store.ts';
 import type { BackupSeal } from '../../../src/ports/installation.ts';
 
 const { signal } = new AbortController();

@@ -1,7 +1,7 @@
 // Reports whether the controller could be restored on another host: its recovery kit, and its backups.
 import { formatAge } from '../../../core/status/format-condition.ts';
+import type { BackupStore } from '../../../operations/archive/own-backup-store.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
-import type { BackupStore } from '../../../operations/self-backup/backup-store.ts';
 import { type BackupDependencies, canBackUp } from '../../../operations/self-backup/collect-setup.ts';
 import { collectKit, listChangedParts } from '../../../operations/self-backup/kit.ts';
 import { findOtherSettings, SelfBackup } from '../../../operations/self-backup/self-backup.ts';

@@ -1,7 +1,7 @@
 // Reads back the controller's newest backup of itself in one store, which is the one that a recovery would use.
 import { ignoreCodes } from '../../../core/fault.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { BackupStore } from '../../self-backup/backup-store.ts';
+import { BackupStore } from '../own-backup-store.ts';
 import { noteDamage } from './review-store.ts';
 
 /** A backup that is lost or reads wrong stays as it is, and a new one becomes due. */
