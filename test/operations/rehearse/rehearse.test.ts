@@ -56,6 +56,25 @@ const listContainers = (world) => captureState(world).containers;
 const apply = async (world) => (await world.sim.apply()).failures.get('shop') ?? null;
 
 describe('a rehearsal', () => {
+  it('leaves no tag on the live image if its build comes out the same', async () => {
+    const withComment = (comment) => ({
+      more: {
+        'shop/compose.yaml': 'services:\n  db: { build: ., volumes: ["data:/data"] }\nvolumes: { data: {} }\n',
+        'shop/Dockerfile': `# ${comment}\nFROM windlass-test/busybox:1\n`,
+      },
+    });
+    const world = await deployFirst(withComment('one'), { hasArchive: false });
+    const { engine } = world.sim.world;
+    const images = [{ service: 'db', reference: 'shop-db', digest: null, imageId: engine.imageId('shop-db') }];
+    await world.archive('shop', { volumes: { data: 'rows' }, change: { images } });
+    world.sim.source.push(declare(withComment('two')));
+    const before = new Map(engine.tags);
+    const tagImage = vi.spyOn(world.ctx.deps.engine, 'tagImage');
+    expect(await run(world)).toMatchObject({ outcome: 'passed' });
+    expect(tagImage).toHaveBeenCalledWith(images[0].imageId, expect.stringContaining('-drill-'), expect.anything());
+    expect(engine.tags).toEqual(before);
+  });
+
   it('updates a copy of the archived data, runs the hooks and leaves nothing behind', async () => {
     const world = await deployFirst();
     world.data.set('shop_data', 'newer rows');

@@ -1,6 +1,8 @@
 // Removes what drills, rehearsals and opened backups have created, also after a crash.
 
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import { isSameReference } from '../../../core/images/pins.ts';
+import type { ObservedImage } from '../../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { isAnonymousName } from '../../../core/storage/location.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
@@ -161,22 +163,38 @@ async function removeScratchStack(ctx: OperationContext, name: string, signal: A
       await payloads.removeVolume(volume.name, signal);
       state.volume.owners.delete(toVolumeKey(name, volume.name));
     }
-  // Compose labels what it builds. An image that a container uses is not removed.
-  const built = new Set(state.stack.builtImages.get(name)?.map(({ id }) => id));
-  for (const image of images) {
-    const { id, labels, tags } = image;
-    if (!built.has(id) && labels['com.docker.compose.project'] !== getProjectName(name)) continue;
-    const own = tags.filter((tag) => tag.startsWith(`${getProjectName(name)}-`));
-    const keepTag = findKeepTag(deps, image);
-    if (keepTag && own.length === tags.length) await deps.engine.removeImage(keepTag, signal);
-    for (const reference of tags.length === 0 ? [id] : own) await deps.engine.removeImage(reference, signal);
-  }
-  if (built.size > 0) state.stack.builtImages.delete(name);
+  await removeScratchImages(deps, name, images, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   deleteSyntheticCommits(state, name, new Set());
 
   // A deploy may have finished and stored new state since the cleanup began.
   state.clearStack(name, 'drill-end');
+}
+
+/** Compose labels what it builds. An image that a container uses is not removed. */
+async function removeScratchImages(
+  deps: Dependencies,
+  name: string,
+  images: readonly ObservedImage[],
+  signal: AbortSignal,
+): Promise<void> {
+  const project = getProjectName(name);
+  const built = deps.state.stack.builtImages.get(name) ?? [];
+  for (const image of images) {
+    const { id, labels, tags } = image;
+    const own = tags.filter((tag) => tag.startsWith(`${project}-`));
+    if (built.some((record) => record.id === id) || labels['com.docker.compose.project'] === project) {
+      const keepTag = findKeepTag(deps, image);
+      if (keepTag && own.length === tags.length) await deps.engine.removeImage(keepTag, signal);
+      for (const reference of tags.length === 0 ? [id] : own) await deps.engine.removeImage(reference, signal);
+    } else if (tags.length > own.length || image.keepTags) {
+      // A build that changed nothing hands its tag to the live stack's image, which that tag would keep for good.
+      const names = [...built.map(({ reference }) => reference), `${project}-${labels['com.docker.compose.service']}`];
+      for (const tag of own)
+        if (names.some((reference) => isSameReference(tag, reference))) await deps.engine.removeImage(tag, signal);
+    }
+  }
+  if (built.length > 0) deps.state.stack.builtImages.delete(name);
 }
 
 function deleteRestoreRecords(state: State, { id, names, pinsBefore }: ActiveDrillRecord): void {
