@@ -18,6 +18,7 @@ import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
+import { listRunningContainers } from '../lifecycle/running-containers.ts';
 import type { BackupSource, DataLocation, LacksNames } from './capture/data-location.ts';
 import { listWriters } from './capture/live-mounts.ts';
 import { listUnreadPaths } from './capture/rebuilt-folders.ts';
@@ -109,7 +110,7 @@ export async function findHostnameCaveats(
 
 /**
  * Finds the Swarm services among `services` that may lose sight of their data if a stop replaces their containers, and
- * returns a warning for each. The data that the backup leaves out counts too, as far as it can be reached.
+ * returns a warning for each. The data that the backup leaves out counts too.
  */
 export async function findIrreplaceableServices(
   ctx: OperationContext,
@@ -127,20 +128,27 @@ export async function findIrreplaceableServices(
       service,
       `backups pause ${service}, because a stop on Swarm would replace its container: ${ctx.deps.redact(why)}`,
     );
-  const onUnsearched = (message: string, { source, services: writers }: BackupSource): void => {
-    if (!locations.some(({ capture }) => capture?.source === source)) return;
-    for (const { service, hostname } of hostnames)
-      if (writers.includes(service)) warn(service, `${message}; to allow a stop, set \`hostname: "${hostname}"\``);
-  };
+  const unsearched = new Map<BackupSource, string>();
+  const onUnsearched = (message: string, source: BackupSource): void => void unsearched.set(source, message);
   const sources = locations.flatMap(toWholeSource);
   const search = { desired, hostnames, sources, signal, onUnsearched, timeoutMs: DECIDING_TIMEOUT_MS };
-  for (const caveat of await findHostnameCaveats(ctx, search)) warn(caveat.service, formatCaveat(caveat));
+  const caveats = await findHostnameCaveats(ctx, search);
+  const containers = unsearched.size === 0 ? [] : await listRunningContainers(ctx, desired.project, true, signal);
+  const canPause = (name: string): boolean => containers.every(({ service, engine }) => service !== name || engine);
+  for (const [{ source, services: writers }, message] of unsearched) {
+    const isCaptured = locations.some(({ capture }) => capture?.source === source);
+    // Excluding a volume is the cure for a node that is out of reach, so a pause there must not fail the backup.
+    for (const { service, hostname } of hostnames)
+      if (writers.includes(service) && (isCaptured || canPause(service)))
+        warn(service, `${message}; to allow a stop, set \`hostname: "${hostname}"\``);
+  }
+  for (const caveat of caveats) warn(caveat.service, formatCaveat(caveat));
   return warnings;
 }
 
 /** Describes a location with nothing left out. Of the host's folders, only those that a backup may read are searched. */
-function toWholeSource({ type, location, source, mounts, capture }: DataLocation): readonly BackupSource[] {
-  if (!capture && type !== 'volume') return [];
+function toWholeSource({ type, location, source, mounts, capture, verdict }: DataLocation): readonly BackupSource[] {
+  if (!capture && (type !== 'volume' || verdict === null)) return [];
   return [
     {
       location,

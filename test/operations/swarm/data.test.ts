@@ -92,8 +92,14 @@ describe('a backup', () => {
     { data: 'is stored under its host name', isSearchable: true, crashes: false },
     { data: 'is stored under its host name', isSearchable: true, crashes: true },
     { data: 'cannot be searched', isSearchable: false, crashes: false },
-  ])('pauses a task whose data $data (crash: $crashes)', async ({ isSearchable, crashes }) => {
+    { data: 'is excluded and cannot be searched', isSearchable: false, crashes: false, isExcluded: true },
+  ])('pauses a task whose data $data (crash: $crashes)', async ({ isSearchable, crashes, isExcluded }) => {
     const world = await deployShop();
+    if (isExcluded)
+      await world.deploy({
+        ...declareShop({}, 'backup: { volumes: { exclude: [queue] } }\n'),
+        'shop/compose.yaml': `services: { db: { image: "web:1", volumes: ["db:/data", "queue:/queue"], deploy: ${pinTo('w1')} } }\nvolumes: { db: {}, queue: {} }\n`,
+      });
     const [task] = world.swarm.liveTasks('shop_db');
     const id = task!.Status.ContainerStatus!.ContainerID!;
     const worker = world.node(CONFIGURED.w1).world;
@@ -108,7 +114,8 @@ describe('a backup', () => {
     const statesAtReads: string[] = [];
     vi.spyOn(world, 'payloads').mockImplementation((node) => ({
       ...openPayloads(node),
-      async findNames(_location, [hostname]) {
+      async findNames(location, [hostname]) {
+        if (isExcluded && location.kind === 'volume' && location.name === 'shop_db') return [];
         if (!isSearchable) throw new Fault('PAYLOAD_FAILED', 'find failed');
         return [`rabbit@${hostname}`];
       },
