@@ -286,7 +286,7 @@ export const FAULTS = {
   },
   ARCHIVE_DAMAGED: {
     retry: 'manual',
-    help: 'do not restore this archive; fetch another copy (`windlass backups fetch ID --from REPLICA`) and check the disk. If there is no copy, run `windlass backups remove ID` so that pruning can resume',
+    help: 'do not restore this archive; fetch another copy (`windlass backups fetch ID --from REPLICA`) and check the disk. If there is no copy, run `windlass backups remove ID` so that pruning can resume, or `windlass backups accept` if its manifest is missing',
   },
   ARCHIVE_NO_SPACE: {
     retry: 'retry',

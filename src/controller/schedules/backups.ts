@@ -1,7 +1,7 @@
 // A node's scheduled backups. They run one at a time, the most overdue first, and each is followed by the stack's
 // `keep` policy.
 
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, type Fault } from '../../core/fault.ts';
 import { listInDeployOrder } from '../../core/spec/fleet-index.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import { recordRetentionFailure } from '../../operations/archive/free-space.ts';
@@ -14,7 +14,7 @@ import {
   skipDueBackup,
 } from '../../operations/backup/backup-schedule.ts';
 import { findReasonToSkip, isFirstBackupDue, skipFirstBackup } from '../../operations/backup/first-backup.ts';
-import { hasGainedRoom, measureRoom } from '../../operations/backup/make-room.ts';
+import { isWaitingForRoom } from '../../operations/backup/make-room.ts';
 import { findBlocker } from '../../operations/guards/find-blocker.ts';
 import { endTurn, isDeployWaiting, reserveTurn } from '../../operations/jobs/job-turns.ts';
 import { listReplacements } from '../../operations/lifecycle/replaced-copies.ts';
@@ -24,13 +24,9 @@ import type { DueRun, DueWork } from './due-loop.ts';
 /** The pause between the first backups of a node, so that new schedules do not stop one stack right after another. */
 const FIRST_BACKUP_GAP_MS = 60_000;
 
-/** By stack, the last backup that stopped a service and then found the store full. */
-type FutileStops = Map<string, { readonly nextScheduledMs: number; readonly freeBytes: number | null }>;
-
 /** `isAvailable` says whether the stack can be reached and is not being recovered. Any other stack stays due. */
 export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) => boolean): DueWork {
   const { deps, ctx, revision, node, owns } = scope;
-  const futileStops: FutileStops = new Map();
   const mayStart = (stack: string): boolean => {
     if (!isAvailable(stack)) return false;
     const blocker = findBlocker(deps, 'backup', { stack });
@@ -45,13 +41,8 @@ export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) =
     stack,
     mayStart: () => mayStart(stack),
     async run() {
-      if (await waitsForRoom(scope, stack, futileStops)) return;
-      await runBackup(
-        scope,
-        stack,
-        futileStops,
-        () => revision.snapshot !== null && isBackupDue(ctx, revision.snapshot, stack),
-      );
+      if (await waitsForRoom(scope, stack)) return;
+      await runBackup(scope, stack, () => revision.snapshot !== null && isBackupDue(ctx, revision.snapshot, stack));
     },
     fail: (fault) => reportFailure(scope, stack, fault),
     skip: () => skipDueBackup(deps, stack),
@@ -61,8 +52,8 @@ export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) =
     ...toRun(stack),
     mayStart: () => Math.abs(deps.clock.nowMs() - firstEndedAtMs) >= FIRST_BACKUP_GAP_MS && mayStart(stack),
     async run() {
-      if ((await waitsForRoom(scope, stack, futileStops)) || !(await confirmFirstBackup(scope, stack))) return;
-      await runBackup(scope, stack, futileStops, () => wantsFirstBackup(scope, stack)).finally(() => {
+      if ((await waitsForRoom(scope, stack)) || !(await confirmFirstBackup(scope, stack))) return;
+      await runBackup(scope, stack, () => wantsFirstBackup(scope, stack)).finally(() => {
         firstEndedAtMs = deps.clock.nowMs();
       });
     },
@@ -100,46 +91,28 @@ async function confirmFirstBackup({ deps, reporter }: NodeScope, stack: string):
 }
 
 /** Until its next scheduled time, a stack is not stopped again for a store that has gained no room. */
-async function waitsForRoom({ deps, ctx, stop }: NodeScope, stack: string, futileStops: FutileStops): Promise<boolean> {
-  const last = futileStops.get(stack);
-  if (last?.nextScheduledMs !== findScheduledMs(deps, stack, deps.clock.nowMs())) return false;
-  if (hasGainedRoom(last.freeBytes, await measureRoom(ctx, stop))) return false;
+async function waitsForRoom({ deps, ctx, stop }: NodeScope, stack: string): Promise<boolean> {
+  if (!(await isWaitingForRoom(ctx, stack, { trigger: 'schedule', signal: stop }))) return false;
   // A reserved turn would hold back the stack's jobs.
   endTurn(deps, stack, 'backup');
   return true;
 }
 
 /** `isStillDue` is asked again, because the run may have waited since it was listed. */
-async function runBackup(
-  scope: NodeScope,
-  stack: string,
-  futileStops: FutileStops,
-  isStillDue: () => boolean | Promise<boolean>,
-): Promise<void> {
+async function runBackup(scope: NodeScope, stack: string, isStillDue: () => boolean | Promise<boolean>): Promise<void> {
   const { deps, ctx, queue, reporter, stop, abort } = scope;
   // A job that is due in the same minute must not start before the backup has taken the stack's lease.
   reserveTurn(deps, stack, 'backup');
-  let hadDowntime = false;
-  const onDowntime = (): void => {
-    hadDowntime = true;
-  };
   try {
     if (!(await isStillDue())) return;
     const note = (line: string): void => reporter.log(line, { stack });
     const { archive } = await backup(ctx, stack, {
       signal: AbortSignal.any([stop, abort]),
       note,
-      onDowntime,
       trigger: 'schedule',
     });
     clearBackupFailures(ctx, stack);
     reporter.log(`archive ${archive.slice(0, 12)}`, { stack, reason: 'BackedUp' });
-  } catch (error) {
-    if (hadDowntime && error instanceof Fault && error.code === 'ARCHIVE_NO_SPACE') {
-      const nextScheduledMs = findScheduledMs(deps, stack, deps.clock.nowMs());
-      futileStops.set(stack, { nextScheduledMs, freeBytes: await measureRoom(ctx, stop) });
-    }
-    throw error;
   } finally {
     // The status may still say that the stack is being backed up, and a deploy may have waited.
     queue.hint(stack, 'backup');

@@ -29,6 +29,9 @@ export interface RetentionCandidate extends Ordered {
   readonly verifiedAtMs: number | null;
   /** When the archive last passed `backups verify`, if ever. */
   readonly readAtMs?: number | null;
+  /** Whether the archive had passed a drill, or `backups verify`, before damage withdrew that result. */
+  readonly wasDrilled?: boolean;
+  readonly wasVerified?: boolean;
   /** A damaged archive does not count toward `keep`, so it cannot displace an intact one. */
   readonly isDamaged?: boolean;
   /** Set if the stack lost data after this archive, so that later archives lack it. The text says how it was lost. */
@@ -140,6 +143,13 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
   if (lastDrilled) addReason(lastDrilled.id, 'the newest that passed a drill');
   const lastVerified = archives.find((archive) => typeof archive.readAtMs === 'number');
   if (lastVerified) addReason(lastVerified.id, 'the newest that passed verification');
+  // A withdrawn result keeps its archive until a newer one passes, but displaces no result that still holds.
+  const onceDrilled = intact.find((archive) => archive.wasDrilled || archive.verifiedAtMs !== null);
+  if (onceDrilled?.wasDrilled && onceDrilled !== lastDrilled)
+    addReason(onceDrilled.id, 'the newest that once passed a drill');
+  const onceVerified = intact.find((archive) => archive.wasVerified || typeof archive.readAtMs === 'number');
+  if (onceVerified?.wasVerified && onceVerified !== lastVerified)
+    addReason(onceVerified.id, 'the newest that once passed verification');
   for (const archive of archives) {
     if (archive.loss !== undefined)
       addReason(archive.id, `the last backup before ${archive.loss}; delete it with \`windlass backups remove\``);

@@ -316,10 +316,15 @@ export class ArchiveCatalog {
     if (this.#retaining) recordPrunedCopies(this.#deps.state, this.#retaining, [id]);
     this.#recordRemoval(id, existed, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, ${why}`);
     // Another unreadable manifest may block garbage collection. The removal itself has still succeeded.
-    await freeSpace(this.#deps, this.#archiveStore, this.#replica).catch((error: unknown) => {
-      if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);
-    });
-    return removal;
+    try {
+      await freeSpace(this.#deps, this.#archiveStore, this.#replica);
+      return removal;
+    } catch (error) {
+      const { code, message, data, help } = asFault(error, 'ARCHIVE_FAILED');
+      if (code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);
+      const warning = this.#deps.redact(`its space is not freed yet: ${message}; ${data['cure'] ?? help}`);
+      return { ...removal, warnings: [...removal.warnings, warning] };
+    }
   }
 
   /** Deletes the archives that are not kept, and adds each to `removed`. Returns what still needs the others, by ID. */

@@ -62,7 +62,16 @@ export async function decideArchives(
       const read = readManifest(bytes);
       const isDamaged = findDamage(state, id, replica) !== null;
       const [verifiedAtMs, readAtMs] = [state.archive.drilledAtMs.get(id), state.archive.verifiedAtMs.get(id)];
-      candidates.push({ id, madeAtMs, orderMs, purpose, verifiedAtMs, readAtMs, isDamaged });
+      candidates.push({
+        id,
+        madeAtMs,
+        orderMs,
+        purpose,
+        verifiedAtMs,
+        readAtMs,
+        isDamaged,
+        ...state.archive.formerProofs.get(id),
+      });
       if (read.kind === 'archive' && purpose === 'backup')
         backups.push({ id, isDamaged, ...read.manifest, ...markOrder(archive) });
     } catch (error) {

@@ -19,7 +19,7 @@ export function clearDamage({ archive }: State, id: string, replica?: string): v
 export function markDamaged(state: State, id: string, atMs: number, replica: string | undefined): void {
   if (replica === undefined) {
     state.archive.damagedAtMs.put(id, atMs);
-    clearVerification(state, id);
+    withdrawVerification(state, id);
   } else {
     state.archive.copyDamagedAtMs.put(toCopyId(replica, id), atMs);
     state.archive.replicaCopies.delete(toCopyId(replica, id));
@@ -82,7 +82,18 @@ export async function markAffectedArchives(
   for (const affectedId of affected) markDamaged(state, affectedId, atMs, replica);
 }
 
+/** The archive no longer shows as drilled or verified. Retention remembers that it was, because the trouble may pass. */
+export function withdrawVerification({ archive }: State, id: string): void {
+  const former = archive.formerProofs.get(id);
+  const wasDrilled = former?.wasDrilled === true || archive.drilledAtMs.get(id) !== null;
+  const wasVerified = former?.wasVerified === true || archive.verifiedAtMs.get(id) !== null;
+  if (wasDrilled || wasVerified) archive.formerProofs.put(id, { wasDrilled, wasVerified });
+  archive.verifiedAtMs.delete(id);
+  archive.drilledAtMs.delete(id);
+}
+
 export function clearVerification(state: State, id: string): void {
+  state.archive.formerProofs.delete(id);
   state.archive.verifiedAtMs.delete(id);
   state.archive.drilledAtMs.delete(id);
 }

@@ -1,7 +1,6 @@
 // Backs up one deployed stack: runs its hooks, and writes its archive between them. A failed backup leaves no archive.
 
 import { findBackupGaps } from '../../core/archive/partial.ts';
-import { raceAbort } from '../../core/async/race.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listScaledServices } from '../../core/hook/running-hooks.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -12,7 +11,6 @@ import { isMainOrderKnown, recordFormerOrder, takeNextOrder } from '../../state/
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
-import { freeSpace } from '../archive/free-space.ts';
 import { reviewAfterBackup } from '../archive/health/review-store.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
@@ -28,7 +26,7 @@ import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import type { BackupOptions } from './backup-options.ts';
 import { type BackupTurn, withBackupTurn } from './backup-turn.ts';
-import { retryWithRoom } from './make-room.ts';
+import { avoidFutileStops, retryWithRoom } from './make-room.ts';
 import { type BackupSubject, loadBackupSubject } from './recorded-subject.ts';
 import { openResticWriter } from './restic-writer.ts';
 import { StoreWaits } from './store-waits.ts';
@@ -59,20 +57,16 @@ export const createBackupAction =
  */
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
-  const result = await withBackupTurn(ctx, stack, options, (applied, turn, run) =>
-    runBackup(ctx, applied, { ...options, signal: turn.signal }, turn, run).catch(async (error: unknown) => {
-      if (options.isNested || !turn.isInTheWay) throw error;
-      const fault = asFault(explainAbort(turn.signal, error), 'ARCHIVE_FAILED');
-      const owner = { stack, operation: 'backup' } as const;
-      throw withRemarks(fault, await endPostPhase(ctx, owner, { note: options.note, ended: run.addHook }));
-    }),
-  ).catch(async (error: unknown) => {
-    const { archives } = ctx.deps;
-    // restic keeps what a failed backup has uploaded, which would leave the disk full for the stacks too.
-    if (archives && error instanceof Fault && error.code === 'ARCHIVE_NO_SPACE')
-      await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
-    throw error;
-  });
+  const result = await avoidFutileStops(ctx, stack, options, (options) =>
+    withBackupTurn(ctx, stack, options, (applied, turn, run) =>
+      runBackup(ctx, applied, { ...options, signal: turn.signal }, turn, run).catch(async (error: unknown) => {
+        if (options.isNested || !turn.isInTheWay) throw error;
+        const fault = asFault(explainAbort(turn.signal, error), 'ARCHIVE_FAILED');
+        const owner = { stack, operation: 'backup' } as const;
+        throw withRemarks(fault, await endPostPhase(ctx, owner, { note: options.note, ended: run.addHook }));
+      }),
+    ),
+  );
   // A deploy or a restore does not wait for the review, which the controller then makes.
   if (!options.isNested) await reviewAfterBackup(ctx.deps, stack, options.signal);
   return result;

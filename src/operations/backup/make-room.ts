@@ -1,25 +1,24 @@
 // Lets a backup that finds the archive store full apply retention, and try once more. Retention otherwise follows only
-// a successful backup, so a full store would stay full.
+// a successful backup, so a full store would stay full. If that fails, automatic backups wait for room.
 import { raceAbort } from '../../core/async/race.ts';
-import { getErrorMessage, ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { Fault, getErrorMessage, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
-import { hasUnfreedSpace } from '../archive/free-space.ts';
+import { freeSpace, hasUnfreedSpace } from '../archive/free-space.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
 import { checkRevision } from '../source/check-revision.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { BackupOptions } from './backup-options.ts';
+import { findScheduledMs } from './backup-schedule.ts';
 
 /** The free space of a disk that is in use always varies a little. */
 const MIN_GAIN_BYTES = 1024 * 1024;
 const MEASURE_TIMEOUT_MS = 30_000;
+const MAX_HOOK_WAIT_MS = 3600_000;
 
 /** Returns the main store's free space, or null if the store does not tell. */
-export async function measureRoom(
-  { deps: { archives } }: OperationContext,
-  signal: AbortSignal,
-): Promise<number | null> {
+async function measureRoom({ deps: { archives } }: OperationContext, signal: AbortSignal): Promise<number | null> {
   if (!archives) return null;
   const limited = AbortSignal.any([signal, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]);
   return await raceAbort(getMainStore(archives).freeBytes(), limited).catch((error: unknown) =>
@@ -27,8 +26,69 @@ export async function measureRoom(
   );
 }
 
-export const hasGainedRoom = (beforeBytes: number | null, nowBytes: number | null): boolean =>
+const hasGainedRoom = (beforeBytes: number | null, nowBytes: number | null): boolean =>
   beforeBytes !== null && nowBytes !== null && nowBytes - beforeBytes >= Math.max(MIN_GAIN_BYTES, beforeBytes / 100);
+
+const findCommit = async (ctx: OperationContext): Promise<string | null> =>
+  (await readCurrentFleet(ctx).catch(ignoreFault))?.revision.commit ?? null;
+
+/**
+ * Whether an automatic backup must not stop the stack again, because the full store has gained no room. Every wait
+ * ends by itself, since the data may shrink and some stores do not tell their free space.
+ */
+export async function isWaitingForRoom(
+  ctx: OperationContext,
+  stack: string,
+  { trigger, signal }: BackupOptions,
+): Promise<boolean> {
+  if (trigger !== 'schedule' && trigger !== 'hook') return false;
+  const last = ctx.deps.state.stack.futileStops.get(stack);
+  if (last === null) return false;
+  const nowMs = ctx.deps.clock.nowMs();
+  const untilMs = trigger === 'hook' ? last.atMs + MAX_HOOK_WAIT_MS : findScheduledMs(ctx.deps, stack, last.atMs);
+  if (nowMs < last.atMs || nowMs >= untilMs) return false;
+  // A new commit may be a fix, whose deploy must not wait.
+  if (trigger === 'hook' && (await findCommit(ctx)) !== last.commit) return false;
+  return !hasGainedRoom(last.freeBytes, await measureRoom(ctx, signal));
+}
+
+/** Runs a whole backup unless it must wait for room, and records a stop that a full store has made futile. */
+export async function avoidFutileStops<T>(
+  ctx: OperationContext,
+  stack: string,
+  options: BackupOptions,
+  backUp: (options: BackupOptions) => Promise<T>,
+): Promise<T> {
+  const { archives, state } = ctx.deps;
+  if (await isWaitingForRoom(ctx, stack, options))
+    throw new Fault(
+      'ARCHIVE_NO_SPACE',
+      `the last backup of ${stack} found the archive store full, so its services are not stopped again yet; make room, then run \`windlass backup ${stack}\``,
+    );
+  let hadDowntime = false;
+  const onDowntime = (): void => {
+    hadDowntime = true;
+    options.onDowntime?.();
+  };
+  try {
+    const result = await backUp({ ...options, onDowntime });
+    if (state.stack.futileStops.get(stack) !== null) state.stack.futileStops.delete(stack);
+    return result;
+  } catch (error) {
+    ignoreCodes('ARCHIVE_NO_SPACE')(error);
+    // restic keeps what a failed backup has uploaded, which would leave the disk full for the stacks too.
+    if (archives) await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
+    // The state may be on the full disk too.
+    if (hadDowntime) await recordFutileStop(ctx, stack, options.signal).catch(ignoreCodes('FILES_FAILED'));
+    throw error;
+  }
+}
+
+async function recordFutileStop(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
+  const freeBytes = await measureRoom(ctx, signal);
+  const commit = await findCommit(ctx);
+  ctx.deps.state.stack.futileStops.put(stack, { atMs: ctx.deps.clock.nowMs(), freeBytes, commit });
+}
 
 /**
  * An attempt that has stopped a service is repeated only if retention has made room. `attempt` must hold nothing of

@@ -108,3 +108,12 @@ export interface UnfreedSpace {
   /** Set if a damaged archive stops the prune. It says how to give that archive up. */
   readonly cure?: string;
 }
+
+/** The last backup of a stack that stopped a service and then found the main store full. */
+export interface FutileStop {
+  readonly atMs: number;
+  /** Null if the store does not tell its free space. */
+  readonly freeBytes: number | null;
+  /** The fleet's commit at that time, if it was known. */
+  readonly commit: string | null;
+}

@@ -26,6 +26,11 @@ export function defineArchiveScope(store: StateStore) {
     verifiedAtMs: new Repository<number>(store, 'archive-verified/'),
     /** When the archive last passed a drill. Only a drill proves that it can be restored. */
     drilledAtMs: new Repository<number>(store, 'archive-drilled/'),
+    /** What an archive had passed before it was found damaged. Only retention reads this. */
+    formerProofs: new Repository<{ readonly wasDrilled: boolean; readonly wasVerified: boolean }>(
+      store,
+      'archive-former-proofs/',
+    ),
     /** When damage was found. A successful verification or import deletes it. */
     damagedAtMs: new Repository<number>(store, 'archive-damaged/'),
     /** The IDs of the images that the archive's stack ran, copied from its manifest. */

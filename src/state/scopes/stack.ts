@@ -22,6 +22,7 @@ import type { StateStore } from '../../ports/store.ts';
 import type {
   BackupNeeds,
   FailingBackup,
+  FutileStop,
   LastBackup,
   ReusablePayload,
   StoredBackupSchedule,
@@ -154,6 +155,7 @@ export function defineStackScope(store: StateStore) {
      */
     firstBackups: define<'wanted' | 'skipped'>('first-backup/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     backupFailures: define<FailingBackup>('backup-failing/'),
+    futileStops: define<FutileStop>('futile-stop/'),
     backupNeeds: define<BackupNeeds>('backup-needs/', { clearOn: 'always' }),
     lastBackups: define<LastBackup>('last-backup/'),
     /**

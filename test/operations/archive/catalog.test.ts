@@ -6,7 +6,11 @@ import { openSigningKey } from '../../../src/adapters/archive/signing.ts';
 import { readManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
-import { markAffectedArchives } from '../../../src/operations/archive/verification-records.ts';
+import {
+  clearDamage,
+  markAffectedArchives,
+  markDamaged,
+} from '../../../src/operations/archive/verification-records.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
@@ -103,6 +107,14 @@ describe('removing an archive', () => {
       expect.stringContaining('newest'),
       expect.stringContaining('only verified'),
     ]);
+  });
+
+  it('names the archive that keeps the space from being freed', async () => {
+    const { archives, snapshot, backUp, overwrite } = await setUp();
+    const [bad, other] = [await backUp('one'), await backUp('two')];
+    overwrite(`manifests/${bad}.json`, '{}');
+    const { warnings } = await archives.removeArchive(snapshot, other, true);
+    expect(warnings.at(-1)).toContain(bad.slice(0, 12));
   });
 
   it('goes on beside a backup whose manifest is damaged, and reports that backup', async () => {
@@ -272,6 +284,22 @@ describe('pruning', () => {
 });
 
 describe('a verification result', () => {
+  it.each(['drilledAtMs', 'verifiedAtMs'] as const)('in %s outlasts damage until a newer one', async (record) => {
+    const { sim, backUp, prune } = await setUp();
+    const { state } = sim.deps;
+    const [old, newer] = [await backUp('one', 'old'), await backUp('one', 'new')];
+    state.archive[record].put(old, 1);
+    markDamaged(state, old, 2, undefined);
+    expect(state.archive[record].get(old)).toBeNull();
+    expect(await prune()).toEqual([]);
+    clearDamage(state, old);
+    expect(await prune()).toEqual([]);
+    markDamaged(state, old, 3, undefined);
+    expect(await prune()).toEqual([]);
+    state.archive[record].put(newer, 4);
+    expect(await prune()).toEqual([old]);
+  });
+
   it('applies to group members and to archives that share a blob', async () => {
     const { sim, disk, archives, backUpAll, overwrite } = await setUp();
     const { archive, members } = await backUpAll();

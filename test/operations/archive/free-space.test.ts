@@ -58,6 +58,27 @@ it('gives a lowered `keep` its grace period in a full store, also without a sche
   expect(await catalog.list()).toHaveLength(2);
 });
 
+it('repeats the backup of a hook in a full store only after a commit, an hour or a backup by command', async () => {
+  const { sim, store, backUp } = await setUp();
+  vi.spyOn(store, 'freeBytes').mockResolvedValue(null);
+  const putManifest = vi.spyOn(store, 'putManifest').mockRejectedValue(new Fault('ARCHIVE_NO_SPACE', 'full'));
+  const runHook = () => sim.run(backup(sim.ctx, 'shop', { signal, trigger: 'hook' }));
+  const countAttempts = async (): Promise<number> => {
+    await expect(runHook()).rejects.toMatchObject({ code: 'ARCHIVE_NO_SPACE' });
+    return putManifest.mock.calls.length;
+  };
+  expect(await countAttempts()).toBe(1);
+  expect(await countAttempts()).toBe(1);
+  sim.source.push(declare('wiki', 2));
+  await sim.apply();
+  expect(await countAttempts()).toBe(2);
+  await sim.clock.advance(3600_000);
+  expect(await countAttempts()).toBe(3);
+  putManifest.mockRestore();
+  await backUp('shop');
+  await expect(runHook()).resolves.toHaveProperty('archive');
+});
+
 it('warns once prunes have failed or given way for two days, and until one frees the space', async () => {
   const { sim, snapshot, store, catalog, backUp } = await setUp();
   const prune = () => catalog.prune(snapshot, undefined, true);

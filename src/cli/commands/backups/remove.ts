@@ -54,7 +54,7 @@ export const remove: Command = {
             removals.push(removal);
             if (json) return;
             io.print(`${removal.id.slice(0, 12)}  ${confirmed ? 'removed' : 'would remove'}: ${oneLine(removal.what)}`);
-            for (const warning of removal.warnings) io.print(`  ${warning}`);
+            for (const warning of removal.warnings) io.print(`  ${oneLine(warning)}`);
           },
         },
       );

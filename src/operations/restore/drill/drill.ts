@@ -15,7 +15,7 @@ import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { findUnfinishedRevision } from '../../archive/unfinished-deploy.ts';
-import { clearVerification } from '../../archive/verification-records.ts';
+import { withdrawVerification } from '../../archive/verification-records.ts';
 import { listHealthchecks } from '../../ask/first-answers.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -222,7 +222,7 @@ function recordResult(
   }
   // Damage invalidates the archive's earlier verification results.
   else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(result.code))
-    clearVerification(state, result.archive);
+    withdrawVerification(state, result.archive);
   const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
   publishEvent(deps, {
     stack,
