@@ -86,3 +86,15 @@ it('does not call the old commit Ready while `apply` replaces it', async () => {
   expect(fleet.condition()?.status).toBe('True');
   expect((await run(`wait shop --revision ${old} --timeout 1s`)).code).not.toBe(0);
 });
+
+it('ends each retry while the dependency is in a restart loop, and deploys the fix', async () => {
+  const services = base.services.replace(CHECK, `restart: always, ${CHECK}`);
+  fleet.sim.world.setBehaviour('shop/db', behaviours.crashLoop);
+  fleet.sim.source.push(shop({ ...base, services }));
+  await fleet.start();
+  await failRepeatedly();
+  fleet.sim.world.setBehaviour('shop/db', behaviours.serve);
+  fleet.sim.source.push(shop({ ...base, services: services.replace('web:1', 'web:2') }));
+  await fleet.until(() => fleet.condition()?.status === 'True', 120_000);
+  expect(fleet.container('web')?.state).toBe('running');
+});

@@ -355,7 +355,8 @@ async function waitFor(
     const containers = listContainers(engine, input.project, service);
     if (condition === 'service_healthy') {
       for (const container of containers) {
-        if (container.health === 'unhealthy') {
+        // The engine marks a container as unhealthy when it exits, and that holds until it runs again.
+        if (container.health === 'unhealthy' || container.state === 'restarting') {
           throw new Fault('SERVICE_UNHEALTHY', `dependency failed to start: container ${container.name} is unhealthy`, {
             data: { container: container.name },
           });
