@@ -90,7 +90,7 @@ export const FAULTS = {
   },
   DATA_LEFT_BEHIND: {
     retry: 'manual',
-    help: 'revert the change in git, or stop the stack and move the data manually; a running service would keep writing to the old location',
+    help: 'if a commit leaves the data behind, revert it, or stop the stack and then move the data; if the data has vanished, restore it or acknowledge the loss',
   },
   DATA_NOT_ADOPTED: {
     retry: 'manual',

@@ -10,6 +10,7 @@ import { withGate } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
+import { checkDataBeforeStart } from '../storage/check-start.ts';
 import { unquiesceStack } from './quiesce.ts';
 
 /**
@@ -40,8 +41,9 @@ export async function runLifecycleAction(
       action,
       service,
       signal,
-      beforeChange() {
-        if (action === 'stop')
+      async beforeChange(services) {
+        if (action !== 'stop') await checkDataBeforeStart(ctx, stack, services);
+        else
           deps.store.putHold(stack, {
             kind: 'stopped',
             reason: 'requested with `windlass stack stop`',

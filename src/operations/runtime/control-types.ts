@@ -9,8 +9,8 @@ export interface RunStateRequest {
   /** Limits a restart to this service. Without one, the action concerns the whole stack. */
   readonly service: string | undefined;
   readonly signal: AbortSignal;
-  /** Called after all checks, before the first change. */
-  beforeChange(): void;
+  /** Called with the affected services after the runtime's checks. It may throw to refuse the change. */
+  beforeChange(services: readonly string[]): Promise<void>;
   /** Called once every change is made. A runtime may then still wait for its effect. */
   afterChange(): void;
 }

@@ -16,6 +16,7 @@ import { isVolume } from '../../core/storage/record.ts';
 import type { Loss, VanishedData, WatchedUse } from '../../core/storage/watched-data.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import { toCopyId } from '../../state/store-memory.ts';
+import { readArchive } from '../archive/read-archive.ts';
 import { findDamage } from '../archive/verification-records.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { toTreeName } from '../overlay/paths.ts';
@@ -185,6 +186,17 @@ async function findLastArchive(
     unreadArchives.push(id);
   }
   return { archive: null, unreadArchives };
+}
+
+/** An archive that cannot be read is no evidence that the data is in it. */
+export async function isInArchive(
+  deps: Dependencies,
+  evaluated: DescribedStack,
+  use: WatchedUse,
+  id: string,
+): Promise<boolean> {
+  const archive = deps.archives && (await readArchive(deps.archives, id).catch(ignoreFault));
+  return archive ? holdsSource(archive.manifest, toBackupSource(deps, evaluated, use)) : false;
 }
 
 function holdsSource({ payloads, restoreJobs, dataCreatedAt }: Manifest, source: BackupDataSource): boolean {

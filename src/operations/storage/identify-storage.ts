@@ -19,6 +19,8 @@ const STABLE_CREATION_API = '1.42';
 /** The files that only keep an empty folder in git. */
 const PLACEHOLDER = /(?:^|\/)\.(?:git)?(?:keep|ignore)$/;
 
+type ObservedStack = Pick<EvaluatedStack, 'name' | 'index'>;
+
 export const MISSING: Sighting = { state: 'missing', identity: null };
 
 /** An identity is a creation time, or an inode number where the file system records none. */
@@ -27,7 +29,7 @@ export const readCreationTime = (identity: WatchedUse['identity']): number | nul
 
 export async function identifyStorage(
   deps: Dependencies,
-  evaluated: EvaluatedStack,
+  evaluated: ObservedStack,
   use: WatchedUse,
 ): Promise<Sighting> {
   const holder = await createLocator(deps, evaluated.index)(use.location);
@@ -38,7 +40,7 @@ export async function identifyStorage(
   return (await reading.catch(ignoreFault)) ?? unreadable;
 }
 
-async function identifyVolume({ engine }: Dependencies, { index }: EvaluatedStack, use: WatchedUse): Promise<Sighting> {
+async function identifyVolume({ engine }: Dependencies, { index }: ObservedStack, use: WatchedUse): Promise<Sighting> {
   const { location, identity, container } = use;
   const judge = ({ volumes, containers }: Observed): Sighting => {
     const volume = volumes.find(({ name }) => isVolume(location) && name === location.name);
@@ -61,7 +63,7 @@ async function identifyVolume({ engine }: Dependencies, { index }: EvaluatedStac
 /** Another folder with content counts as the operator's copy, as after a move to a larger disk. */
 async function identifyPath(
   deps: Dependencies,
-  { name }: EvaluatedStack,
+  { name }: ObservedStack,
   use: WatchedUse,
   path: string,
 ): Promise<Sighting> {

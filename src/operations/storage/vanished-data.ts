@@ -1,9 +1,11 @@
 // Notices that a volume or folder of a deployed stack was deleted, and keeps the record of that until the data is restored
 // or the loss is acknowledged. It reads nothing from a node unless containers have changed or are about to.
 
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { startsContainer } from '../../core/diff/stages.ts';
 import { Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
 import { formatAcknowledge, isVolume, type LeftBehind } from '../../core/storage/record.ts';
 import { listDefinedUses, listObservedUses } from '../../core/storage/stack-uses.ts';
@@ -23,7 +25,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { describeVanished, formatLoss } from './describe-vanished.ts';
+import { describeVanished, formatLoss, isInArchive } from './describe-vanished.ts';
 import { identifyStorage, MISSING, readCreationTime } from './identify-storage.ts';
 import { isRestoring } from './review-deploy.ts';
 
@@ -31,7 +33,7 @@ import { isRestoring } from './review-deploy.ts';
 type DeployStage = 'changing' | 'deployed';
 
 /** An older release has recorded only the stack's mounts, or only its definition. */
-function readWatchedData({ state, store }: Dependencies, stack: string): WatchedData {
+export function readWatchedData({ state, store }: Dependencies, stack: string): WatchedData {
   const record = state.stack.watchedData.get(stack);
   if (record) return record;
   const applied = store.applied(stack);
@@ -80,7 +82,8 @@ export async function reviewWatchedData(
     const settings = (await evaluated.readSettings?.()) ?? evaluated.stack;
     const isDue = ({ searchAtMs }: VanishedData): boolean => !stage && (searchAtMs ?? Infinity) <= deps.clock.nowMs();
     const sought = [...vanished.filter(isDue), ...losses];
-    const hasOtherData = uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated, sought);
+    const hasOtherData =
+      uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated.resolved.desired, index, sought);
     const added = await describeVanished(deps, evaluated, settings, sought, hasOtherData);
     const isAwaited = async ({ use, notice, isCache }: VanishedData): Promise<boolean> => {
       if (isCache || evaluated.allowedLoss === 'any') return false;
@@ -139,8 +142,8 @@ export async function recordLostOverlayFolder(
 }
 
 /** Whether a volume is left whose deletion would not be noticed, such as a network share. */
-const hasUnwatchedVolume = ({ resolved, index }: EvaluatedStack, losses: readonly Loss[]): boolean =>
-  resolved.desired.volumes.some(
+export const hasUnwatchedVolume = (desired: Desired, index: ObservedIndex, losses: readonly Loss[]): boolean =>
+  desired.volumes.some(
     ({ name }) =>
       index.volumes.has(name) && !losses.some(({ use }) => isVolume(use.location) && use.location.name === name),
   );
@@ -238,7 +241,10 @@ export function refuseEmptyStart({ name, diff, resolved, watchUpdate }: Evaluate
   const awaited = (watchUpdate?.after.vanished ?? []).filter(
     ({ use, notice }) => notice.isUnplanned && listDataUsers(resolved.desired, use).some(isChanged),
   );
-  if (awaited.length === 0) return null;
+  return awaited.length > 0 ? createEmptyStartFault(name, awaited) : null;
+}
+
+export function createEmptyStartFault(name: string, awaited: readonly VanishedData[]): Fault {
   // One command often restores several volumes, and is given only after the last of them.
   const byAdvice = Map.groupBy(awaited, ({ advice }) => advice);
   const losses = [...byAdvice].flatMap(([advice, entries]) => [...entries.map(formatLoss), advice]);
@@ -306,14 +312,17 @@ export async function watchRestoredData(
 ): Promise<void> {
   const { name, index, resolved } = evaluated;
   if (resolved.desired.sandbox) return;
-  const isRestored = ({ use: { service, target, location }, notice, lostAtMs }: VanishedData): boolean => {
+  const isRestored = async ({ use, notice, lostAtMs }: VanishedData): Promise<boolean> => {
+    const { service, target, location } = use;
     // A later archive may hold only what the service wrote after it had started empty.
     const isFromBefore = plan.archive === notice.archive || (notice.archive && plan.made.madeAtMs < lostAtMs);
     if (plan.upgrade || !isFromBefore) return false;
+    if (plan.archive !== notice.archive && !(await isInArchive(deps, evaluated, use, plan.archive))) return false;
     const source = isVolume(location) ? location.name : location.path;
     return plan.only?.chosen.some((part) => part.source === source || part.name === `${service}:${target}`) ?? true;
   };
   const uses = await watchUses(deps, evaluated, []);
-  const vanished = readWatchedData(deps, name).vanished.filter((entry) => !isRestored(entry));
+  const vanished: VanishedData[] = [];
+  for (const entry of readWatchedData(deps, name).vanished) if (!(await isRestored(entry))) vanished.push(entry);
   deps.state.stack.watchedData.put(name, { atMs: index.observed.atMs, uses, vanished });
 }

@@ -2,15 +2,17 @@
 import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { findArchivesInUse } from '../../../src/operations/archive/archives-in-use.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
 import { listDataNotices, unwatchVolume } from '../../../src/operations/storage/vanished-data.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never } from '../../sim/restore-world.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { CONFIGURED, declareShop, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
-import { deployPrograms, execute, planWork, readData, STACK } from '../restore/partial-fixture.ts';
+import { COMPOSE, deploy, deployPrograms, execute, planWork, readData, STACK } from '../restore/partial-fixture.ts';
 
 const REFUSE = 'onDataLeft: refuse';
 const declare = (mounts: string, settings = '') => ({
@@ -88,6 +90,41 @@ it.each<[string, string, (shop: Shop) => unknown]>([
   change(shop);
   await shop.converge();
   expect(shop.countAlerts()).toBe(0);
+});
+
+it.each([
+  ['start', 'warn'],
+  ['start', 'refuse'],
+  ['restart', 'refuse'],
+])('reports a deleted folder at a manual %s, with %s', async (action, setting) => {
+  const shop = await deployShop('./data:/data', `onDataLeft: ${setting}`);
+  if (action === 'start') await shop.run('stack stop shop');
+  rmSync(shop.folder, { recursive: true });
+  for (let tries = 0; tries < 2; tries++)
+    expect((await shop.run(`stack ${action} shop`)).err.includes('DATA_LEFT_BEHIND')).toBe(setting === 'refuse');
+  expect(shop.listNotices()).toMatchObject([{ kind: 'vanished', target: '/data' }]);
+  await shop.run('stack acknowledge shop');
+  expect((await shop.run(`stack ${action} shop`)).code).toBe(0);
+  expect(shop.countAlerts()).toBe(1);
+});
+
+it('accepts a copy of the folder at a manual start, also after a refusal', async () => {
+  const shop = await deployShop('./data:/data', REFUSE);
+  const { folder, sim } = shop;
+  // Not every file system records creation times.
+  const record = sim.deps.state.stack.watchedData.get('shop')!;
+  const uses = record.uses.map((use) => ({ ...use, identity: new Date(1_000).toISOString() }));
+  sim.deps.state.stack.watchedData.put('shop', { ...record, uses });
+  for (const refusals of [0, 1]) {
+    await shop.run('stack stop shop');
+    renameSync(folder, `${folder}.${refusals}`);
+    if (refusals > 0) expect((await shop.run('stack start shop')).code).toBe(1);
+    expect(shop.listRunning('shop')).toEqual([]);
+    cpSync(`${folder}.${refusals}`, folder, { recursive: true });
+    expect((await shop.run('stack start shop')).code).toBe(0);
+    expect(shop.listNotices()).toEqual([]);
+    expect(shop.countAlerts()).toBe(refusals);
+  }
 });
 
 it('heals by itself once a folder is back', async () => {
@@ -181,6 +218,43 @@ it('names an archive that only a replica has', async () => {
   expect((await shop.run('get shop')).out).toContain(`backups fetch ${archive} --from nas`);
 });
 
+it('prunes the last archive from the store and a replica only after the acknowledgement', async () => {
+  const shop = await deployShop('one:/data', 'backup: { keep: { last: 1 } }');
+  const { sim } = shop;
+  const disk = new SimArchives(sim);
+  const toPlace = (name: string) => ({ kind: 'dir', directory: join(sim.dir, name) }) as const;
+  const replicas = [{ name: 'nas', place: toPlace('nas'), keep: { last: 1 } }];
+  const options = { place: toPlace('main'), replicas, trustedKeys: [] };
+  const archives = openArchiveBackend(sim.deps.settings.stateDir, options, {} as never, sim.deps.state);
+  disk.open({ archives });
+  const run = async (line: string): Promise<string> => {
+    const { code, out, err } = await shop.run(line);
+    expect(code, err).toBe(0);
+    return out.trim();
+  };
+  const backUp = async (text: string): Promise<string> => {
+    await sim.run(sim.clock.sleep(60_000));
+    disk.volumes.set('shop_one', { a: text, b: text });
+    const id = await run('backup shop');
+    await run('backups replicate');
+    return id;
+  };
+  const expectKept = async (ids: readonly string[]): Promise<void> => {
+    await run('backups prune shop --yes');
+    await run('backups prune shop --store nas --yes');
+    for (const store of [archives.own!, archives.replicas![0]!.store])
+      expect((await store.list()).map(({ id }) => id)).toEqual(ids);
+  };
+  const archive = await backUp('old');
+  shop.down();
+  await shop.converge();
+  await backUp('new');
+  const newest = await backUp('newer');
+  await expectKept([newest, archive]);
+  await run('stack acknowledge shop');
+  await expectKept([newest]);
+});
+
 it('keeps the last archive, and restores only what is gone', async () => {
   const shop = await deployShop('one:/data, two:/more', REFUSE);
   const { volumes } = new SimArchives(shop.sim);
@@ -210,6 +284,29 @@ it.each([
   await windlass(sim, ['apply', '--yes']);
   expect(readData(world)).toMatchObject({ uploads: 'old uploads', rows });
   expect(listDataNotices(sim.deps, 'shop')).toEqual([]);
+});
+
+it('outlasts a failed restore, and the restore of an archive that lacks the volume', async () => {
+  const { world, archive: older } = await deployPrograms();
+  const { sim } = world;
+  const compose = COMPOSE.replace('[rows:/rows]', '[rows:/rows, more:/more]').replace('{ rows:', '{ more: {}, rows:');
+  await deploy(world, { 'compose.yaml': compose, 'stack.yaml': STACK });
+  world.data.set('shop_more', 'orders');
+  const { archive } = await sim.run(backup(world.ctx, 'shop', { signal: never }));
+  sim.world.remove('shop-db-1');
+  await world.payloads().removeVolume('shop_more', never);
+  await windlass(sim, ['apply', '--yes']);
+  const listVanished = () => listDataNotices(sim.deps, 'shop').filter(({ kind }) => kind === 'vanished');
+  const work = await planWork(world, { archive });
+  world.process.onMutation = (name) => {
+    if (name === 'payloads.write') throw new Fault('PAYLOAD_NO_WAY', 'the disk is full');
+  };
+  await expect(execute(world, work)).rejects.toThrow('the disk is full');
+  expect(listVanished()).toMatchObject([{ archive }]);
+  world.process.onMutation = () => {};
+  await execute(world, await planWork(world, { archive: older }), 'r2');
+  expect(readData(world).rows).toBe('old rows');
+  expect(listVanished()).toMatchObject([{ archive }]);
 });
 
 it('finds a volume gone from a Swarm worker', async () => {

@@ -40,7 +40,7 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
       'COMPOSE_FAILED',
       `cannot ${action} ${stack} without the pre_start hooks of ${[...gated].join(', ')}: ${compose.loadError}`,
     );
-  request.beforeChange();
+  await request.beforeChange(selected.map(({ service }) => service));
   const stopSettings = applied ? createStopSettings(applied, async () => compose) : undefined;
   const problems: string[] = [];
   const scope = { deps, signal, stopSettings, onFailure: (problem: string) => void problems.push(problem) };

@@ -40,7 +40,7 @@ export async function changeSwarmRunState(ctx: OperationContext, request: RunSta
     isJob(service) || roles[getServiceKey(service, getNamespace(service))] === 'completed';
   const affected = services.filter((service) => !isOneShot(service) && edit(service.Spec) !== null);
   if (action === 'start') for (const { Spec } of affected) assertCanReturn(before, Spec, edit(Spec) ?? Spec);
-  request.beforeChange();
+  await request.beforeChange(affected.map((service) => getServiceKey(service, getNamespace(service))));
   let after = before;
   for (const service of affected) {
     await updateService(swarm, service, ({ Spec }) => edit(Spec) ?? Spec, signal);
