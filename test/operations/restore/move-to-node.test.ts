@@ -12,6 +12,7 @@ import { listReplacements, stopReplacedCopies } from '../../../src/operations/li
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
 import { storeStorageUpdate } from '../../../src/operations/storage/track-storage.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import { faultOf, never } from '../../sim/restore-world.ts';
 import { backUp, breakTarget, COMPOSE, declare, Fleet, loseNode, MOVE, STACK } from './move-to-node-fixture.ts';
 
@@ -51,6 +52,18 @@ it.each([
 });
 
 describe('a move to another node', () => {
+  it('reports no vanished data', async () => {
+    const fleet = await Fleet.deploy();
+    const { sim } = fleet.world;
+    await fleet.run(await fleet.plan());
+    await windlass(sim, ['apply', '--yes']);
+    await fleet.push(declare('b'));
+    for (const line of ['apply --yes', 'stack stop shop@b', 'stack start shop@b'])
+      expect(await windlass(sim, line.split(' '))).toMatchObject({ code: 0 });
+    fleet.expectOnlyOn('b');
+    expect(sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === 'DataVanished')).toEqual([]);
+  });
+
   it('brings the data, secrets and schedule, and keeps the old copy down until git follows', async () => {
     const fleet = await Fleet.deploy();
     const { world } = fleet;
