@@ -7,6 +7,10 @@ import { enterPlace, getStorePlace, toPlaceId, toStorePrefix } from './store-pla
 
 export const toCopyId = (replica: string, archive: string): string => `${replica}/${archive}`;
 
+/** Returns when the archive was found damaged in that store, or null. */
+export const findDamage = ({ archive }: State, id: string, replica?: string): number | null =>
+  replica === undefined ? archive.damagedAtMs.get(id) : archive.copyDamagedAtMs.get(toCopyId(replica, id));
+
 /** Lists the archives that the replica is known to have. */
 export function listKnownCopies(state: State, replica: string): readonly string[] {
   const prefix = toCopyId(replica, '');

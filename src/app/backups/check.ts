@@ -2,10 +2,10 @@
 import { checkStores } from '../../operations/archive/health/check-stores.ts';
 import { getStoreDamage, listCheckedStores, toStoreId } from '../../operations/archive/health/checked-stores.ts';
 import { requireReplica } from '../../operations/archive/replicate.ts';
-import { findDamage } from '../../operations/archive/verification-records.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { StoreCheck } from '../../state/records/store-check.ts';
 import type { State } from '../../state/state.ts';
+import { findDamage } from '../../state/store-memory.ts';
 import type { Call } from '../call.ts';
 import type { StoreInput } from './list.ts';
 

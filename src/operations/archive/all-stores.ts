@@ -2,10 +2,9 @@
 // their archives from what the state remembers of them.
 import { compareNewestFirst, type Ordered } from '../../core/archive/order.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
-import { toCopyId } from '../../state/store-memory.ts';
+import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ArchiveCatalog, type ListedArchive } from './catalog.ts';
-import { findDamage } from './verification-records.ts';
 
 export interface LocatedArchive extends ListedArchive {
   /** The replica to read the archive from. Present only if the main store lacks the archive. */

@@ -16,6 +16,7 @@ import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, OnBlobBytes } from '../../ports/archive-store.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { findDamage } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { forgetArchivedImages } from '../images/archive-needs.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -38,7 +39,7 @@ import {
 } from './replica-retention.ts';
 import { listReplicaStatuses } from './replica-status.ts';
 import { requireReplica } from './replicate.ts';
-import { clearDamage, clearVerification, findDamage, verifyAndRecord } from './verification-records.ts';
+import { clearDamage, clearVerification, verifyAndRecord } from './verification-records.ts';
 
 /** How many history entries are searched to find the stack of an unreadable archive. */
 const MAX_RUNS = 10_000;

@@ -15,9 +15,9 @@ import { asFault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { listDumpProofs } from '../../state/dump-proofs.ts';
+import { findDamage } from '../../state/store-memory.ts';
 import { readOtherTimes } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { findDamage } from './verification-records.ts';
 
 export type StackArchive = Extract<ArchiveStoreEntry, { kind: 'archive' }>;
 

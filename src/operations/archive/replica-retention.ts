@@ -13,14 +13,13 @@ import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { getHighestOrderMs } from '../../state/archive-order.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { State } from '../../state/state.ts';
-import { toCopyId } from '../../state/store-memory.ts';
+import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import { isDeclared } from '../../state/undeclared-stacks.ts';
 import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnrestoredHold } from '../reconcile/request-holds.ts';
 import { findArchivesInUse } from './archives-in-use.ts';
 import { decideArchives, type StackArchive } from './decide-archives.ts';
-import { findDamage } from './verification-records.ts';
 
 export type RetainingReplica = Replica & { readonly keep: RetentionPolicy };
 

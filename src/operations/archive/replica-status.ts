@@ -4,11 +4,10 @@ import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
 import type { State } from '../../state/state.ts';
-import { listKnownCopies } from '../../state/store-memory.ts';
+import { findDamage, listKnownCopies } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStoreDamage, isReplicaLost } from './health/checked-stores.ts';
 import { listSkippedCopies } from './replica-retention.ts';
-import { findDamage } from './verification-records.ts';
 
 export interface ReplicaStatus {
   readonly name: string;

@@ -8,7 +8,7 @@ import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
 import { adoptEarlierRemovals, forgetEndedRemovals } from '../../state/removed-archives.ts';
 import { recordReplicaEntries } from '../../state/replica-entries.ts';
-import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
+import { findDamage, listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { type ArchiveCopyResult, type CopyOptions, copyArchive, copyArchives } from './copy-archive.ts';
@@ -16,7 +16,7 @@ import { repairNewDamage } from './health/check-stores.ts';
 import { confirmRepair, isDamage, PER_ARCHIVE_ERRORS, repairMainStore } from './repair-archives.ts';
 import { updateSkippedCopies } from './replica-retention.ts';
 import { canBeCopied, isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
-import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
+import { clearDamage, verifyAndRecord } from './verification-records.ts';
 
 /** No archive of a batch is off-site before the snapshots of all are, so a batch stays small. */
 const BATCH_SIZE = 25;

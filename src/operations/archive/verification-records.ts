@@ -4,12 +4,8 @@ import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts'
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore, OnBlobBytes } from '../../ports/archive-store.ts';
 import type { State } from '../../state/state.ts';
-import { toCopyId } from '../../state/store-memory.ts';
+import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
-
-/** Returns when the archive was found damaged in that store, or null. */
-export const findDamage = ({ archive }: State, id: string, replica?: string): number | null =>
-  replica === undefined ? archive.damagedAtMs.get(id) : archive.copyDamagedAtMs.get(toCopyId(replica, id));
 
 export function clearDamage({ archive }: State, id: string, replica?: string): void {
   if (replica === undefined) archive.damagedAtMs.delete(id);

@@ -14,10 +14,10 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
 import type { Loss, VanishedData, WatchedUse } from '../../core/storage/watched-data.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
-import { toCopyId } from '../../state/store-memory.ts';
-import { readArchive } from '../archive/read-archive.ts';
-import { findDamage } from '../archive/verification-records.ts';
+import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { toTreeName } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -171,16 +171,10 @@ async function findLastArchive(
   for (const { id, madeAtMs, store, replica } of backups.sort(compareNewestFirst)) {
     signal.throwIfAborted();
     if (notice && madeAtMs > notice.sinceMs) continue;
-    const archive = await store
-      .manifest(id, 'cached')
-      .then(({ bytes, signature }) => {
-        archives.check(bytes, signature);
-        return readManifest(bytes);
-      })
-      .catch(ignoreFault);
+    const archive = await readTrusted(archives, store, id).catch(ignoreFault);
     if (!archive) unreadArchives.push(id);
-    if (archive?.kind !== 'archive' || !holdsSource(archive.manifest, source)) continue;
-    const createdAt = archive.manifest.dataCreatedAt?.[`${source.kind} ${source.name}`];
+    if (!archive || !holdsSource(archive, source)) continue;
+    const createdAt = archive.dataCreatedAt?.[`${source.kind} ${source.name}`];
     if (createdAt !== undefined && Date.parse(createdAt) === readCreationTime(sighting.identity)) continue;
     if (findDamage(state, id, replica) === null) return { archive: id, replica, unreadArchives };
     unreadArchives.push(id);
@@ -195,8 +189,15 @@ export async function isInArchive(
   use: WatchedUse,
   id: string,
 ): Promise<boolean> {
-  const archive = deps.archives && (await readArchive(deps.archives, id).catch(ignoreFault));
-  return archive ? holdsSource(archive.manifest, toBackupSource(deps, evaluated, use)) : false;
+  const archive = deps.archives && (await readTrusted(deps.archives, deps.archives.store, id).catch(ignoreFault));
+  return archive ? holdsSource(archive, toBackupSource(deps, evaluated, use)) : false;
+}
+
+async function readTrusted(archives: ArchiveBackend, store: ArchiveStore, id: string): Promise<Manifest | null> {
+  const { bytes, signature } = await store.manifest(id, 'cached');
+  archives.check(bytes, signature);
+  const parsed = readManifest(bytes);
+  return parsed.kind === 'archive' ? parsed.manifest : null;
 }
 
 function holdsSource({ payloads, restoreJobs, dataCreatedAt }: Manifest, source: BackupDataSource): boolean {

@@ -79,7 +79,9 @@ describe('the plan', () => {
 it('leaves the manager’s disk alone, and lets the nodes check their bind mounts', async () => {
   const getSides = vi.fn();
   Object.assign(shop.sim.hostFiles, { getSides });
-  await deploy({ web: { ...WEB, volumes: ['/srv/media:/media'] } });
+  // On the node of a task, the folder is read in order to notice if it vanishes.
+  const placement = { constraints: ['node.hostname == worker1'] };
+  await deploy({ web: { ...WEB, volumes: ['/srv/media:/media'], deploy: { placement } } });
   expect(getSides).not.toHaveBeenCalled();
   expect(shop.sim.deps.store.written('shop')).toEqual({});
 });

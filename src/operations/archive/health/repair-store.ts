@@ -1,9 +1,9 @@
 // Repairs the damaged archives of one store from the other stores. Only a new inspection clears an archive's mark.
 import { Fault } from '../../../core/fault.ts';
 import type { ArchiveDamage, StoreInspection } from '../../../ports/store-health.ts';
+import { findDamage } from '../../../state/store-memory.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { fetchFromReplica, PER_ARCHIVE_ERRORS } from '../repair-archives.ts';
-import { findDamage } from '../verification-records.ts';
 import { type CheckedStore, getStoreDamage, listCheckedStores } from './checked-stores.ts';
 import { reviewStore } from './review-store.ts';
 

@@ -7,9 +7,9 @@ import type { StoreInspection } from '../../../ports/store-health.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { StoreDamage } from '../../../state/records/store-check.ts';
 import type { State } from '../../../state/state.ts';
-import { listKnownCopies, toCopyId } from '../../../state/store-memory.ts';
+import { findDamage, listKnownCopies, toCopyId } from '../../../state/store-memory.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { clearDamage, findDamage, markDamaged } from '../verification-records.ts';
+import { clearDamage, markDamaged } from '../verification-records.ts';
 import {
   type CheckedStore,
   getStoreDamage,

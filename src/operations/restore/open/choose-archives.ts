@@ -5,9 +5,9 @@ import { findBackupBefore, findClosestBackup } from '../../../core/opened-backup
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { ArchiveStoreEntry } from '../../../ports/archive-store.ts';
 import { findLastRestore, toDataOrigin } from '../../../state/last-restore.ts';
+import { findDamage } from '../../../state/store-memory.ts';
 import { ArchiveCatalog } from '../../archive/catalog.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
-import { findDamage } from '../../archive/verification-records.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { ChooseArchive } from '../drill/copies.ts';
 
