@@ -115,9 +115,7 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     work: (session: StoreSession) => Promise<void>,
     view = (files: RepositoryFiles): RepositoryFiles => files,
   ): Promise<void> {
-    await this.#removeOwnLocks('shared-lock');
-    await this.#removeOwnLocks('exclusive-lock');
-    await removeDeadLocks(this.options.files, this.records, 'all');
+    await this.#removeStaleLocks();
     const files = this.#recordLocks('exclusive-lock', view(this.#files));
     await StoreSession.use({ ...this.options, files }, signal, work);
   }
@@ -144,7 +142,7 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
     if (found.damaged.some((path) => path.startsWith('index/'))) found = await health.examine(key, signal);
     const work = await this.#chooseRepair(found, signal);
     if (work !== null) {
-      await this.#removeOwnLocks('exclusive-lock');
+      await this.#removeStaleLocks();
       await indexLeftoverPacks(options, found.unindexedPacks, signal);
       await health.markStray((await health.examine(key, signal)).unindexedPacks);
       if (work.length > 0) await this.#setAsideDamage(key, run, signal);
@@ -278,6 +276,13 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
         return listed.filter(({ name }) => !released.has(name));
       },
     };
+  }
+
+  /** The caller must be inside `holdAlone`. */
+  async #removeStaleLocks(): Promise<void> {
+    await this.#removeOwnLocks('shared-lock');
+    await this.#removeOwnLocks('exclusive-lock');
+    await removeDeadLocks(this.options.files, this.records, 'all');
   }
 
   /**
