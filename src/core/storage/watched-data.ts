@@ -11,6 +11,8 @@ export interface WatchedUse extends Pick<Use, 'service' | 'target' | 'location' 
    * means that a deletion would lose nothing, as with a folder from git.
    */
   readonly identity?: string | null | undefined;
+  /** The key under which the stack created the volume. Backups keep that name while a container inherits the volume. */
+  readonly key?: string;
 }
 
 export interface Sighting {

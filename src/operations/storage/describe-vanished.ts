@@ -82,9 +82,12 @@ export async function describeVanished(
     // A whole restore would also take back the data that is still there, or that a newer archive has.
     const isPartial = hasOtherData || found.some((other) => (other.archive ?? archive) !== archive);
     // A partial restore finds an anonymous volume only through its container, which a refused heal does not create.
-    const isNameable =
-      settings.onDataLeft !== 'refuse' ||
-      !found.some((other) => other.archive === archive && isAnonymous(other.use.location));
+    // Nor does it find a named volume that only the lost container had inherited.
+    const isFindable = ({ location }: WatchedUse): boolean =>
+      isAnonymous(location)
+        ? settings.onDataLeft !== 'refuse'
+        : !isVolume(location) || evaluated.resolved.desired.volumes.some((volume) => volume.name === location.name);
+    const isNameable = found.every((other) => other.archive !== archive || isFindable(other.use));
     const only = isPartial && isNameable ? ` --only ${quoteWord(parts.join(','))}` : '';
     const fetch = replica ? `\`windlass backups fetch ${archive} --from ${replica}\` and ` : '';
     return `to restore ${only ? 'it' : 'the whole stack'} from its last archive, ${preparation}run ${fetch}\`windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"\``;
@@ -125,11 +128,14 @@ export async function describeVanished(
 function toBackupSource(
   { settings: { stateDir } }: Dependencies,
   { stack, resolved: { desired } }: DescribedStack,
-  { service, target, location }: WatchedUse,
+  { service, target, location, key }: WatchedUse,
 ): BackupDataSource {
   if (isAnonymous(location)) return { kind: 'anonymous', name: `${service}:${target}` };
-  if (isVolume(location))
-    return { kind: 'volume', name: desired.volumes.find(({ name }) => name === location.name)?.key ?? location.name };
+  if (isVolume(location)) {
+    const declared = desired.volumes.find(({ name }) => name === location.name);
+    const formerKey = desired.volumes.some((volume) => volume.key === key) ? undefined : key;
+    return { kind: 'volume', name: declared?.key ?? formerKey ?? location.name };
+  }
   const tree = getTreeDir(stateDir, stack.name);
   const { overlay } = desired;
   const inOverlay = overlay?.paths.find((path) => join(overlay.directory, path) === location.path);

@@ -156,7 +156,10 @@ const isSameUse = (a: WatchedUse, b: WatchedUse): boolean => a.container === b.c
 const listWatchableUses = ({ resolved: { desired }, index }: EvaluatedStack): readonly WatchedUse[] =>
   listObservedUses(desired, index)
     .filter((use) => use.container !== undefined && isWorthWatching(use))
-    .map(({ isWritable: _isWritable, ...use }) => use);
+    .map(({ isWritable: _isWritable, ...use }) => {
+      const volume = isVolume(use.location) ? index.volumes.get(use.location.name) : undefined;
+      return volume?.key && volume.project === desired.project ? { ...use, key: volume.key } : use;
+    });
 
 /** While a stack is stopped or held, the operator or a request may be moving its data. */
 function isHeld({ store, clock }: Dependencies, stack: LoadedStack): boolean {
