@@ -210,13 +210,9 @@ it.each(['damaged', 'unlisted'])('keeps an archive that is %s for a while, and t
 it('names the archive of a named volume that an anonymous mount has inherited', async () => {
   const shop = await deployShop('one:/data');
   new SimArchives(shop.sim).volumes.set('shop_one', { a: '1', b: '2' });
-  const { payloads } = shop.sim.deps;
-  const labels = { 'com.docker.compose.project': 'shop', 'com.docker.compose.volume': 'one' };
-  const facts = { ...(await payloads.inspectVolume('shop_one')), labels };
-  vi.spyOn(payloads, 'inspectVolume').mockResolvedValue(facts);
+  const archive = (await shop.run('backup shop')).out.trim();
   shop.sim.source.push({ 'shop/compose.yaml': `services:\n  db: { ${IMAGE}, volumes: [/data] }\n` });
   await shop.converge();
-  const archive = (await shop.run('backup shop')).out.trim();
   shop.down();
   await shop.converge();
   expect(shop.listNotices()).toMatchObject([{ location: { name: 'shop_one' }, archive }]);
