@@ -5,6 +5,9 @@ import { type ApiClient, toAbortFault } from './api/client.ts';
 import { BoundedLineSplitter } from './api/log-stream.ts';
 import { classifyEngineError } from './engine-errors.ts';
 
+/** None of these runs the images of another. The engine judges all other names, such as `aarch64` or `386`. */
+const ARCHITECTURES: ReadonlySet<string> = new Set(['amd64', 'arm64', 'ppc64le', 'riscv64', 's390x']);
+
 /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. */
 export async function pullImage(
   client: ApiClient,
@@ -46,6 +49,23 @@ export async function pullImage(
     throw createPullFault(image, error.message);
   }
   if (failure !== null) throw createPullFault(image, failure);
+  if (platform !== undefined) await assertPlatform(client, image, platform, signal);
+}
+
+/**
+ * The containerd store pulls an image that exists for only one platform, whichever was asked for. Creating the container
+ * would fail, but only after the hooks have run.
+ */
+async function assertPlatform(client: ApiClient, image: string, platform: string, signal: AbortSignal): Promise<void> {
+  const { Descriptor, Os, Architecture } = await client.json<{
+    readonly Descriptor?: { readonly mediaType?: string } | null;
+    readonly Os?: string;
+    readonly Architecture?: string;
+  }>({ method: 'GET', path: `/images/${encodeURIComponent(image)}/json`, signal });
+  const isSinglePlatform = /\.manifest\.v\d/.test(Descriptor?.mediaType ?? '');
+  const [, wanted = ''] = platform.split('/');
+  if (isSinglePlatform && ARCHITECTURES.has(wanted) && ARCHITECTURES.has(Architecture ?? '') && wanted !== Architecture)
+    throw createPullFault(image, `it exists only for ${Os}/${Architecture}, and not for ${platform}`);
 }
 
 /** The API has deprecated `error` in favour of `errorDetail`, which may consist of only a code. */

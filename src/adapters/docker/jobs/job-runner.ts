@@ -25,6 +25,11 @@ const DEFAULT_CALL_MS = 30_000;
 const STOP_GRACE_SECONDS = 5;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 const POLL_MS = 100;
+/**
+ * Engine 29.5.1 and Debian's 28.5.2 cannot copy files into a container that has a mount below /var/run, if that is a
+ * link to /run as in most images. The same mount below /run works.
+ */
+const LINKED_RUN_FOLDER = /\b\w+at var\/run\b.*: (?:path escapes from parent|file exists)/;
 
 interface ApiContainerState {
   readonly Status: string;
@@ -95,12 +100,25 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
   async function start(input: JobInput, signal: AbortSignal): Promise<void> {
     const existing = await inspectState(input.name, signal);
     if (existing !== null && existing.Status !== 'created') return;
+    const spec = buildJobContainerSpec(input);
+    const id = await create(input, spec, signal).catch((error: unknown) => {
+      if (!(error instanceof Fault && LINKED_RUN_FOLDER.test(error.message))) throw error;
+      const mounts = spec.mounts.map((mount) => ({
+        ...mount,
+        target: mount.target.replace(/^\/var(?=\/run(\/|$))/, ''),
+      }));
+      return create(input, { ...spec, mounts }, signal);
+    });
+    if (!input.interactive) await startContainer(id, signal);
+  }
+
+  /** Creates the job's container with its networks and files, and returns its ID. */
+  async function create(input: JobInput, spec: JobContainerSpec, signal: AbortSignal): Promise<string> {
     // A container that never started may lack its files, so it is recreated. Remove only containers of this project and
     // this controller: another controller on the same engine may use the same stack or project name.
     const ownerLabels = [`${jobLabels.owner}=${input.owner}`, `${composeLabel.project}=${input.desired.project}`];
     for (const { Id, Labels } of await listContainers(ownerLabels, signal))
       if (isProjectUnder(input.home, Labels)) await remove(Id, signal);
-    const spec = buildJobContainerSpec(input);
     const mounts = {
       ...toEngineMounts(spec.mounts, (await client.version()).api),
       VolumesFrom: await resolveVolumesFrom(input, spec, signal),
@@ -140,7 +158,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
         body: packJobFiles(spec.files),
         signal,
       });
-    if (!input.interactive) await startContainer(id, signal);
+    return id;
   }
 
   async function watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number> {
