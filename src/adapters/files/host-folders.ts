@@ -5,7 +5,6 @@ import { type FileHandle, lstat, mkdir, open, readdir, readlink, realpath } from
 import { basename, dirname, join, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { nullIfMissing } from './errno.ts';
-import { fsyncDirectory } from './fsync-directory.ts';
 
 const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const DESCRIPTORS = '/proc/self/fd';
@@ -17,8 +16,8 @@ export interface HostFolder {
   readonly address: string;
 }
 
-/** Gives a new folder, which has mode 700, its owner and mode. */
-export type PrepareFolder = (handle: FileHandle, path: string) => Promise<void>;
+/** Gives a new folder, which has mode 700, its owner and mode, and makes its entry in the parent durable. */
+export type PrepareFolder = (handle: FileHandle, path: string, parent: HostFolder) => Promise<void>;
 
 /** With `prepare`, the missing folders of the absolute `path` are created. */
 export async function withHostFolder<T>(
@@ -76,8 +75,7 @@ async function createFolder(parent: HostFolder, path: string, prepare: PrepareFo
   try {
     if ((await readdir(folder.address)).length > 0)
       throw new Fault('FILES_FAILED', `${path} was replaced while it was being created`);
-    await prepare(folder.handle, path);
-    fsyncDirectory(parent.address);
+    await prepare(folder.handle, path, parent);
     return folder;
   } catch (error) {
     await folder.handle.close();

@@ -2,6 +2,7 @@
 // record is a file, since a later run of the command may clone the checkout.
 import { appendFileSync, type BigIntStats, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fsyncDirectory } from '../../adapters/files/fsync-directory.ts';
 import type { PrepareFolder } from '../../adapters/files/host-folders.ts';
 import { applyPermissions } from '../../adapters/files/saved-files.ts';
 import type { SavedFiles } from '../../core/self-backup/contents.ts';
@@ -14,11 +15,12 @@ const identify = ({ ino, birthtimeNs }: BigIntStats): string => `${ino} ${birtht
 /** Records each new folder, and gives it the permissions that `folders` has for it. */
 export const prepareFolders =
   (stateDir: string, folders: SavedFiles['folders']): PrepareFolder =>
-  async (handle, path) => {
+  async (handle, path, parent) => {
     const permissions = folders[path];
     if (permissions) await applyPermissions(handle, permissions);
     const line = `${identify(await handle.stat({ bigint: true }))}\n`;
     appendFileSync(join(stateDir, FILE), line, { mode: 0o600, flush: true });
+    fsyncDirectory(parent.address);
   };
 
 export function isCreatedFolder(stateDir: string, stats: BigIntStats): boolean {

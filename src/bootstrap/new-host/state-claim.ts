@@ -39,6 +39,7 @@ export async function claimStateDir(stateDir: string, ownFiles: readonly string[
   );
   if (foreign.length > 0) throw createNotEmptyError(stateDir, foreign);
   try {
+    // Nothing waits for the disk in between, because other commands would accept a state directory without the folder.
     const { uid } = await withHostFolder(
       folder,
       async () => {},
