@@ -7,6 +7,7 @@ import { estimateSeconds, readTimes } from './release/shards.ts';
 
 /** Approximate durations in CI, for the files that take about 20 seconds or more. The release suite records its own. */
 const SECONDS: Readonly<Record<string, number>> = {
+  'integration/built-application': 400,
   'integration/dashboard': 383,
   'integration/restore': 308,
   'integration/archive-overlay': 286,
@@ -14,6 +15,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/restic-on-nodes': 200,
   'integration/restic-recovery': 200,
   'integration/backup-mounts': 168,
+  'integration/rehearse-pre-start': 165,
   'integration/nodes': 165,
   'integration/quiesce': 164,
   'integration/swarm': 159,
@@ -29,6 +31,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/sops-stack': 108,
   'integration/image-updates': 92,
   'integration/rehearse-isolation': 92,
+  'integration/restore-caveats': 80,
   'integration/job-runner': 77,
   'integration/drill': 74,
   'integration/shared-data': 72,
@@ -43,7 +46,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/released-restic': 42,
   'integration/archived-state': 41,
   'integration/cross-stack': 41,
-  'integration/contract-compose5': 40,
+  'integration/contract-compose2': 40,
   'integration/notifications': 35,
   'integration/restore-engine-restart': 35,
   'integration/nodes-files': 33,
@@ -57,7 +60,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/preview': 29,
   'integration/trust': 26,
   'integration/payload-over-tls': 22,
-  'integration/install': 21,
+  'integration/install': 100,
   'integration/ask': 20,
   'compat/stored-state.slow': 189,
   'e2e/round-trip': 186,

@@ -67,7 +67,8 @@ async function restoreArchive(archive: string): Promise<void> {
   }
 }
 
-it('keeps the image of a release for as long as a rollback or a backup needs it', async () => {
+// This one test has five releases, three rehearsals and two drills, which others would spread over several tests.
+it('keeps the image of a release while a rollback or a backup needs it', { timeout: 1_800_000 }, async () => {
   fleet.owns(STACK, `${STACK}-boot1`, `${STACK}-drill`, `${STACK}-drill-boot1`);
   fleet.removeLeftovers();
   fleet.push({
