@@ -78,7 +78,10 @@ describe.each([
     rmSync(installation.pathOf('state/archives'), { recursive: true });
     await installation.run(['backups', 'verify', ...ids, '--store', 'offsite']);
     await installation.run(['backups', 'fetch', packed, '--from', 'offsite']);
-    expect(await installation.runJson(['backups', 'list'])).toMatchObject([{ id: packed }]);
+    const listed = await installation.runJson(['backups', 'list']);
+    expect(listed.filter(({ store }) => store !== 'offsite')).toMatchObject([{ id: packed }]);
+    // The sixth release records what a replica holds, and so also lists the archives that the main store has lost.
+    expect(listIds(listed)).toEqual(release === SIXTH_RELEASE ? ids : [packed]);
 
     const withoutKey = installation.run(['backups', 'show', packed, '--store', 'offsite', '--state', 'other-state']);
     await expect(withoutKey).rejects.toMatchObject({ stderr: expect.stringContaining('ARCHIVE_KEY_WRONG') });

@@ -374,6 +374,10 @@ describe('a verification result', () => {
     overwrite(path, 'spoilt');
     await windlass(sim, ['backups', 'verify', id]);
     await windlass(sim, ['backups', 'prune', '--yes']);
+    // The damage may pass, so the archive stays until a newer one has been verified.
+    expect(await ids()).toEqual([id, kept, last].sort());
+    await windlass(sim, ['backups', 'verify', kept]);
+    await windlass(sim, ['backups', 'prune', '--yes']);
     expect(await ids()).toEqual([kept, last].sort());
   });
 
