@@ -32,15 +32,27 @@ const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'backup'].map
 const LONGEST: readonly string[] = [
   'e2e/adopt',
   'e2e/keycloak',
+  'integration/archive-overlay',
   'integration/archive-store',
+  'integration/backup-mounts',
   'integration/container',
   'integration/contract-engine28',
+  'integration/data-stores',
+  'integration/database-recipes',
   'integration/docker-group',
+  'integration/drill',
   'integration/forge-gitea',
   'integration/nodes-data',
   'integration/nodes-move',
   'integration/pull-request-restore',
+  'integration/recover',
   'integration/restic',
+  'integration/restore',
+  'integration/restore-caveats',
+  'integration/shared-data',
+  'integration/sops-stack',
+  'integration/swarm-data',
+  'integration/upgrade',
 ].map((name) => `test/${name}.test.ts`);
 
 const NEEDS_VITE: readonly RegExp[] = [

@@ -12,14 +12,13 @@ const describeSettings = (seed: number): string =>
   isProtectedSeed(seed) ? 'the settings of protect' : 'plain settings';
 
 /**
- * The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, slow work, a rollback, a new
- * secret and a restore that fails late.
- * Only seed 1007 has the settings of `protect`, because the gate makes each update several times as slow.
+ * The default seeds are those of CI: they have a move, a takeover, hooks, a rollback, lost state and deleted volumes.
+ * Only seed 9109 has the settings of `protect`, because the gate makes each update several times as slow.
  */
 const VARIANTS = [
-  { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
-  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '87,242' },
-  { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '1007' },
+  { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '9114' },
+  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '87' },
+  { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '9109' },
 ] as const;
 
 const shrinks = Boolean(process.env.WINDLASS_SHRINK);
