@@ -58,7 +58,7 @@ it('replaces and reads only the chosen data, under the deployed version and its 
   expect(store.holds('shop')).toEqual([]);
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('rotated');
   expect(world.process.callLog).not.toContain('oneShots.start');
-  expect(verify).not.toHaveBeenCalled();
+  expect(verify.mock.calls.map(([id]) => id)).toEqual([safety]);
   for (const { blob } of others) expect(readBlob.mock.calls.map(([digest]) => digest)).not.toContain(blob.digest);
   expect(state.volume.retained.list()).toMatchObject([{ name: 'shop_rows_before_g1' }]);
 
