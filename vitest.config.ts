@@ -36,7 +36,8 @@ const projects = {
   slow: { ...isolated, ...slow },
   'slow-unit': { ...shared, ...slow },
   'slow-vite': { ...onVite, ...slow },
-  'slow-e2e': { ...onEngine, ...slow },
+  // Some of these tests build several images, which takes longer on the containerd store.
+  'slow-e2e': { ...onEngine, ...slow, testTimeout: 300_000, hookTimeout: 300_000 },
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
   integration: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
   release: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
