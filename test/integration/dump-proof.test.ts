@@ -70,7 +70,8 @@ afterAll(async () => {
 
 it('replays the first dump apart from the live server, and removes what a killed backup has left', async () => {
   const oid = sql("SELECT 'orders'::regclass::oid");
-  await fleet.killed(['backup', STACK], () => listProofContainers() !== '');
+  // A container that has not started yet may still be replaced.
+  await fleet.killed(['backup', STACK], () => docker('ps', '-q', '--filter', `name=${STACK}-db-proof-`) !== '');
   const [{ HostConfig, Mounts }] = JSON.parse(docker('inspect', listProofContainers()));
   const volumes: string[] = Mounts.flatMap(({ Name }: { Name?: string }) => Name ?? []);
   expect(HostConfig.NetworkMode).toBe('none');
