@@ -8,7 +8,7 @@ import { placeFile, placeFolder } from '../../src/adapters/files/saved-files.ts'
 import { cloneCheckout } from '../../src/bootstrap/new-host/clone-checkout.ts';
 import { describeOpenFolders, prepareFolders } from '../../src/bootstrap/new-host/created-folders.ts';
 import { planCheckout } from '../../src/bootstrap/new-host/plan-checkout.ts';
-import { claimStateDir } from '../../src/bootstrap/new-host/state-claim.ts';
+import { assertNoOtherWriter, claimStateDir } from '../../src/bootstrap/new-host/state-claim.ts';
 import { getUnfinishedDir } from '../../src/bootstrap/new-host/unfinished.ts';
 
 const USER = 65_534;
@@ -68,6 +68,26 @@ describe.runIf(process.getuid?.() === 0)('a bootstrap as root', () => {
     expect(fs.readdirSync(pathOf('system/scratch'))).toEqual(['kept']);
     (await claimStateDir(pathOf('new/state'), [])).release(true);
     expect(fs.statSync(pathOf('new/state')).mode & 0o777).toBe(0o700);
+  });
+
+  it('refuses a state directory whose path anyone but the caller of sudo can change', async () => {
+    const claim = async (name: string) => (await claimStateDir(pathOf(name), [])).release(true);
+    fs.mkdirSync(pathOf('home'));
+    fs.symlinkSync('../system', pathOf('home/link'));
+    fs.symlinkSync(pathOf('home/link'), pathOf('indirect'));
+    const names = ['home', 'home/state', 'indirect/state'];
+    fs.chownSync(pathOf('home'), USER, USER);
+    for (const name of names.slice(1)) await claim(name);
+    vi.stubEnv('SUDO_UID', undefined);
+    for (const name of names) expect(() => assertNoOtherWriter(pathOf(name))).toThrow(`home belongs to user ${USER}`);
+    fs.chownSync(pathOf('home'), 0, USER);
+    for (const mode of [0o775, 0o757]) {
+      fs.chmodSync(pathOf('home'), mode);
+      await expect(claim('home/state')).rejects.toThrow('can be written by other users');
+    }
+    fs.chmodSync(pathOf('home'), 0o1777);
+    await claim('home/state');
+    expect(() => assertNoOtherWriter(pathOf('home'))).toThrow('can be written by other users');
   });
 
   it('stays in a folder that is replaced with a link', async () => {

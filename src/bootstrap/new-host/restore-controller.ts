@@ -23,7 +23,7 @@ import { loadSettings } from '../settings/load.ts';
 import { withKitStores } from './open-kit-stores.ts';
 import { openRestored } from './open-restored.ts';
 import { getEnvironmentFile, isOlderThanKit, mergeSetups, placeBackup, withState } from './place-backup.ts';
-import { claimStateDir, createNotEmptyError } from './state-claim.ts';
+import { assertNoOtherWriter, claimStateDir, createNotEmptyError } from './state-claim.ts';
 import { getUnfinishedDir } from './unfinished.ts';
 
 export { openRestoredHost } from './restored-host.ts';
@@ -88,7 +88,9 @@ export async function restoreController(flags: Flags, input: BootstrapInput, cal
   const opened = await openKit(flags, input);
   const { stateDir, settingsPath } = opened.layout;
   const isRestored = (): boolean => {
-    if (!existsSync(join(stateDir, 'windlass.db'))) return false;
+    const exists = existsSync(join(stateDir, 'windlass.db'));
+    assertNoOtherWriter(stateDir);
+    if (!exists) return false;
     const isOwn = withState(stateDir, ({ state: { controller } }) => {
       const record = controller.selfBackup.get();
       return record?.id === opened.kit.controller && !record.replacedAtMs && controller.bootstrap.get() !== null;
