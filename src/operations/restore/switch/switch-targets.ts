@@ -2,7 +2,7 @@
 
 import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
-import type { ComposeResource } from '../../../core/compose/project.ts';
+import type { ComposeProject, ComposeResource } from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
@@ -31,7 +31,7 @@ import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { assertChosenNotKept } from '../partial/check-chosen.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
 import { getFolderHost } from '../swarm/folder-nodes.ts';
-import { isExcludedPath, listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
+import { type Exclusions, isExcludedPath, listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
 import { listKeptData, listUnchosenData, toInnerLocation } from './kept-data.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
@@ -50,6 +50,25 @@ export interface SwitchPlan {
   readonly kept: readonly KeptData[];
   readonly spared: readonly SparedData[];
 }
+
+/** What the planning of a switch reads, and what it has decided so far. */
+interface Draft extends Exclusions {
+  readonly plan: RestorePlan;
+  readonly model: ComposeProject;
+  readonly desiredVolumes: readonly DesiredVolume[];
+  readonly before: Generation | null;
+  /** Starts with all data where it was staged. Data that goes to its declared place loses its entry. */
+  readonly after: Record<keyof Generation, Record<string, string>>;
+  readonly targets: SwitchTarget[];
+  readonly lines: string[];
+  readonly volumeObstacles: Map<string, string>;
+  readonly kept: KeptData[];
+  readonly spared: SparedData[];
+  /** The live volumes and folders that have excluded paths. */
+  readonly partial: string[];
+}
+
+type InnerPath = Pick<StayingData, 'path'>;
 
 export const retainedVolume = (stagedName: string): DataLocation => ({
   kind: 'volume',
@@ -77,9 +96,9 @@ export async function listSwitchTargets(
   const { deps } = ctx;
   const before = deps.state.stack.generations.get(plan.target);
   const staged = mergeGenerations(before, plan.generation);
+  const empty = { targets: [], lines: [], volumeObstacles: new Map<string, string>(), kept: [], spared: [] };
   // Nothing else mounts the data of a drill, which is removed again.
-  if (plan.made.enclosed)
-    return { targets: [], generation: staged, lines: [], volumeObstacles: new Map(), unkept: [], kept: [], spared: [] };
+  if (plan.made.enclosed) return { ...empty, generation: staged, unkept: [] };
   const snapshot = await ctx.reader.read(plan.commit);
   const stack = snapshot.fleet.stacks.get(plan.target);
   if (!stack) throw new Error(`the commit of the restore does not declare ${plan.target}`);
@@ -87,124 +106,141 @@ export async function listSwitchTargets(
     generation: { volumes: {}, folders: plan.only ? { ...before?.folders } : staged.folders },
   });
   const model = await resolved.project(signal);
-  const targets: SwitchTarget[] = [];
-  const lines: string[] = [];
-  const volumeObstacles = new Map<string, string>();
-  const [volumes, folders, declared] = [{ ...staged.volumes }, { ...staged.folders }, { ...staged.declared }];
-  const exclusions = { manifest, stack, settings: await resolveBackupSettings(ctx, stack) };
-  const mounted = deps.store.applied(plan.target)?.desired.volumes ?? [];
-  /** The live volumes and folders that have excluded paths. */
-  const partial: string[] = [];
-  const [kept, spared]: [KeptData[], SparedData[]] = [[], []];
+  const settings = await resolveBackupSettings(ctx, stack);
+  const desiredVolumes = resolved.desired.volumes;
+  const after = { volumes: { ...staged.volumes }, folders: { ...staged.folders }, declared: { ...staged.declared } };
+  const draft: Draft = { ...empty, plan, manifest, stack, settings, model, desiredVolumes, before, after, partial: [] };
 
-  for (const volume of plan.volumes) {
-    const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
-    const live = {
-      kind: 'volume',
-      name: volume.live ?? before?.volumes[volume.key] ?? desired?.name ?? volume.name,
-    } as const;
-    const foreign = await listKeptData(deps, plan, { kind: 'volume', name: volume.payload }, live, signal);
-    kept.push(...foreign);
-    const unchosen = listUnchosenData(plan, volume.anonymous ? 'anonymous' : 'volume', volume.payload ?? volume.key);
-    if ([...foreign, ...unchosen].some(({ path }) => path === '')) {
-      spared.push({ live, staged: { kind: 'volume', name: volume.name } });
-      resetEntry(volumes, volume.key, before?.volumes);
-      resetEntry(declared, volume.key, before?.declared);
-      continue;
-    }
-    // A part of a volume cannot be moved by itself, so it is copied back like an excluded path.
-    const excluded = [...listVolumeExclusions(exclusions, volume), ...foreign.map(({ path }) => escapeTarGlob(path))];
-    if (excluded.length > 0) partial.push(volume.live ?? mounted.find(({ key }) => key === volume.key)?.name ?? '');
-    if (volume.live !== undefined || volume.anonymous) {
-      const placed = await placeUndeclaredVolume(ctx, plan, manifest, volume, signal);
-      if (placed.obstacle !== undefined) {
-        lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${volume.live}: ${placed.obstacle}`);
-        continue;
-      }
-      if (placed.create) targets.push(toVolumeTarget(volume, placed.create, excluded));
-      delete volumes[volume.key];
-      continue;
-    }
-    if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
-    const create = defineVolume(getProjectName(plan.target), desired, model.volumes?.[volume.key] ?? {});
-    const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
-    if (obstacle === null) {
-      targets.push(toVolumeTarget(volume, create, excluded));
-      delete volumes[volume.key];
-      delete declared[volume.key];
-    } else {
-      lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${desired.name}: ${obstacle}`);
-      volumeObstacles.set(volume.key, obstacle);
-      declared[volume.key] = describeDeclaredVolume(desired);
-    }
-  }
+  for (const volume of plan.volumes) await placeVolume(ctx, draft, volume, signal);
+  for (const folder of listOutermost(plan.folders)) await placeFolder(deps, draft, folder, signal);
 
-  const tree = getTreeDir(deps.settings.stateDir, plan.target);
-  const isTracked = (path: string): boolean => stack.files.some((file) => file.path === path);
-  const otherMounts = listMountedPaths(deps, plan.target, model).filter(({ path }) => !isTracked(path));
-  for (const folder of listOutermost(plan.folders)) {
-    const { isOnHost, ...live } = await locateLivePath(deps, plan, folder);
-    const copy = { kind: live.kind, path: `${tree}/${folder.to}`, within: tree };
-    const inside = plan.folders.filter(({ path }) => isWithin(path, folder.path));
-    const mounts = inside.flatMap(({ path, inner = {} }) => [path, ...Object.keys(inner)]);
-    const foreign = await listKeptData(deps, plan, { kind: folder.kind ?? 'bind', name: folder.payload }, live, signal);
-    kept.push(...foreign);
-    const globs = listFolderExclusions(exclusions, folder);
-    const unchosen = listUnchosenData(plan, folder.kind ?? 'bind', folder.payload);
-    const staying = [...foreign, ...unchosen];
-    if (unchosen.some(({ path, except }) => path !== '' || except.length > 0))
-      await assertDivisible(
-        deps,
-        live,
-        mounts.some((mount) => before?.folders[mount] !== undefined),
-        signal,
-      );
-    if (staying.some(({ path }) => path === '')) {
-      spared.push({ live, staged: copy });
-      for (const mount of mounts) resetEntry(folders, mount, before?.folders);
-      targets.push(...(await listOwnParts(deps, plan, folder, { live, staged: copy }, staying, globs)));
-      continue;
-    }
-    const relocated = before?.folders[folder.path];
-    if (globs.length > 0) partial.push(relocated === undefined ? live.path : `${tree}/${relocated}`);
-    const obstacle = await findFolderObstacle(deps, live, signal);
-    if (obstacle !== null) {
-      // Only a mount inside the repository can be pointed to the staged copy.
-      if (isOnHost) throw new Fault('PAYLOAD_NO_WAY', `cannot restore ${live.path}: ${obstacle}`);
-      lines.push(`${live.kind} ${folder.path} is restored to ${tree}/${folder.to}: ${obstacle}`);
-      continue;
-    }
-    for (const mount of mounts) delete folders[mount];
-    // A mount inside the folder that has no payload, such as an excluded media library, keeps its current data.
-    const keeps: { path: string }[] = [...staying];
-    for (const { path, isReadOnly } of otherMounts) {
-      if (!isStrictlyWithin(path, folder.path) || Object.hasOwn(folder.inner ?? {}, path)) continue;
-      const inner = path.slice(folder.path.length + 1);
-      if (!isReadOnly || !(await getFolderHost(deps, plan, folder.path).files.exists(`${tree}/${folder.to}/${inner}`)))
-        keeps.push({ path: inner });
-    }
-    // The operator's own env and secret files stay as they are.
-    for (const { path, sealed } of live.within === tree ? [] : plan.made.files)
-      if (sealed && isStrictlyWithin(path, folder.path)) keeps.push({ path: path.slice(folder.path.length + 1) });
-    const excluded = globs.filter((glob) => !keeps.some(({ path }) => escapeTarGlob(path) === glob));
-    targets.push({
-      live,
-      staged: copy,
-      retained: retainedPath(deps, plan, folder.to, live.kind),
-      keeps: [...new Set(listOutermost(keeps).map(({ path }) => path))],
-      ...(excluded.length > 0 && { excluded }),
-    });
-  }
+  const { targets, lines, volumeObstacles, kept, spared, partial } = draft;
   const unkept = plan.replaced
     .map(({ name }) => name)
     .filter((name) => partial.includes(name) && !targets.some(({ live }) => getLocationName(live) === name));
   for (const name of unkept) lines.push(`the excluded paths stay in ${name}, which is kept until you remove it`);
-  const isDeclared = Object.keys(volumes).length + Object.keys(folders).length === 0;
-  const names = Object.keys(declared).length > 0 ? { declared } : {};
-  const generation = isDeclared ? null : { volumes, folders, ...names };
   if (plan.only) assertChosenNotKept(plan, kept);
-  return { targets, generation, lines, volumeObstacles, unkept, kept, spared };
+  return { targets, generation: toGeneration(after), lines, volumeObstacles, unkept, kept, spared };
 }
+
+/** Returns null if all data is in its declared place. */
+function toGeneration({ volumes, folders, declared }: Draft['after']): Generation | null {
+  if (Object.keys(volumes).length + Object.keys(folders).length === 0) return null;
+  return Object.keys(declared).length > 0 ? { volumes, folders, declared } : { volumes, folders };
+}
+
+/** Spares the live volume, replaces its contents, or leaves the restored data under its staged name. */
+async function placeVolume(
+  ctx: OperationContext,
+  draft: Draft,
+  volume: StagedVolume,
+  signal: AbortSignal,
+): Promise<void> {
+  const { plan, manifest, model, before, after, targets, lines } = draft;
+  const desired = draft.desiredVolumes.find(({ key }) => key === volume.key);
+  const name = volume.live ?? before?.volumes[volume.key] ?? desired?.name ?? volume.name;
+  const live = { kind: 'volume', name } as const;
+  const foreign = await listKeptData(ctx.deps, plan, { kind: 'volume', name: volume.payload }, live, signal);
+  draft.kept.push(...foreign);
+  const unchosen = listUnchosenData(plan, volume.anonymous ? 'anonymous' : 'volume', volume.payload ?? volume.key);
+  if ([...foreign, ...unchosen].some(({ path }) => path === '')) {
+    draft.spared.push({ live, staged: { kind: 'volume', name: volume.name } });
+    resetEntry(after.volumes, volume.key, before?.volumes);
+    resetEntry(after.declared, volume.key, before?.declared);
+    return;
+  }
+  // A part of a volume cannot be moved by itself, so it is copied back like an excluded path.
+  const excluded = [...listVolumeExclusions(draft, volume), ...foreign.map(({ path }) => escapeTarGlob(path))];
+  const mounted = ctx.deps.store.applied(plan.target)?.desired.volumes.find(({ key }) => key === volume.key);
+  if (excluded.length > 0) draft.partial.push(volume.live ?? mounted?.name ?? '');
+  if (volume.live !== undefined || volume.anonymous) {
+    const placed = await placeUndeclaredVolume(ctx, plan, manifest, volume, signal);
+    if (placed.obstacle !== undefined) {
+      lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${volume.live}: ${placed.obstacle}`);
+      return;
+    }
+    if (placed.create) targets.push(toVolumeTarget(volume, placed.create, excluded));
+    delete after.volumes[volume.key];
+    return;
+  }
+  if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
+  const create = defineVolume(getProjectName(plan.target), desired, model.volumes?.[volume.key] ?? {});
+  const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
+  if (obstacle === null) {
+    targets.push(toVolumeTarget(volume, create, excluded));
+    delete after.volumes[volume.key];
+    delete after.declared[volume.key];
+  } else {
+    lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${desired.name}: ${obstacle}`);
+    draft.volumeObstacles.set(volume.key, obstacle);
+    after.declared[volume.key] = describeDeclaredVolume(desired);
+  }
+}
+
+/** Spares the live folder, replaces it, or leaves the restored data at its staged path. */
+async function placeFolder(deps: Dependencies, draft: Draft, folder: StagedFolder, signal: AbortSignal): Promise<void> {
+  const { plan, before, after, targets, lines } = draft;
+  const tree = getTreeDir(deps.settings.stateDir, plan.target);
+  const { isOnHost, ...live } = await locateLivePath(deps, plan, folder);
+  const copy = { kind: live.kind, path: `${tree}/${folder.to}`, within: tree };
+  const inside = plan.folders.filter(({ path }) => isWithin(path, folder.path));
+  const mounts = inside.flatMap(({ path, inner = {} }) => [path, ...Object.keys(inner)]);
+  const foreign = await listKeptData(deps, plan, { kind: folder.kind ?? 'bind', name: folder.payload }, live, signal);
+  draft.kept.push(...foreign);
+  const globs = listFolderExclusions(draft, folder);
+  const unchosen = listUnchosenData(plan, folder.kind ?? 'bind', folder.payload);
+  const staying = [...foreign, ...unchosen];
+  const hasMovedMount = mounts.some((mount) => before?.folders[mount] !== undefined);
+  if (unchosen.some(({ path, except }) => path !== '' || except.length > 0))
+    await assertDivisible(deps, live, hasMovedMount, signal);
+  if (staying.some(({ path }) => path === '')) {
+    draft.spared.push({ live, staged: copy });
+    for (const mount of mounts) resetEntry(after.folders, mount, before?.folders);
+    targets.push(...(await listOwnParts(deps, plan, folder, { live, staged: copy }, staying, globs)));
+    return;
+  }
+  const relocated = before?.folders[folder.path];
+  if (globs.length > 0) draft.partial.push(relocated === undefined ? live.path : `${tree}/${relocated}`);
+  const obstacle = await findFolderObstacle(deps, live, signal);
+  if (obstacle !== null) {
+    // Only a mount inside the repository can be pointed to the staged copy.
+    if (isOnHost) throw new Fault('PAYLOAD_NO_WAY', `cannot restore ${live.path}: ${obstacle}`);
+    lines.push(`${live.kind} ${folder.path} is restored to ${tree}/${folder.to}: ${obstacle}`);
+    return;
+  }
+  for (const mount of mounts) delete after.folders[mount];
+  const hostFiles = live.within === tree ? [] : listHostFiles(plan, folder);
+  const keeps = [...staying, ...(await listUnarchivedMounts(deps, draft, folder)), ...hostFiles];
+  const excluded = globs.filter((glob) => !keeps.some(({ path }) => escapeTarGlob(path) === glob));
+  targets.push({
+    live,
+    staged: copy,
+    retained: retainedPath(deps, plan, folder.to, live.kind),
+    keeps: [...new Set(listOutermost(keeps).map(({ path }) => path))],
+    ...(excluded.length > 0 && { excluded }),
+  });
+}
+
+/** A mount inside the folder that has no payload, such as an excluded media library, keeps its current data. */
+async function listUnarchivedMounts(deps: Dependencies, draft: Draft, folder: StagedFolder): Promise<InnerPath[]> {
+  const { plan, stack, model } = draft;
+  const staged = `${getTreeDir(deps.settings.stateDir, plan.target)}/${folder.to}`;
+  const mounts: InnerPath[] = [];
+  for (const { path, isReadOnly } of listMountedPaths(deps, plan.target, model)) {
+    if (!isStrictlyWithin(path, folder.path) || Object.hasOwn(folder.inner ?? {}, path)) continue;
+    if (stack.files.some((tracked) => tracked.path === path)) continue;
+    const inner = path.slice(folder.path.length + 1);
+    if (isReadOnly && (await getFolderHost(deps, plan, folder.path).files.exists(`${staged}/${inner}`))) continue;
+    mounts.push({ path: inner });
+  }
+  return mounts;
+}
+
+/** Lists the operator's own env and secret files inside the folder, which stay as they are. */
+const listHostFiles = ({ made }: RestorePlan, folder: StagedFolder): InnerPath[] =>
+  made.files
+    .filter(({ path, sealed }) => sealed && isStrictlyWithin(path, folder.path))
+    .map(({ path }) => ({ path: path.slice(folder.path.length + 1) }));
 
 function resetEntry<T>(entries: Record<string, T>, key: string, before: Readonly<Record<string, T>> = {}): void {
   if (Object.hasOwn(before, key)) entries[key] = before[key]!;
@@ -242,10 +278,7 @@ async function listOwnParts(
       !isExcludedPath(globs, path) &&
       staying.every((part) => (part.path !== '' && !isWithin(path, part.path)) || part.except.includes(path)),
   );
-  // The operator's own env and secret files stay as they are.
-  const hostFiles = plan.made.files
-    .filter(({ path, sealed }) => plan.only && sealed && isStrictlyWithin(path, folder.path))
-    .map(({ path }) => ({ path: path.slice(folder.path.length + 1) }));
+  const hostFiles = plan.only ? listHostFiles(plan, folder) : [];
   const targets: SwitchTarget[] = [];
   for (const { path } of listOutermost(own.map((path) => ({ path })))) {
     const kind = (await paths.stat(`${liveFolder}/${path}`))?.kind === 'file' ? 'file' : 'folder';
