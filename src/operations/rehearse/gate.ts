@@ -14,87 +14,157 @@ import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { listMembers } from '../restore/drill/copies.ts';
+import { listMembers, type Member } from '../restore/drill/copies.ts';
 import { backUpForCopy, findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
 import { reloadDeployedVersion } from './deployed-version.ts';
 import { compareData } from './missing-data.ts';
+import type { RehearsalSubject } from './plan-update.ts';
 import { rehearse } from './rehearse.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 
+/** One update on its way through the gate. */
+interface Gate {
+  readonly ctx: OperationContext;
+  readonly update: EvaluatedStack;
+  readonly options: Parameters<RehearseUpdate>[1];
+  readonly neighbours: readonly Neighbour[];
+  /** The stacks whose data the rehearsal needs. */
+  readonly needed: readonly string[];
+}
+
+/** A backup that the gate has tried to take. */
+interface Backup {
+  readonly stack: string;
+  readonly fault: Fault | null;
+}
+
 export const createRehearseAction =
   (parent: OperationContext): RehearseUpdate =>
-  async (update, { reusesFailure, isUrgent, turn, ...options }) => {
-    const { name: stack, snapshot } = update;
-    const { signal, note } = options;
-    const ctx = parent.forStack(stack);
-    const neighbours = await findNeighbours(ctx, stack, signal, update);
-    const problems: string[] = [];
-    const renewed = new Set<string>();
-    const renew = async (name: string): Promise<boolean> => {
-      note(`backing up ${name}, which has no archive that the rehearsal can use`);
-      const isEarlier = neighbours.find((other) => other.stack === name)?.isDeclared ?? true;
-      await turn.take();
-      try {
-        await backUpForCopy(ctx, name, isEarlier, signal);
-        renewed.add(name);
-      } catch (error) {
-        if (!(error instanceof Fault) || signal.aborted || error.code === 'CANCELLED' || isLeaseLost(error))
-          throw error;
-        problems.push(ctx.deps.redact(`the backup of ${name} failed: ${error.message}`));
-      }
-      return renewed.has(name);
-    };
-    // An archive from this deploy counts as current even with an empty folder, which a service may empty whenever it
-    // stops.
-    const isFresh = (name: string, { madeAtMs }: Manifest): boolean =>
-      renewed.has(name) ||
-      (madeAtMs > (ctx.deps.store.attempt(stack)?.startedAtMs ?? Infinity) &&
-        !isInFuture(madeAtMs, ctx.deps.clock.nowMs()));
-    // The backup after a failed replay takes the server's files, so it helps however new the archive is.
-    const hasFailedDump = (name: string): boolean =>
-      listDumpProblems(ctx.deps.state, name).some(({ kind }) => kind === 'failed');
-    const needed = listNeededStacks(update, neighbours);
-    // An error in reading the archives is ignored here, because the rehearsal itself reports it.
-    for (const name of needed)
-      if (hasFailedDump(name) || (await lacksUsableArchive(ctx, name, isFresh, signal).catch(ignoreFault)))
-        await renew(name);
-
-    const members = await listMembers(ctx.deps, stack, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
-    const key = members && computeRehearsalKey(update, members, await ctx.observer.observe('known'));
-    const earlier = listRehearsals(ctx.deps, stack).find((stored) => key !== null && stored.key === key)?.result;
-    // Reuse a pass only if the stack has not since gained data that no backup covers.
-    const holds = async (): Promise<boolean> =>
-      problems.length === 0 && (await compareData(ctx, members!.at(-1)!, signal, update)).missing.length === 0;
-    if (earlier && (earlier.outcome === 'passed' ? await holds() : reusesFailure)) {
-      note(`reusing the rehearsal of ${earlier.revision.slice(0, 7)}, which had the same images and archive`);
-      return earlier;
-    }
-    const subject = { stack, revision: snapshot.revision.commit, plan: async () => update, isFresh };
-    const run = () =>
-      turn.leave(() =>
-        rehearse(
-          ctx,
-          { ...subject, hasNewArchive: renewed.has(stack) },
-          { ...options, trigger: 'deploy', turn: isUrgent ? 'first' : 'wait' },
-        ),
-      );
-    let result = await run();
-    // Replace only an archive from before this deploy, or each retry would stop the services for another backup.
-    const startedAtMs = ctx.deps.store.attempt(stack)?.startedAtMs ?? 0;
-    const isOld = members && !renewed.has(stack) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
-    // A new password is first set in the live database, so an older archive refuses even the right one.
-    const mayPredateValues =
-      isOld && hasUpdateFailed(result) && (await reloadDeployedVersion(ctx, update, signal))?.hasNewValues;
-    if (problems.length === 0 && (blamesArchive(result) || mayPredateValues)) {
-      const outdated = needed.filter((name) => isOld && !renewed.has(name) && (name === stack || mayPredateValues));
-      const unusable = needed.some(hasFailedDump) ? needed.filter(hasFailedDump) : outdated;
-      for (const name of unusable) await renew(name);
-      if (unusable.length > 0 && problems.length === 0) result = await run();
-    }
-    return result.outcome === 'inconclusive'
-      ? { ...result, message: [...problems, result.message].join('; ') }
-      : result;
+  async (update, options) => {
+    const ctx = parent.forStack(update.name);
+    const neighbours = await findNeighbours(ctx, update.name, options.signal, update);
+    return passGate({ ctx, update, options, neighbours, needed: listNeededStacks(update, neighbours) });
   };
+
+async function passGate(gate: Gate): Promise<Rehearsal> {
+  const backups = await takeBackups(gate, await listUnusableArchives(gate));
+  const members = await chooseArchives(gate);
+
+  const earlier = members && (await findReusableResult(gate, members, backups));
+  if (earlier) return earlier;
+  const first = await runRehearsal(gate, backups);
+  if (haveFailed(backups)) return judge(gate, first, backups);
+
+  const renewals = await takeBackups(gate, await listSuspectArchives(gate, first, members, backups));
+  if (renewals.length === 0 || haveFailed(renewals)) return judge(gate, first, renewals);
+  return runRehearsal(gate, [...backups, ...renewals]);
+}
+
+/** Lists the stacks that need a backup before the rehearsal. */
+async function listUnusableArchives(gate: Gate): Promise<readonly string[]> {
+  const stacks: string[] = [];
+  // An error in reading the archives is ignored here, because the rehearsal itself reports it.
+  for (const stack of gate.needed)
+    if (hasFailedDump(gate, stack) || (await lacksUsableArchive(gate, stack).catch(ignoreFault))) stacks.push(stack);
+  return stacks;
+}
+
+async function takeBackups({ ctx, neighbours, options }: Gate, stacks: readonly string[]): Promise<readonly Backup[]> {
+  const { signal, note, turn } = options;
+  const backups: Backup[] = [];
+  for (const stack of stacks) {
+    note(`backing up ${stack}, which has no archive that the rehearsal can use`);
+    const isEarlier = neighbours.find((other) => other.stack === stack)?.isDeclared ?? true;
+    await turn.take();
+    try {
+      await backUpForCopy(ctx, stack, isEarlier, signal);
+      backups.push({ stack, fault: null });
+    } catch (error) {
+      if (!(error instanceof Fault) || signal.aborted || error.code === 'CANCELLED' || isLeaseLost(error)) throw error;
+      backups.push({ stack, fault: error });
+    }
+  }
+  return backups;
+}
+
+/** Returns the archive of each stack to copy, with the updated stack last, or null if one cannot be read. */
+const chooseArchives = ({ ctx, update, neighbours }: Gate): Promise<readonly Member[] | null> =>
+  listMembers(ctx.deps, update.name, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
+
+async function findReusableResult(
+  { ctx, update, options }: Gate,
+  members: readonly Member[],
+  backups: readonly Backup[],
+): Promise<Rehearsal | null> {
+  const key = computeRehearsalKey(update, members, await ctx.observer.observe('known'));
+  const earlier = listRehearsals(ctx.deps, update.name).find((stored) => stored.key === key)?.result;
+  if (!earlier) return null;
+  if (earlier.outcome === 'passed') {
+    // A pass holds only if the stack has not since gained data that no backup covers.
+    if (haveFailed(backups)) return null;
+    if ((await compareData(ctx, members.at(-1)!, options.signal, update)).missing.length > 0) return null;
+  } else if (!options.reusesFailure) return null;
+  options.note(`reusing the rehearsal of ${earlier.revision.slice(0, 7)}, which had the same images and archive`);
+  return earlier;
+}
+
+function runRehearsal(gate: Gate, backups: readonly Backup[]): Promise<Rehearsal> {
+  const { ctx, update } = gate;
+  const { signal, note, timeoutMs, turn, isUrgent } = gate.options;
+  const subject: RehearsalSubject = {
+    stack: update.name,
+    revision: update.snapshot.revision.commit,
+    plan: async () => update,
+    isFresh: (stack, manifest) => isRenewed(backups, stack) || isFromThisDeploy(gate, manifest),
+    hasNewArchive: isRenewed(backups, update.name),
+  };
+  return turn.leave(() =>
+    rehearse(ctx, subject, { signal, note, timeoutMs, trigger: 'deploy', turn: isUrgent ? 'first' : 'wait' }),
+  );
+}
+
+/** Lists the stacks for which a new archive might change the result. */
+async function listSuspectArchives(
+  gate: Gate,
+  result: Rehearsal,
+  members: readonly Member[] | null,
+  backups: readonly Backup[],
+): Promise<readonly string[]> {
+  const { ctx, update, needed, options } = gate;
+  // Replace only an archive from before this deploy, or each retry would stop the services for another backup.
+  const startedAtMs = ctx.deps.store.attempt(update.name)?.startedAtMs ?? 0;
+  const isOld = members && !isRenewed(backups, update.name) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
+  // A new password is first set in the live database, so an older archive refuses even the right one.
+  const mayPredateValues =
+    isOld && hasUpdateFailed(result) && (await reloadDeployedVersion(ctx, update, options.signal))?.hasNewValues;
+  if (!blamesArchive(result) && !mayPredateValues) return [];
+  const withFailedDump = needed.filter((stack) => hasFailedDump(gate, stack));
+  if (withFailedDump.length > 0) return withFailedDump;
+  if (mayPredateValues) return needed.filter((stack) => !isRenewed(backups, stack));
+  return isOld ? [update.name] : [];
+}
+
+/** Adds the failed backups to a result that they may explain. */
+function judge({ ctx }: Gate, result: Rehearsal, backups: readonly Backup[]): Rehearsal {
+  if (result.outcome !== 'inconclusive') return result;
+  const problems = backups.flatMap(({ stack, fault }) =>
+    fault ? ctx.deps.redact(`the backup of ${stack} failed: ${fault.message}`) : [],
+  );
+  return { ...result, message: [...problems, result.message].join('; ') };
+}
+
+const haveFailed = (backups: readonly Backup[]): boolean => backups.some(({ fault }) => fault !== null);
+
+const isRenewed = (backups: readonly Backup[], name: string): boolean =>
+  backups.some(({ stack, fault }) => stack === name && fault === null);
+
+/** Such an archive counts as current even with an empty folder, which a service may empty whenever it stops. */
+const isFromThisDeploy = ({ ctx: { deps }, update }: Gate, { madeAtMs }: Manifest): boolean =>
+  madeAtMs > (deps.store.attempt(update.name)?.startedAtMs ?? Infinity) && !isInFuture(madeAtMs, deps.clock.nowMs());
+
+/** The backup after a failed replay takes the server's files, so it helps however new the archive is. */
+const hasFailedDump = ({ ctx }: Gate, stack: string): boolean =>
+  listDumpProblems(ctx.deps.state, stack).some(({ kind }) => kind === 'failed');
 
 /** The stacks whose data a rehearsal needs, with the updated one last. */
 export function listNeededStacks(
@@ -107,12 +177,8 @@ export function listNeededStacks(
   return [...names].reverse();
 }
 
-async function lacksUsableArchive(
-  ctx: OperationContext,
-  stack: string,
-  isFresh: (stack: string, manifest: Manifest) => boolean,
-  signal: AbortSignal,
-): Promise<boolean> {
+async function lacksUsableArchive(gate: Gate, stack: string): Promise<boolean> {
+  const { ctx, options } = gate;
   const { archives } = requireArchiveTools(ctx.deps);
   const newest = (await archives.store.list()).find(
     (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
@@ -125,8 +191,8 @@ async function lacksUsableArchive(
     .filter((restore) => getRestoreOrderMs(restore) > getOrderMs(manifest))
     .some(({ plan, phase }) => plan.target === stack && phase === 'done' && plan.archive !== id);
   if (isReplaced) return true;
-  const { missing, filledSince, live } = await compareData(ctx, { stack, manifest }, signal);
-  if (filledSince.length > 0 && !isFresh(stack, manifest)) return true;
+  const { missing, filledSince, live } = await compareData(ctx, { stack, manifest }, options.signal);
+  if (filledSince.length > 0 && !isFromThisDeploy(gate, manifest)) return true;
   return missing.some(({ isCurable }) => isCurable) || (live === 'filled' && !holdsData(manifest));
 }
 
