@@ -17,9 +17,54 @@ const TERM_GRACE_MS = 2_000;
 const MAX_KILL_ROUNDS = 20;
 const SIGNAL_TIMEOUT_MS = 10_000;
 
+// PostgreSQL as a container's first process adopts all orphans, and takes one that was killed for a crashed backend. So
+// only childless processes are ended there, and a command that has already left its parent is spared. A script must not
+// go on to its next command either. A waiting shell gets SIGINT, on which it exits once it has collected its child. Bash
+// goes on if the child has handled that signal, so every parent also loses the right to open files, which any further
+// program needs. Background jobs ignore SIGINT and end first, because their shell would not wait for them.
+const INTERRUPT_SCRIPT = `read_status() {
+  value=
+  while read -r key value; do [ "$key" != "$1:" ] || break; done <"/proc/$2/status"
+}
+contains() {
+  while read -r line || [ -n "$line" ]; do case $line in *"$1"*) return 0 ;; esac; done <"$2"
+  return 1
+}
+list_children() {
+  for d in /proc/[0-9]*; do read_status PPid "\${d#/proc/}"; [ "$value" != "$1" ] || echo "\${d#/proc/}"; done
+}
+has_sigint() { read_status "$1" "$2"; case $value in *[2367abef]) ;; *) return 1 ;; esac; }
+freeze() {
+  if contains do_wait "/proc/$1/wchan" || ! [ "/proc/$1/exe" -ef /bin/bash ]; then is_waiting=1; else is_waiting=; fi
+  kill -STOP "$1" || return
+  frozen="$1 $frozen"
+  children=$(list_children "$1")
+  if [ -z "$children" ]; then
+    if has_sigint SigIgn "$1"; then background="$background $1"; else childless="$childless $1"; fi
+    return
+  fi
+  prlimit --pid "$1" --nofile=0
+  if [ "/proc/$1/exe" -ef /bin/sh ] || [ "/proc/$1/exe" -ef /bin/bash ]; then
+    if [ -n "$is_waiting" ] && has_sigint SigCgt "$1"; then shells="$shells $1"; fi
+  fi
+  for child in $children; do freeze "$child"; done
+}
+frozen= background= childless= shells=
+trap 'for p in $frozen; do kill -CONT "$p"; done' EXIT
+for p in $(list_children 0); do if contains "$1" "/proc/$p/environ"; then freeze "$p"; fi; done
+[ -n "$frozen" ] || exit 0
+if [ -n "$background" ]; then kill -KILL $background; exit 1; fi
+for p in $shells; do kill -INT "$p"; done
+for p in $childless; do
+  if [ "$2" = KILL ] && has_sigint SigCgt "$p"; then kill -KILL "$p"; else kill -INT "$p"; fi
+done
+exit 1`;
+
 // Runs in the container and signals every process that has the marker. It exits with 1 if it found any, otherwise 0. It
 // avoids `grep -F`, which in BusyBox stops at the first NUL byte.
-const SIGNAL_SCRIPT = `command -v grep >/dev/null 2>&1 || exit 3
+const SIGNAL_SCRIPT = `read -r first </proc/1/comm
+case $first in postgres | postmaster) ${INTERRUPT_SCRIPT} ;; esac
+command -v grep >/dev/null 2>&1 || exit 3
 n=0
 for d in /proc/[0-9]*; do
   if grep -q "$1" "$d/environ" 2>/dev/null; then kill -"$2" "\${d#/proc/}" 2>/dev/null; n=1; fi
