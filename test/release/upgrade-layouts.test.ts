@@ -164,6 +164,31 @@ it('upgrades the bundled app, and goes back with the archive that the hold of a 
   await stack.expectVersion(15);
 });
 
+it('heals the old version during the safety archive and the rehearsal', async () => {
+  const stack = openStack();
+  const others = { web: { image: 'windlass-test/busybox:1', command: 'sleep 1d', stop_signal: 'SIGKILL' } };
+  stack.declare({ image: OLD, volumes: [`data:${HOME}/data`], others });
+  await stack.install();
+  stack.declare({ image: NEW, volumes: [`data:${HOME}`], others });
+  const request = { ...(await stack.expectHold()), safety: 'archive' };
+  const waitFor = (name: string) =>
+    vi.waitUntil(() => docker('ps', '-q', '--filter', `name=${name}`), { timeout: 300_000, interval: 500 });
+  const disturb = async (): Promise<void> => {
+    await waitFor(`${stack.name}-drill`);
+    docker('rm', '-f', stack.container);
+    await waitFor(stack.container);
+    expect(docker('exec', stack.container, 'printenv', 'PG_MAJOR')).toBe('15');
+  };
+  docker('rm', '-f', `${stack.name}-web-1`);
+  let webAfterArchive = '';
+  const note = (line: string): void => {
+    if (line.includes('archived as')) webAfterArchive = docker('ps', '-q', '--filter', `name=${stack.name}-web-1`);
+  };
+  await Promise.all([stack.execute(request, note), disturb()]);
+  expect(webAfterArchive).not.toBe('');
+  await stack.expectVersion(18);
+});
+
 it('restarts its dependents, and takes a restorable backup before the deploy has succeeded', async () => {
   const stack = openStack();
   const web = {

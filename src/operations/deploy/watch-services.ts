@@ -10,6 +10,8 @@ import { nextHealMs } from '../../core/status/heal-backoff.ts';
 import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
 import { listCurrentLeases } from '../../state/lease-scope.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
+import type { OperationContext } from '../context.ts';
 import { listBackupStops } from '../guards/backup-stops.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
@@ -28,55 +30,107 @@ const INTERVAL_MS = 2_000;
 /** These steps can take hours and replace no container, so even the services that the commit changes are healed. */
 const SAFEGUARD_STEPS: ReadonlySet<string> = new Set(['rehearse', 'back-up']);
 
+type Healer = Pick<DeployRun, 'ctx' | 'deps'>;
+type Progress = Pick<StepContext, 'signal' | 'note'>;
+
 export function watchServices(run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> {
+  if (run.upgradeDatabases && SAFEGUARD_STEPS.has(step.name))
+    return {
+      ...step,
+      execute: (ctx, target) =>
+        healDeployedDuring(run.ctx, run.stacks.get(target.id)!, step.name, ctx, async () => step.execute(ctx, target)),
+    };
   if (!run.getNewest) return step;
   return {
     ...step,
     async execute(ctx, target) {
-      const ended = new AbortController();
-      const watching = run.stacks.get(target.id)?.applied && watch(run, ctx, target.id, step.name, ended.signal);
-      try {
-        await step.execute(ctx, target);
-      } finally {
-        ended.abort();
-        await watching;
-      }
+      if (!run.stacks.get(target.id)?.applied) return step.execute(ctx, target);
+      const check = (ended: AbortSignal) => checkServices(run, ctx, target.id, step.name, ended);
+      await repeatDuring(run, ctx, check, async () => step.execute(ctx, target));
     },
   };
 }
 
-/** Checks and heals the stack's services until `ended` aborts. It never throws, as the deploy does not depend on it. */
-async function watch(run: DeployRun, ctx: StepContext, name: string, step: string, ended: AbortSignal): Promise<void> {
-  const { clock, redact } = run.deps;
-  while (!ended.aborted)
-    try {
-      await clock.sleep(INTERVAL_MS, ended, true);
-      const latest = await getEvaluation(run, { cache: ctx.cache, fresh: false }, name);
-      const { evaluator, observer } = run.ctx.forStack(latest.stack);
-      const sampled = await evaluator.reevaluate(latest, await run.ctx.runtimeFor(latest.stack).observeHealth(latest));
-      if (ended.aborted) return;
-      const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
-      if (SAFEGUARD_STEPS.has(step) && hasServerDown(run.deps, sampled) && !isHalfDeployed(run.deps, name)) {
-        const heal = await planDeployedHeal(run, latest, step);
-        if (heal && !ended.aborted) {
-          await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
-          continue;
-        }
+/**
+ * Heals only the deployed version during `work`, a rehearsal or backup before a database upgrade. The controller leaves
+ * the stack to that request, and the new server must not start on the old files.
+ */
+export function healDeployedDuring(
+  ctx: OperationContext,
+  planned: EvaluatedStack,
+  step: string,
+  progress: Progress,
+  work: () => Promise<void>,
+): Promise<void> {
+  const healer = { ctx, deps: ctx.deps };
+  const check = async (ended: AbortSignal): Promise<void> => {
+    const restore = findUnfinishedRestore(ctx.deps, planned.name);
+    // An upgrade that is resumed after the switch has the new files, on which the old server must not start.
+    if (restore?.phase !== 'begun' || isHalfDeployed(ctx.deps, planned.name)) return;
+    const index = await ctx.runtimeFor(planned.stack).observeHealth(planned);
+    if (!hasServerDown(ctx.deps, { ...planned, index })) return;
+    const heal = await planDeployedHeal(healer, planned, step);
+    if (heal && !ended.aborted) await applyHeal(healer, heal, progress, ended);
+  };
+  return repeatDuring(healer, progress, check, work);
+}
+
+/** Repeats `check` until `work` has ended. A failed check is only reported, as the work does not depend on it. */
+async function repeatDuring(
+  { deps: { clock, redact } }: Healer,
+  progress: Progress,
+  check: (ended: AbortSignal) => Promise<void>,
+  work: () => Promise<void>,
+): Promise<void> {
+  const ended = new AbortController();
+  const watch = async (): Promise<void> => {
+    while (!ended.signal.aborted)
+      try {
+        await clock.sleep(INTERVAL_MS, ended.signal, true);
+        await check(ended.signal);
+      } catch (error) {
+        if (!ended.signal.aborted)
+          progress.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
       }
-      if (planHeal(run, sampled, converging) === null) continue;
-      // Observe the whole stack before healing. The quick health check above still has the networks and images from the
-      // start of the step.
-      const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
-      const heal = ended.aborted ? null : planHeal(run, current, converging);
-      if (heal) await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
-    } catch (error) {
-      if (!ended.aborted)
-        ctx.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+  };
+  const watching = watch();
+  try {
+    await work();
+  } finally {
+    ended.abort();
+    await watching;
+  }
+}
+
+async function checkServices(
+  run: DeployRun,
+  ctx: StepContext,
+  name: string,
+  step: string,
+  ended: AbortSignal,
+): Promise<void> {
+  const latest = await getEvaluation(run, { cache: ctx.cache, fresh: false }, name);
+  const { evaluator, observer } = run.ctx.forStack(latest.stack);
+  const sampled = await evaluator.reevaluate(latest, await run.ctx.runtimeFor(latest.stack).observeHealth(latest));
+  if (ended.aborted) return;
+  const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
+  if (SAFEGUARD_STEPS.has(step) && hasServerDown(run.deps, sampled) && !isHalfDeployed(run.deps, name)) {
+    const heal = await planDeployedHeal(run, latest, step);
+    if (heal && !ended.aborted) {
+      await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
+      return;
     }
+  }
+  if (planHeal(run, sampled, converging) === null) return;
+  // Observe the whole stack before healing. The quick health check above still has the networks and images from the
+  // start of the step.
+  const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
+  const heal = ended.aborted ? null : planHeal(run, current, converging);
+  if (heal) await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
 }
 
 /** Plans the heal of the version that still runs. Swarm restarts its tasks by itself. */
-async function planDeployedHeal(run: DeployRun, latest: EvaluatedStack, step: string): Promise<EvaluatedStack | null> {
+async function planDeployedHeal(run: Healer, latest: EvaluatedStack, step: string): Promise<EvaluatedStack | null> {
   const { name, stack, applied } = latest;
   if (!applied || applied.desired.swarm) return null;
   const { observer, revisions } = run.ctx.forStack(stack);
@@ -101,7 +155,7 @@ function withLease(
 }
 
 /** Returns null if nothing may be healed now. */
-function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonly string[]): EvaluatedStack | null {
+function planHeal(run: Healer, evaluated: EvaluatedStack, converging: readonly string[]): EvaluatedStack | null {
   const { name, stack, applied, images, index, diff } = evaluated;
   const { desired } = evaluated.resolved;
   if (!applied || diff.changes.length === 0 || stack.drift !== 'heal') return null;
@@ -138,7 +192,7 @@ function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonl
   return heal.diff.changes.length > 0 ? { ...heal, diff: { ...heal.diff, situation: 'drift' } } : null;
 }
 
-async function applyHeal(run: DeployRun, heal: EvaluatedStack, ctx: StepContext, ended: AbortSignal): Promise<void> {
+async function applyHeal(run: Healer, heal: EvaluatedStack, ctx: Progress, ended: AbortSignal): Promise<void> {
   // The step's end does not cut a repair short, only a wait for a dependency.
   const newer = { signal: ended, endsOneShot: async () => true };
   const { fault } = await runPartialHeal(run.ctx, heal, async () => {

@@ -30,7 +30,10 @@ export function findStoppingOperation(deps: Dependencies, stack: string): Health
   const describe = (work: string): HealthSummary => ({ state: 'waiting', detail: `${work} has stopped services` });
   if (getActiveMove({ deps }, stack) !== null) return describe('a move');
   const sharesData = state.request.switchLocks.list().some(({ dependents }) => dependents.includes(stack));
-  if (sharesData || findUnfinishedRestore(deps, stack)) return describe('a restore');
+  const restore = findUnfinishedRestore(deps, stack);
+  // An upgrade stops nothing until it has been rehearsed and backed up.
+  const isPreparing = restore?.plan.upgrade && restore.phase === 'begun';
+  if (sharesData || (restore && !isPreparing)) return describe('a restore');
   // Services that an interrupted operation has left stopped are down.
   if (!isLocked(deps, stack)) return null;
   const [quiesced] = state.stack.quiesced.get(stack) ?? [];

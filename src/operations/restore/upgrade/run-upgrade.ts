@@ -9,6 +9,7 @@ import { isGateCode } from '../../../core/status/limited-attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { deploy } from '../../deploy/deploy.ts';
 import { rewriteAppliedFiles } from '../../deploy/steps/materialize.ts';
+import { healDeployedDuring } from '../../deploy/watch-services.ts';
 import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { updateStackStatus } from '../../reconcile/update-status.ts';
@@ -87,8 +88,9 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
   updateStackStatus(ctx.deps, target, { evaluated: null, newest: commit, verified, outcome, failures: 0 });
   if (journal.record.phase === 'begun' && journal.record.safetyArchive === null) {
     // The safety archive and the rehearsal would stop a server whose dump is incomplete, so refuse before them.
-    await checkLiveServer(journal, await evaluateForUpgrade(ctx, target, commit), signal);
-    await takeSafetyArchive();
+    const update = await evaluateForUpgrade(ctx, target, commit);
+    await checkLiveServer(journal, update, signal);
+    await healDeployedDuring(ctx, update, 'safety-archive', { signal, note: journal.note }, takeSafetyArchive);
   }
   const planned = await withImage(ctx, await evaluateForUpgrade(ctx, target, commit), service, image);
   const { failures } = await deploy({
