@@ -44,6 +44,8 @@ const KEYS = {
     overlayPins: 'overlay-pins/',
     hookRuns: 'hook-run/',
     openPhases: 'open-phase/',
+    restoredProviders: 'restored-provider/',
+    removedData: 'removed-data/',
     hookOnceMarkers: 'hook-once/',
     hookLogs: 'hook-log/',
     jobs: 'job/',

@@ -20,6 +20,7 @@ const REASONS: Partial<Record<EventReason, string>> = {
   PruneGuarded: 'Removal needs confirmation',
   NotVerified: 'Commit not verified',
   Held: 'On hold',
+  Removed: 'Removed, data kept',
 };
 
 export function formatReason(reason: string): string {

@@ -21,6 +21,7 @@ import { getProtection, hasWritableMounts, type Protection } from '../../operati
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
+import { findRemovedData } from '../../operations/storage/removed-data.ts';
 import { listDataNotices } from '../../operations/storage/vanished-data.ts';
 import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
@@ -89,7 +90,13 @@ export function listStackIds(ctx: OperationContext, node?: string): readonly str
   const held = [...store.allHolds()]
     .filter(([name, list]) => requests.has(name) || !list.every(outlastsDeclaration))
     .map(([name]) => name);
-  const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
+  const removed = ctx.deps.state.stack.removedData.entries().keys();
+  const names = new Set([
+    ...withConditions,
+    ...removed,
+    ...store.allApplied().map((applied) => applied.stack),
+    ...held,
+  ]);
   const selected = [...names].filter(
     (name) => node === undefined || (getNodeName(name) === node && !isPseudoStack(name)),
   );
@@ -152,7 +159,7 @@ function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not
  * restore its replica counts, a backup has quiesced its services, a deploy is under way, or the state directory's disk
- * is full.
+ * is full. A removed stack has no stored conditions, and gets one that explains why it is listed.
  */
 export function withLiveState(
   ctx: OperationContext,
@@ -160,6 +167,11 @@ export function withLiveState(
   previous: readonly Condition[],
   unrestored: ReturnType<typeof findUnrestoredReplicas>,
 ): readonly Condition[] {
+  const removed = previous.length === 0 ? findRemovedData(ctx.deps, stack)?.at(-1) : undefined;
+  if (removed) {
+    const message = 'the stack was removed, and its data is kept';
+    return [{ type: 'Ready', status: 'Unknown', reason: 'Removed', message, revision: '', sinceMs: removed.sinceMs }];
+  }
   if (ctx.deps.disks?.isStateFull()) return withFullDisk(ctx, previous);
   const failure = unrestored.get(stack);
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');

@@ -141,7 +141,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
         // This row shows the deployed spec. The conditions below show the live state.
         `${service.name}  ${service.image}  ×${service.replicas}${status.applied.roles[service.name] === 'completed' ? '  one-shot' : ''}`,
       ]);
-  } else rows.push(['deployed', 'never']);
+  } else rows.push(['deployed', lastRun?.operation === 'uninstall' ? 'no longer' : 'never']);
   if (status.swarm) rows.push(...formatSwarm(io, status.swarm));
   if (status.attempt) {
     const { count, revision, lastFault } = status.attempt;

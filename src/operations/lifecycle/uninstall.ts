@@ -22,6 +22,7 @@ import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { recordLeftData } from '../reconcile/node-change.ts';
 import { recordOrphanedVolumes } from '../runtime/orphaned-volumes.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
+import { recordRemovedData } from '../storage/removed-data.ts';
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(
@@ -81,8 +82,9 @@ async function runUninstall(
 
   async function removeResources(): Promise<void> {
     // Observe after the pre hooks, because a job may have created a volume.
-    const { observed } = await observer.observeFor(applied);
-    recordOrphanedVolumes(deps, applied, observed);
+    const current = await observer.observeFor(applied);
+    recordOrphanedVolumes(deps, applied, current.observed);
+    await recordRemovedData(deps, applied, current);
     await recordLeftData(deps, applied);
     await runtime.remove(applied, signal);
     if (!runtime.usesProjectFolder) return;

@@ -81,7 +81,8 @@ export async function recordLeftData(deps: Dependencies, applied: Applied): Prom
  * where git no longer declares it, so that they do not block its deploy to a further node.
  */
 export function clearLeftData({ state }: Dependencies, fleet: LoadedFleet, name: string): void {
-  const { leftData } = state.stack;
+  const { leftData, removedData } = state.stack;
+  if (removedData.get(name)) removedData.delete(name);
   for (const other of leftData.entries().keys())
     if (other === name || (isSameProjectElsewhere(other, name) && !isDeclared(fleet, other))) leftData.delete(other);
 }

@@ -27,6 +27,7 @@ import {
   removeNodeVolume,
 } from '../runtime/swarm/data/cluster-volumes.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
+import { forgetPurgedVolume } from '../storage/removed-data.ts';
 import { unwatchVolume } from '../storage/vanished-data.ts';
 
 export const purgeDigest = (plan: PurgePlan): string =>
@@ -217,6 +218,7 @@ export async function purge(
       await (node === undefined
         ? payloads.removeVolume(name, signal)
         : removeNodeVolume(getHolder(node), name, signal));
+    forgetPurgedVolume(ctx.deps, plan.stack, name);
     state.volume.orphaned.delete(toVolumeKey(plan.stack, name));
     state.volume.retained.delete(toVolumeKey(plan.stack, name));
   }

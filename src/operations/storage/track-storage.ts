@@ -30,6 +30,7 @@ import type { Confirmation } from './copied-data.ts';
 import { findMovedUses } from './image-volumes.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
 import { checkDeploy } from './refuse-deploy.ts';
+import { forgetMountedData, forgetRemovedData } from './removed-data.ts';
 import { isRestoring, toLeftBehind } from './review-deploy.ts';
 import { createLocator } from './swarm-nodes.ts';
 import { listDataNotices, recheckWatchedData } from './vanished-data.ts';
@@ -246,6 +247,7 @@ async function isGone(deps: Dependencies, { name, index, attempt }: EvaluatedSta
 export function storeStorageUpdate(deps: Dependencies, { name, storageUpdate }: EvaluatedStack): readonly LeftBehind[] {
   const { storage } = deps.state.stack;
   if (!storageUpdate || JSON.stringify(storage.get(name)) !== JSON.stringify(storageUpdate.before)) return [];
+  forgetMountedData(deps, storageUpdate.after.uses);
   storage.put(name, storageUpdate.after);
   const added = listNew(storageUpdate.after.leftBehind, storageUpdate.before);
   announce(deps, name, added);
@@ -288,6 +290,7 @@ export function acknowledgeLeftBehind(
 ): readonly LeftBehind[] {
   const { storage, watchedData } = deps.state.stack;
   const selected = listDataNotices(deps, stack).filter(isSelected);
+  forgetRemovedData(deps, stack, isSelected);
   const record = storage.get(stack);
   if (record) storage.put(stack, { ...record, leftBehind: record.leftBehind.filter((data) => !isSelected(data)) });
   const watched = watchedData.get(stack);

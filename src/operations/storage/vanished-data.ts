@@ -27,6 +27,7 @@ import { selectActiveHold } from '../guards/active-holds.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { describeVanished, formatLoss, isInArchive } from './describe-vanished.ts';
 import { identifyStorage, MISSING, readCreationTime } from './identify-storage.ts';
+import { findRemovedData } from './removed-data.ts';
 import { isRestoring } from './review-deploy.ts';
 
 /** A point within a deploy. The deploy may itself have replaced folders, so only a volume can then count as vanished. */
@@ -46,9 +47,9 @@ export function readWatchedData({ state, store }: Dependencies, stack: string): 
 }
 
 /** Lists the data that was left behind or has vanished. */
-export const listDataNotices = ({ state }: Dependencies, stack: string): readonly LeftBehind[] => [
-  ...(state.stack.watchedData.get(stack)?.vanished.map(({ notice }) => notice) ?? []),
-  ...(state.stack.storage.get(stack)?.leftBehind ?? []),
+export const listDataNotices = (deps: Dependencies, stack: string): readonly LeftBehind[] => [
+  ...(deps.state.stack.watchedData.get(stack)?.vanished.map(({ notice }) => notice) ?? []),
+  ...(findRemovedData(deps, stack) ?? deps.state.stack.storage.get(stack)?.leftBehind ?? []),
 ];
 
 /** Returns the record that the stack should have, or undefined if there is nothing to store or refuse. It only reads. */

@@ -15,7 +15,7 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
-import type { StorageRecord } from '../../core/storage/record.ts';
+import type { LeftBehind, StorageRecord } from '../../core/storage/record.ts';
 import type { WatchedData } from '../../core/storage/watched-data.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
@@ -49,6 +49,8 @@ export function defineStackScope(store: StateStore) {
     uninstallPhases: define<readonly string[]>('uninstalling/'),
     /** Describes the data that an uninstall left on the stack's node, so that the stack does not start empty on another. */
     leftData: define<readonly string[]>('left-data/', { clearOn: ['purge', 'drill-end'] }),
+    /** The data that the status lists for a removed stack. */
+    removedData: define<readonly LeftBehind[]>('removed-data/'),
     /** Where the stack's services keep their data. The record survives an uninstall, because the data does. */
     storage: define<StorageRecord>('storage/', { clearOn: ['purge', 'drill-end'] }),
     /** Identifies the storage of a deployed stack, and names the data that has vanished from it. */
@@ -133,6 +135,10 @@ export function defineStackScope(store: StateStore) {
     hookRuns: define<HookState>('hook-run/', { isNested: true, clearOn: 'always' }),
     /** The post hooks that an operation still owes. The ID is `STACK/PHASE`. */
     openPhases: define<OpenPhase>('open-phase/', { isNested: true, clearOn: 'always' }),
+    /** The provider whose restore makes the stack owe its `post_restore` hooks. */
+    restoredProviders: define<{ readonly provider: string; readonly sinceMs: number }>('restored-provider/', {
+      clearOn: 'always',
+    }),
     /** The ID is `STACK/PHASE/ACTION/DIGEST`. */
     hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION`. */
