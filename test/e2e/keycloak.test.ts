@@ -1,13 +1,20 @@
 // Tests on a real engine that the Keycloak hooks reset the admin password only when the database has a different one.
 // The server is a stand-in that implements Keycloak's commands and stores its accounts in a real PostgreSQL database.
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
+import type { Request } from '../../src/core/spec/kinds/request.ts';
+import { describeRequestClients } from '../../src/operations/requests/request-discards.ts';
+import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from './fleet.ts';
 
 const SSO = 'wlt-sso';
 const DB = 'wlt-sso-db';
 const SERVERS = [`${SSO}-keycloak-1`, `${SSO}-keycloak-2`];
+const ROTATED = 'the-password-after-the-rotation';
 const SEQUENCE = [
   'job keycloak-init',
   'scale keycloak to 0',
@@ -292,6 +299,31 @@ describe('keycloak', () => {
     expect(adminPasswordMatches()).toBe(true);
     expect(accounts()).toEqual(['admin']);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+  });
+
+  it("accepts the vault's password after its database has gone back to before a rotation", async () => {
+    const archive = (await fleet.query('backup', DB)).out.trim();
+    const request = { kind: 'Restore', stack: DB, archive, safety: 'none', then: 'follow-git' } as Request;
+    const source = { name: 'main', url: fleet.bare, ref: 'main' };
+    const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 300 });
+    try {
+      await deps.vault!.put('adminPassword', `stack/${SSO}`, ROTATED);
+      expect((await apply()).code).toBe(0);
+      expect(sql('select password from account')).toBe(ROTATED);
+
+      const [ctx, { signal }] = [createAppContext(deps), new AbortController()];
+      expect((await describeRequestClients(ctx, request, signal)).join()).toMatch(/\(app\).*wlt-sso \(plug/);
+      const planned = await planRequestOperation(ctx, request, signal);
+      if (planned.kind === 'wait') throw new Error(planned.why);
+      await executeRequestOperation(ctx, 'back', planned.work, { signal });
+    } finally {
+      await deps.close();
+    }
+    expect(summarizeHooks(await lastHooks())).toEqual([
+      ['post_restore', 'succeeded', ...SEQUENCE.map((name) => `${name}: done`)],
+    ]);
+    expect(sql('select password from account')).toBe(ROTATED);
+    expect((await fleet.query('stack', 'test', SSO)).code).toBe(0);
   });
 
   it.each([

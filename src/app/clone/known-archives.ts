@@ -4,7 +4,7 @@ import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
 import { compareNewestFirst } from '../../core/archive/order.ts';
 import { isArchiveIdPrefix, LATEST, selectArchive } from '../../core/archive/select-archive.ts';
 import { Fault } from '../../core/fault.ts';
-import type { PublishedArchive } from '../../core/published/document.ts';
+import type { PublishedArchive, SharedServer } from '../../core/published/document.ts';
 import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import { findClosestMatch, formatNameList } from '../../core/spec/suggest.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -19,6 +19,7 @@ export interface ControllerInventory {
   /** Set if it was read from this machine's state directory, which can answer further questions. */
   readonly isLocal?: true;
   readonly stacks: readonly string[];
+  readonly sharedServers?: readonly SharedServer[] | undefined;
   readonly sharedData?: readonly SharedPlace[] | undefined;
   /** Null if the archives could not be listed. */
   readonly archives: readonly PublishedArchive[] | null;

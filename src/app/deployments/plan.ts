@@ -8,6 +8,7 @@ import { describeClosedWindow } from '../../core/status/deploy-window.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, deploy } from '../../operations/deploy/deploy.ts';
 import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
+import { areClientHooksDue } from '../../operations/hooks/client-hooks.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import { previewUninstall } from '../../operations/hooks/load-revision.ts';
 import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
@@ -238,7 +239,11 @@ function describeInterrupted(
   const interrupted = listInterruptedStacks(ctx).filter(
     (name) => (selected.length === 0 || selected.includes(name)) && !isLocked(ctx.deps, name),
   );
-  return new Map(interrupted.sort().map((name) => [name, describeUnfinishedWork(ctx, name)]));
+  const describe = (name: string): readonly string[] => [
+    ...describeUnfinishedWork(ctx, name),
+    ...(areClientHooksDue(ctx.deps, name) ? ['post_restore is due, because a provider was restored'] : []),
+  ];
+  return new Map(interrupted.sort().map((name) => [name, describe(name)]));
 }
 
 export async function previewUninstallHooks(

@@ -1,6 +1,9 @@
 // Tells a requester on the controller's host which parts of a stack an archive can bring back, and what a choice does.
+
 import { describePartialRestore } from '../../core/request/partial-restore.ts';
+import type { Request } from '../../core/spec/kinds/request.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { describeRequestClients } from '../../operations/requests/request-discards.ts';
 import { listOfferedParts, toExactName } from '../../operations/restore/partial/choose-parts.ts';
 import { readDeployedParts, reviewParts, type StackArchive } from '../../operations/restore/partial/review-parts.ts';
 import type { Call } from '../call.ts';
@@ -29,3 +32,9 @@ export async function describeParts(
 ): Promise<readonly string[]> {
   return describePartialRestore((await reviewParts(ctx, request, request.only, signal)).facts);
 }
+
+export const describeClients = (
+  ctx: OperationContext,
+  { request }: { readonly request: Request },
+  { signal }: Call,
+): Promise<readonly string[]> => describeRequestClients(ctx, request, signal);

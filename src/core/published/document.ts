@@ -78,6 +78,8 @@ export interface StatusContent {
   readonly replicaOnly?: readonly string[] | null;
   /** The volumes and folders that several stacks mount. Absent if there are none. */
   readonly sharedData?: readonly SharedPlace[];
+  /** Absent if there are none. */
+  readonly sharedServers?: readonly SharedServer[];
   /** Unfinished requests first, then newest first. */
   readonly requests: readonly RequestSummary[];
   /** Newest first. */
@@ -128,4 +130,11 @@ export function getStatusRef(identity: StatusIdentity | null): string {
   if (identity === null) return 'refs/windlass/status/default';
   const name = `${identity.environment}-${identity.fleet}`;
   return `refs/windlass/status/${name.replace(/[^A-Za-z0-9-]/g, '_')}`;
+}
+
+/** The database servers of a stack, and the other stacks that depend on that stack or can reach them. */
+export interface SharedServer {
+  readonly stack: string;
+  readonly services: readonly string[];
+  readonly clients: readonly string[];
 }

@@ -17,7 +17,7 @@ export interface PartialRestoreFacts {
   readonly skippedHooks: readonly string[];
 }
 
-export const MISMATCH_WARNING = 'All other data stays, so rows and files may no longer match.';
+export const MISMATCH_WARNING = 'The other volumes and folders stay, so rows and files may no longer match.';
 
 export function describePartialRestore(facts: PartialRestoreFacts): readonly string[] {
   const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, exposed, skippedHooks } = facts;

@@ -104,6 +104,7 @@ export const StatusDocumentSchema = Type.Object({
   stacks: Texts,
   archives: nullable(Type.Array(Archive)),
   replicaOnly: Type.Optional(nullable(Texts)),
+  sharedServers: Type.Optional(Type.Array(Type.Object({ stack: Text, services: Texts, clients: Texts }))),
   sharedData: Type.Optional(Type.Array(Type.Object({ place: Text, stacks: Texts, owners: Texts }))),
   requests: Type.Array(Request),
   receipts: Type.Array(Type.Object({ id: Text, claimedAtMs: Time })),

@@ -1,7 +1,9 @@
 // Records that a running backup, restore or transfer still owes its post hooks, so that their `always` actions also run
 // after a failure or a crash. Such a record is called an open phase.
+
 import { type OpenPhase, withResults } from '../../core/hook/open-phase.ts';
 import type { HookResult } from '../../hooks/result.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
 import { isPhaseDue } from '../guards/unsettled-states.ts';
@@ -35,3 +37,28 @@ export const listAbandonedPhases = (deps: Dependencies, only?: string): readonly
   deps.state.stack.openPhases
     .list(only === undefined ? '' : `${only}/`)
     .filter((phase) => isPhaseDue(deps, phase) && findBlocker(deps, 'hooks', { stack: phase.stack }) === null);
+
+/** The operation of the `post_restore` hooks that a stack runs because its provider was restored. */
+export const CLIENT_OPERATION = 'provider-restore';
+
+export const describeClientFailure = (stack: string): string =>
+  `post_restore of ${stack} failed; to repeat it, run \`windlass hooks run ${stack} post_restore\``;
+
+/**
+ * Notes that a stack has run the hooks that it owed for its provider's restore. A later run by hand, or in the stack's
+ * own restore, counts if it succeeded. Failed hooks are reported and not repeated, because they may not be idempotent.
+ */
+export function settleClientHooks(deps: Dependencies, { state, fault, outcome }: HookResult): void {
+  const { stack, phase, operation, attempt } = state.run;
+  const { restoredProviders } = deps.state.stack;
+  const owed = phase === 'post_restore' ? restoredProviders.get(stack) : null;
+  if (!owed || outcome === 'cancelled') return;
+  const isOwedRun =
+    operation === CLIENT_OPERATION ? attempt === owed.sinceMs : !fault && state.startedAtMs >= owed.sinceMs;
+  if (!isOwedRun) return;
+  if (fault) {
+    const message = `after the restore of ${owed.provider}, ${describeClientFailure(stack)}`;
+    publishEvent(deps, { stack, level: 'error', reason: 'HookIncomplete', message, revision: state.revision });
+  }
+  restoredProviders.delete(stack);
+}

@@ -4,6 +4,7 @@
 import type { OperationContext } from '../context.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { withGate } from '../guards/with-stack-run.ts';
+import { listDueClients, runClientHooks } from '../hooks/client-hooks.ts';
 import { endAbandonedPhases } from '../hooks/end-open-phases.ts';
 import { listAbandonedPhases } from '../hooks/open-phases.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
@@ -17,7 +18,11 @@ export const listInterruptedStacks = (ctx: OperationContext): readonly string[] 
 
 /** Lists the stacks that an operation left quiesced, or without its post phase. */
 export const listUnreleasedStacks = (ctx: OperationContext): readonly string[] => [
-  ...new Set([...listQuiescedStacks(ctx), ...listAbandonedPhases(ctx.deps).map(({ stack }) => stack)]),
+  ...new Set([
+    ...listQuiescedStacks(ctx),
+    ...listAbandonedPhases(ctx.deps).map(({ stack }) => stack),
+    ...listDueClients(ctx.deps),
+  ]),
 ];
 
 type Options = Omit<Parameters<typeof resumeInterruptedHooks>[2], 'ended'>;
@@ -36,6 +41,8 @@ export async function resumeInterruptedWork(
     for (const phase of await resumeInterruptedHooks(ctx, [stack], { ...options, signal })) onResumed(phase);
     await unquiesceStack(ctx, stack, signal);
     await endAbandonedPhases(ctx, stack, { signal, note: options.note });
+    const remark = await runClientHooks(ctx, stack, { ...options, signal });
+    if (remark !== null) options.note?.(remark);
   });
 }
 

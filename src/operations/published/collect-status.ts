@@ -16,6 +16,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { MAX_REQUESTS, selectRequests } from '../requests/select-requests.ts';
 import { summariseRequest } from '../requests/summarise-request.ts';
+import { listSharedServers } from '../restore/database-clients.ts';
 import { listFleetMounts } from '../storage/fleet-mounts.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 
@@ -23,6 +24,7 @@ import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 const MAX_EXPLAINED_ARCHIVES = 50;
 const MAX_REPLICA_ONLY = 2_000;
 const MAX_SHARED_PLACES = 500;
+const MAX_SERVER_CLIENTS = 5_000;
 
 type Attempt = <T>(subject: string, read: () => Promise<T>) => Promise<T | null>;
 
@@ -54,10 +56,19 @@ export async function collectStatus(
   const sharedData = listSharedPlaces(listFleetMounts(deps));
   if (sharedData.length > MAX_SHARED_PLACES)
     problems.push(`only ${MAX_SHARED_PLACES} of ${sharedData.length} shared volumes and folders are listed`);
+  const servers = listSharedServers(deps, fleet);
+  let links = 0;
+  const sharedServers = servers.filter(({ clients }) => {
+    links += clients.length;
+    return links <= MAX_SERVER_CLIENTS;
+  });
+  if (sharedServers.length < servers.length)
+    problems.push(`only ${sharedServers.length} of ${servers.length} stacks with shared databases are listed`);
   const content = {
     stacks,
     archives,
     ...(sharedData.length > 0 && { sharedData: sharedData.slice(0, MAX_SHARED_PLACES) }),
+    ...(sharedServers.length > 0 && { sharedServers }),
     requests,
     receipts: receipts.slice(0, MAX_REQUESTS),
     omitted: { archives: 0, requests: omitted, receipts: Math.max(0, receipts.length - MAX_REQUESTS) },

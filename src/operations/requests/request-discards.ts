@@ -7,6 +7,7 @@ import type { DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { describeClients, type RestoredServices } from '../restore/database-clients.ts';
 import { listChosenData, reviewParts, toReplacingManifest } from '../restore/partial/review-parts.ts';
 import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
 import { isKeptWhole, type RestoredArchive, reviewSharing } from '../restore/plan/other-owners.ts';
@@ -69,7 +70,21 @@ export async function describeRequestSharing(
   return lines;
 }
 
-interface RequestedRestore extends RestoredArchive {
+/** Names the databases that a restore or recovery takes back, and their other clients. Throws like `listRequestDiscards`. */
+export async function describeRequestClients(
+  ctx: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const members = await readRestoredArchives(ctx, request, signal);
+  const lines: string[] = [];
+  for (const member of members)
+    for (const line of await describeClients(ctx, member, members, signal))
+      lines.push(request.kind === 'Recover' ? `${member.target}: ${line}` : line);
+  return lines;
+}
+
+interface RequestedRestore extends RestoredArchive, RestoredServices {
   /** The live data that a partial restore replaces. */
   readonly chosen?: readonly ReplacedData[];
 }
@@ -82,7 +97,14 @@ async function readRestoredArchives(
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
   if (request.kind === 'Restore' && request.only) {
     const review = await reviewParts(ctx, request, request.only, signal);
-    return [{ target: request.stack, manifest: toReplacingManifest(review), chosen: listChosenData(review) }];
+    return [
+      {
+        target: request.stack,
+        manifest: toReplacingManifest(review),
+        chosen: listChosenData(review),
+        writers: review.writers,
+      },
+    ];
   }
   const { archives } = requireArchiveTools(ctx.deps);
   const requested =

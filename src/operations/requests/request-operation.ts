@@ -10,6 +10,7 @@ import { listRestoreTargets } from '../../state/request-subjects.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
+import { runHooksOfClients } from '../hooks/client-hooks.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { findNameConflict } from '../restore/clone/clone-obstacles.ts';
 import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
@@ -177,7 +178,8 @@ export async function executeRequestOperation(
   work: RequestOperation,
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
-  const outcome = await runOperation(ctx, id, work, options);
+  const result = await runOperation(ctx, id, work, options);
+  const outcome = [result, ...(await runHooksOfClients(ctx, listRestoreTargets(work), options))].join('; ');
   // Safety archives are completed last, so that no stack of a recovery waits for that of another.
   const targets = listRestoreTargets(work);
   const incomplete = await completeSafetyArchives(ctx, (stack) => targets.includes(stack), options);

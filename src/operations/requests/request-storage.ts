@@ -1,5 +1,5 @@
 // Tells approvers what a move, a clone or a partial restore will do with each mount, from the same check that decides
-// whether it runs.
+// whether it runs, and which other stacks go back with a database.
 
 import { describePartialRestore } from '../../core/request/partial-restore.ts';
 import { getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
@@ -9,6 +9,7 @@ import type { OperationContext } from '../context.ts';
 import { toArchivedData } from '../restore/clone/plan-clone.ts';
 import { checkTransfer, type TransferStorage } from '../restore/clone/transfer-storage.ts';
 import { reviewParts } from '../restore/partial/review-parts.ts';
+import { describeRequestClients } from './request-discards.ts';
 import { findRequestOutage } from './request-nodes.ts';
 
 /** Returns null for another kind of request, and for one whose planning refuses it before it looks at the storage. */
@@ -17,10 +18,12 @@ export async function checkRequestStorage(
   request: Request,
   signal: AbortSignal,
 ): Promise<Pick<TransferStorage, 'lines' | 'obstacles'> | null> {
+  const clients = await describeRequestClients(ctx, request, signal);
   if (request.kind === 'Restore' && request.only) {
     const { facts } = await reviewParts(ctx, request, request.only, signal);
-    return { lines: describePartialRestore(facts), obstacles: [] };
+    return { lines: [...describePartialRestore(facts), ...clients], obstacles: [] };
   }
+  if (clients.length > 0) return { lines: clients, obstacles: [] };
   if (request.kind !== 'Move' && request.kind !== 'Clone') return null;
   const applied = ctx.deps.store.applied(request.stack);
   const target = getRequestTarget(request);

@@ -14,6 +14,7 @@ import { recordRestoredVersion } from '../deploy/version-history.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { findPossibleClients, runsRestoreHooks } from './database-clients.ts';
 import { isInOverlay } from './plan/discards.ts';
 import { isKeptWhole } from './plan/other-owners.ts';
 import type { RestoreJournal } from './restore-journal.ts';
@@ -35,6 +36,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   if (plan.only) reinstateStack(journal.ctx.deps, journal.record);
   else await adoptRestoredVersion(journal, nowMs);
   deleteUnusedCommits(journal);
+  if (!plan.made.enclosed) await recordClientHooks(journal, nowMs);
   const part = plan.only ? `only ${plan.only.chosen.map(({ name }) => name).join(', ')} ` : '';
   publishEvent(journal.ctx.deps, {
     stack: target,
@@ -47,6 +49,13 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   const ended = plan.made.enclosed ? { madeAtMs: clock.nowMs() } : takeNextOrder(journal.ctx.deps);
   const { madeAtMs: endedAtMs, ...order } = ended;
   journal.save({ phase: 'done', endedAtMs, ...order, vaultBefore: null });
+}
+
+/** The hooks become due only once the restore has ended, so a crash before that does not make them run twice. */
+async function recordClientHooks({ ctx, plan: { target, only } }: RestoreJournal, sinceMs: number): Promise<void> {
+  const { candidates } = await findPossibleClients(ctx, { target, writers: only?.writers });
+  for (const { applied } of candidates.filter(runsRestoreHooks))
+    ctx.deps.state.stack.restoredProviders.put(applied.stack, { provider: target, sinceMs });
 }
 
 async function adoptRestoredVersion(journal: RestoreJournal, nowMs: number): Promise<void> {

@@ -35,7 +35,7 @@ import {
 import { describePublishedRequest } from '../../views/request-facts.ts';
 import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 import { locateInHead, locateOnRemote } from './locate-request.ts';
-import { readSharedData, warnOfSharedData } from './shared-data.ts';
+import { readSharedData, warnOfClients, warnOfSharedData } from './shared-data.ts';
 
 const defineSigningCommand = (
   action: RequestAction,
@@ -119,10 +119,12 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     remote && (await findEarlierSignature(service, authority, before, { type: action, principal: signer.principal }));
   const reading = await readPublishedStatus(service.clone, Date.now(), authority.commit, textFlag(flags, 'remote'));
   const published = describePublishedRequest(reading, { id, subject, request }, service.nowMs());
+  const source = reading.kind === 'verified' ? reading.document : { isLocal: await context.hasState?.() };
   const warnings = [
     ...located.warnings,
     ...published.warnings.map(oneLine),
     ...(published.isSummarised ? [] : warnOfSharedData(request, await readSharedData(context, reading))),
+    ...(published.isSummarised ? [] : await warnOfClients(context, request, source)),
     ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
   ];
 

@@ -30,7 +30,7 @@ import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
 import type { RequestDocument } from './build-document.ts';
 import { type ChosenParts, chooseParts } from './choose-parts.ts';
-import { warnOfSharedData } from './shared-data.ts';
+import { warnOfClients, warnOfSharedData } from './shared-data.ts';
 
 const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
 
@@ -50,7 +50,8 @@ export async function pinArchive(
   const pinned = await pinWithInventory(context, service, commit, typed, inventory);
   const caveats = describeKnownCaveats(pinned.document as Request, inventory?.archives ?? []);
   const chosen = await chooseParts(context, pinned.document, inventory);
-  return { ...pinned, ...chosen, warnings: [...pinned.warnings, ...caveats.map(oneLine)] };
+  const clients = await warnOfClients(context, chosen.document as Request, inventory);
+  return { ...pinned, ...chosen, warnings: [...pinned.warnings, ...clients, ...caveats.map(oneLine)] };
 }
 
 async function pinWithInventory(
@@ -183,9 +184,9 @@ async function readInventory(
   if (reading.kind === 'unknown' && local !== null) return local;
   context.io.log(formatStatusReading(reading).join('\n'));
   if (reading.kind === 'unknown') return null;
-  const { stacks, archives, replicaOnly, sharedData, omitted } = reading.document;
+  const { stacks, archives, replicaOnly, sharedData, sharedServers, omitted } = reading.document;
   const isComplete = !reading.isStale && archives !== null && omitted.archives === 0;
-  return { origin: 'the status document', stacks, archives, replicaOnly, sharedData, isComplete };
+  return { origin: 'the status document', stacks, archives, replicaOnly, sharedData, sharedServers, isComplete };
 }
 
 async function readLocalInventory(

@@ -1,0 +1,139 @@
+// Finds the other stacks that keep their data in a stack's database servers, and so go back when that stack is restored.
+
+import type { Manifest } from '../../core/archive/manifest.ts';
+import { listDatabases } from '../../core/databases/declared.ts';
+import type { SharedServer } from '../../core/published/document.ts';
+import { listDeclaredDependents } from '../../core/spec/fleet-index.ts';
+import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
+import { formatNameList } from '../../core/spec/suggest.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import { isTemporaryStack } from '../../state/synthetic-commits.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
+import { findNeighbours, ignoreUnresolved } from './drill/neighbours.ts';
+
+const MAX_NAMED = 50;
+/** Matches the name or image of a server that stores data for others. */
+const SERVER =
+  /postg|maria|sql|mongo|redis|valkey|elastic|opensearch|clickhouse|minio|database|db(?![a-z])|(?:^|\/)pg/i;
+
+export interface RestoredServices {
+  readonly target: string;
+  /** For a partial restore, the services whose data goes back. */
+  readonly writers?: readonly string[] | undefined;
+}
+
+interface Candidate {
+  readonly applied: Applied;
+  /** The deployed declaration, or else the current one. */
+  readonly stack: LoadedStack | undefined;
+  /** With `network`, the stack can reach the servers, which does not show that it uses them. */
+  readonly link: 'plug' | 'dependsOn' | 'network';
+}
+
+function listServers({ stack, desired }: Applied, fleet: LoadedFleet | undefined): readonly DesiredService[] {
+  const declared = fleet?.stacks.get(stack);
+  const databases = declared ? listDatabases(declared).map(({ service }) => service) : [];
+  return desired.services.filter(
+    ({ name, image }) => databases.includes(name) || SERVER.test(name) || SERVER.test(image.replace(/@.*/, '')),
+  );
+}
+
+const listNetworks = (stack: string, services: readonly DesiredService[]): readonly string[] =>
+  services.flatMap(({ networks }) => networks.map(({ name }) => `${getNodeName(stack)}/${name}`));
+
+/** Returns a function that lists the deployed stacks which depend on a stack, or share a network with its `services`. */
+function createLinkLookup({ store, state }: Dependencies, fleet: LoadedFleet | undefined) {
+  const deployed = store.allApplied().filter((applied) => !isTemporaryStack(state, applied));
+  const members = Map.groupBy(
+    deployed.flatMap(({ stack, desired }) =>
+      listNetworks(stack, desired.services).map((network) => ({ stack, network })),
+    ),
+    ({ network }) => network,
+  );
+  return (target: string, services: readonly DesiredService[]): readonly Applied[] => {
+    const near = listNetworks(target, services).flatMap((network) => members.get(network) ?? []);
+    const names = new Set([...(fleet ? listDeclaredDependents(fleet, target) : []), ...near.map(({ stack }) => stack)]);
+    names.delete(target);
+    return [...names].sort().flatMap((name) => store.applied(name) ?? []);
+  };
+}
+
+/** Lists the possible clients of each stack's servers. It resolves no stack, so it is fast enough for a whole fleet. */
+export function listSharedServers(deps: Dependencies, fleet: LoadedFleet | undefined): readonly SharedServer[] {
+  const listLinked = createLinkLookup(deps, fleet);
+  return deps.store.allApplied().flatMap((applied) => {
+    const servers = listServers(applied, fleet);
+    const clients = servers.length > 0 ? listLinked(applied.stack, servers).map(({ stack }) => stack) : [];
+    return clients.length > 0 ? { stack: applied.stack, services: servers.map(({ name }) => name), clients } : [];
+  });
+}
+
+/** Returns the servers that a restore takes back, and the stacks that may use them. */
+export async function findPossibleClients(
+  ctx: OperationContext,
+  { target, writers }: RestoredServices,
+): Promise<{ readonly servers: readonly string[]; readonly candidates: readonly Candidate[] }> {
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreUnresolved))?.fleet;
+  const restored = ctx.deps.store.applied(target);
+  const all = restored ? listServers(restored, fleet) : [];
+  const servers = all.filter(({ name }) => writers?.includes(name) ?? true);
+  if (all.length > 0 && servers.length === 0) return { servers: [], candidates: [] };
+  const candidates: Candidate[] = [];
+  for (const applied of createLinkLookup(ctx.deps, fleet)(target, servers)) {
+    const declared = fleet?.stacks.get(applied.stack);
+    const deployed = await loadStackAtRevision(ctx, applied.revision, applied.stack).catch(ignoreUnresolved);
+    const stack = deployed?.stack ?? declared;
+    const isDependent = (declared ?? stack)?.dependsOn.includes(target);
+    if (Object.values(stack?.integrate ?? {}).includes(target)) candidates.push({ applied, stack, link: 'plug' });
+    else if (servers.length > 0) candidates.push({ applied, stack, link: isDependent ? 'dependsOn' : 'network' });
+  }
+  return { servers: servers.map(({ name }) => name), candidates };
+}
+
+export const runsRestoreHooks = ({ link, stack }: Candidate): boolean =>
+  link === 'plug' && Boolean(stack?.hooks['post_restore']?.length);
+
+/**
+ * Tells a signer which databases go back, and for whom. It leaves out the `members` of the same request, and says
+ * nothing of a single database that only its own stack uses.
+ */
+export async function describeClients(
+  ctx: OperationContext,
+  restored: RestoredServices & { readonly manifest: Manifest },
+  members: readonly RestoredServices[],
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { target, manifest } = restored;
+  const { servers, candidates } = await findPossibleClients(ctx, restored);
+  const explainUse = async (candidate: Candidate): Promise<string | null> => {
+    const { applied, link } = candidate;
+    if (link !== 'network') return runsRestoreHooks(candidate) ? 'plug; its post_restore hooks then run' : link;
+    const neighbours = await loadDeployedSubject(ctx, applied, signal)
+      .then((version) => findNeighbours(ctx, applied.stack, signal, version))
+      .catch(ignoreUnresolved);
+    if (!neighbours) return 'perhaps: it shares a network, and its settings cannot be read';
+    const named = neighbours.find(({ stack }) => stack === target)?.services.find((name) => servers.includes(name));
+    return named ? `names ${named}` : null;
+  };
+  const clients: string[] = [];
+  for (const candidate of candidates) {
+    const { stack } = candidate.applied;
+    const use = members.some((member) => member.target === stack) ? null : await explainUse(candidate);
+    if (use !== null) clients.push(`${stack} (${use})`);
+  }
+  const lines = servers.flatMap((server) => {
+    const { tables = [] } = manifest.databases?.find(({ service }) => service === server) ?? {};
+    const databases = [...new Set(tables.map(({ name }) => name.replace(/\..*/s, '')))];
+    if (clients.length === 0 && databases.length < 2) return [];
+    const names = databases.length > 0 ? ` (${formatNameList(databases, MAX_NAMED)})` : '';
+    return `every database of ${server} goes back${names}, and any that is newer than the archive is lost`;
+  });
+  if (clients.length > 0)
+    lines.push(`what these stacks keep in ${target} goes back too: ${formatNameList(clients, MAX_NAMED)}`);
+  return lines;
+}
