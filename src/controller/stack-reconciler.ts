@@ -34,6 +34,7 @@ import { collectStackFacts, type StackFacts } from '../operations/reconcile/stac
 import { updateHealth } from '../operations/reconcile/update-health.ts';
 import { readRollback } from '../operations/reconcile/wanted-version.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
+import { recordRunningInputs } from '../operations/resolve/running-inputs.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
@@ -157,6 +158,8 @@ export class StackReconciler {
       // reconcile that still works on the previous commit could deploy what the hold kept out.
       await endBoundHold(ctx, name, snapshot);
       [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
+      // The deploys of earlier releases recorded no secrets.
+      if (evaluation?.kind === 'evaluated') await recordRunningInputs(ctx.forStack(name).deps, evaluation);
     } catch (error) {
       monitor.reportError(error);
       return DONE;

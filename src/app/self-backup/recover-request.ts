@@ -87,14 +87,8 @@ async function reviewSecrets(
   warn: (line: string) => void,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { state, vault } = ctx.deps;
   try {
-    const isVaultBehind = manifest.madeAtMs > (state.controller.bootstrap.get()?.backupAtMs ?? 0);
-    const stored = isVaultBehind && manifest.vault.keys.length > 0 ? ((await vault?.list()) ?? []) : null;
-    const { rotated } = await compareSecrets(ctx.deps, manifest, stack, signal);
-    const except = rotated.filter((name) =>
-      stored?.every(({ key, updatedAtMs }) => key !== name || updatedAtMs < manifest.madeAtMs),
-    );
+    const { outdated: except } = await compareSecrets(ctx.deps, manifest, stack, signal);
     for (const line of await describeRotations(ctx, manifest, stack, { owner: stack, except }, signal)) warn(line);
     return except;
   } catch (error) {

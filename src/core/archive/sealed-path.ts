@@ -12,3 +12,21 @@ export const archivedHostPath = (absolutePath: string): string => join('.windlas
  * for any other path.
  */
 export const findHostPathOf = (path: string): string | null => /(?:^|\/)\.windlass-host(\/.*)$/.exec(path)?.[1] ?? null;
+
+const REFERENCES = '.windlass-secrets/';
+
+/** The sealed file with the value of a secret reference outside the vault. A long name is split into folders. */
+export const archivedRefPath = (ref: string): string =>
+  REFERENCES +
+  Buffer.from(ref)
+    .toString('base64url')
+    .replace(/.{200}(?=.)/g, '$&./');
+
+/** Reverses `archivedRefPath`, and returns null for any other path. */
+export const findRefOf = (path: string): string | null =>
+  path.startsWith(REFERENCES)
+    ? Buffer.from(path.slice(REFERENCES.length).replaceAll('./', ''), 'base64url').toString()
+    : null;
+
+/** Holds the newer versions of sealed files, which waited to be deployed. No restored stack reads them. */
+export const WAITING_PREFIX = '.windlass-waiting/';

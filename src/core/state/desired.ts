@@ -296,6 +296,10 @@ export interface Model {
   readonly environment?: Readonly<Record<string, string>>;
   /** The values that were registered for redaction while the stack was resolved, including those in its files. */
   readonly secretValues?: readonly string[];
+  /** The value of each secret reference. */
+  readonly openedRefs?: ReadonlyMap<string, string>;
+  /** The env and Compose files that were read from the host, by absolute path. */
+  readonly hostContents?: ReadonlyMap<string, Uint8Array>;
   /** By name, the hashes of networks that are current although this Compose version would recreate them. */
   readonly formerNetworkHashes?: Readonly<Record<string, string>>;
   /** The engine adapter calls this with the project's containers after each `up`, even a failed one. */

@@ -1,48 +1,38 @@
 // Collects the env, secret, config and Compose files that a stack takes from the host. An archive holds these files
 // encrypted ("sealed"), and keeps them out of its unencrypted payloads.
 import { join } from 'node:path';
-import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
-import { isInNodeOverlay, leavesRepository } from '../overlay/paths.ts';
+import { type HostFileContent, readFilesOnHost } from '../resolve/running-inputs.ts';
 import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../stack-paths.ts';
 import { sealContent } from './sealed-content.ts';
 
-export interface SealedFile {
-  /** The file's repository path in a restored stack. */
-  readonly path: string;
-  /** Null if the file came from an earlier archive. */
-  readonly hostPath: string | null;
-  /** `hostPath` with its links resolved. */
-  readonly realPath: string | null;
-  readonly mode: string;
+export interface SealedFile extends Omit<HostFileContent, 'bytes' | 'isSecret'> {
   readonly ciphertext: Uint8Array;
-}
-
-export interface HostFileContent extends Omit<SealedFile, 'ciphertext'> {
-  readonly bytes: Uint8Array;
-  readonly isSecret: boolean;
 }
 
 export async function sealHostFiles(
   deps: Dependencies,
   subject: HookSubject,
   signal: AbortSignal,
+  onHost?: readonly HostFileContent[],
 ): Promise<readonly SealedFile[]> {
   const sealed: SealedFile[] = [];
-  for (const { bytes, isSecret, ...file } of await readHostFiles(deps, subject, signal))
+  for (const { bytes, isSecret, ...file } of await readHostFiles(deps, subject, signal, onHost))
     sealed.push({ ...file, ciphertext: await sealContent(deps, bytes, isSecret) });
   return sealed;
 }
 
+/** Lists the files that an archive brought, and those on the host. `onHost` replaces the latter. */
 export async function readHostFiles(
   deps: Dependencies,
   { stack, snapshot, resolved }: Pick<HookSubject, 'stack' | 'snapshot' | 'resolved'>,
   signal: AbortSignal,
+  onHost?: readonly HostFileContent[],
 ): Promise<readonly HostFileContent[]> {
-  const { hostFiles, source, settings } = deps;
+  const { source, settings } = deps;
   const files = new Map<string, HostFileContent>();
   const treeDir = getTreeDir(settings.stateDir, stack.name);
   for (const { path, mode, oid } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
@@ -51,29 +41,8 @@ export async function readHostFiles(
     const bytes = await source.blob(oid, MAX_PROJECT_FILE_BYTES);
     files.set(path, { path, hostPath: null, realPath: null, mode, bytes, isSecret });
   }
-  const { overlay } = hostFiles;
-  for (const { path: hostPath, repositoryPath, kind } of resolved.hostFiles) {
-    const path =
-      repositoryPath === null ? archivedHostPath(hostPath) : findRestoredPath(hostPath, repositoryPath, kind);
-    if (leavesRepository(path)) continue;
-    const bytes = await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES);
-    const host =
-      (await hostFiles.getSides())?.[isInNodeOverlay(hostFiles, hostPath) ? 'node' : 'controller'] ?? hostFiles;
-    const realPath = (await host.inspect(hostPath))?.realPath ?? hostPath;
-    let mode = '100644';
-    for await (const entry of host.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
-    files.set(path, { path, hostPath, realPath, mode, bytes, isSecret: kind === 'secret' });
-  }
+  for (const file of onHost ?? (await readFilesOnHost(deps, resolved.hostFiles))) files.set(file.path, file);
   return [...files.values()];
-
-  /**
-   * A mount may be declared through a committed link, which the archive keeps. The file belongs at the link's target.
-   */
-  function findRestoredPath(hostPath: string, repositoryPath: string, kind: string): string {
-    return (
-      (overlay !== null && (kind === 'secret' || kind === 'config') && pathWithin(overlay, hostPath)) || repositoryPath
-    );
-  }
 }
 
 /**

@@ -7,10 +7,12 @@ import {
   chooseManifestVersion,
   type DatabaseRecord,
   dateManifest,
+  type FileRecord,
   type Manifest,
   type ManifestVar,
 } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { archivedRefPath, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
 import { observeImages, readAppliedImages } from '../../core/images/pins.ts';
@@ -24,13 +26,16 @@ import { parseDocument } from '../../core/spec/yaml.ts';
 import { takeNextOrder } from '../../state/archive-order.ts';
 import { findLastRestore } from '../../state/last-restore.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
+import { sealContent } from '../archive/sealed-content.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import { findUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
+import type { RunningSecret } from '../resolve/running-inputs.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { RunningInputs } from './archived-inputs.ts';
 import type { BlobWriter } from './blob-writer.ts';
 import { getNodePaths } from './capture/host-roots.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
@@ -54,6 +59,7 @@ export async function prepareManifest(
     readonly restoreJobs: readonly string[];
     readonly quiesceModes: ReadonlyMap<string, Quiesce>;
     readonly sealed: ReadonlyMap<string, SealedFile>;
+    readonly running: RunningInputs;
     /** The engine whose version is recorded, if not that of the stack's node. */
     readonly engine?: Dependencies['engine'] | undefined;
     readonly writer: BlobWriter;
@@ -93,7 +99,8 @@ export async function prepareManifest(
   });
   const declaration = await describeDeclaration(deps, subject, contents.sealed.size > 0);
   const origin = await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double' && !hasReplay);
-  const vault = await sealVaultValues(deps, subject, writer.put);
+  const vault = await sealVaultValues(deps, contents.running, writer.put);
+  const otherValues = await sealOtherValues(deps, contents.running, contents.sealed, writer);
   const date = takeNextOrder(deps);
   const describe = (records: readonly PayloadRecord[], project: StoredProject): Omit<Manifest, 'madeAtMs'> => ({
     format: 'windlass-archive',
@@ -111,6 +118,7 @@ export async function prepareManifest(
     revision: { source: snapshot.revision.source, ref: snapshot.revision.ref, commit: snapshot.revision.commit },
     ...declaration,
     ...project,
+    files: [...project.files, ...otherValues],
     ...(requested ? { requestedPorts: copyPorts(requested) } : {}),
     images: desired.services.map((service) => {
       const pin = deployedImages[service.name];
@@ -237,22 +245,37 @@ function toManifestVar(stack: LoadedStack, name: string, value: unknown): Manife
   return { kind: 'ref', ref: value };
 }
 
+/** Stores as sealed files the secrets from outside the vault, and what waits to replace such a secret or a host file. */
+async function sealOtherValues(
+  deps: Dependencies,
+  { secrets, waiting }: RunningInputs,
+  sealed: ReadonlyMap<string, SealedFile>,
+  writer: BlobWriter,
+): Promise<readonly FileRecord[]> {
+  const toFile = ({ ref, scope, value }: RunningSecret) =>
+    scope === null ? [{ path: archivedRefPath(ref), bytes: Buffer.from(value), isSecret: true }] : [];
+  const newer = [...waiting.secrets.flatMap(toFile), ...waiting.files];
+  const files = [...secrets.flatMap(toFile), ...newer.map((file) => ({ ...file, path: WAITING_PREFIX + file.path }))];
+  const records: FileRecord[] = [];
+  for (const { path, bytes, isSecret } of files.filter(({ path }) => !sealed.has(path))) {
+    const blob = await writer.put(await sealContent(deps, bytes, isSecret));
+    records.push({ path: SEALED_PREFIX + path, mode: '100644', blob });
+  }
+  return records;
+}
+
 /** Encrypts the vault values that the stack reads, for the controller and the configured recipients. */
 async function sealVaultValues(
   deps: Dependencies,
-  { stack, resolved }: HookSubject,
+  { secrets, waiting }: RunningInputs,
   put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>,
 ): Promise<Manifest['vault']> {
-  const { vault, envelope, archives } = deps;
-  const ownSecrets = resolved.secrets.filter((secret) => secret.scheme === 'vault' && secret.stack === stack.name);
-  const values: { scope: string; key: string; value: string }[] = [];
-  for (const { key, scopes } of ownSecrets)
-    for (const scope of scopes) {
-      const value = (await vault?.find(key, [scope])) ?? null;
-      if (value === null) continue;
-      values.push({ scope, key, value });
-      break;
-    }
+  const { envelope, archives } = deps;
+  const entries = secrets.flatMap(({ ref, scope, key, value }) =>
+    scope === null ? [] : { scope, key, value, waiting: waiting.secrets.find((newer) => newer.ref === ref)?.value },
+  );
+  // Two references may lead to the same secret.
+  const values = [...new Map(entries.map((entry) => [`${entry.scope} ${entry.key}`, entry])).values()];
   if (values.length === 0) return { keys: [], sealed: null, recipients: [] };
   if (!envelope)
     throw new Fault('USAGE', "cannot encrypt the stack's secrets for the archive: no age identity is available");

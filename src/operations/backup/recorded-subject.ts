@@ -2,7 +2,7 @@
 // backed up. A stray folder in the overlay, a deleted env file or a revoked grant stops deploys, while the services
 // keep writing.
 import { buffer } from 'node:stream/consumers';
-import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
+import { findRefOf, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import type { ComposeMount, ComposeProject } from '../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
@@ -20,6 +20,7 @@ import { type HookSubject, loadDeployedSubject, loadStackAtRevision } from '../h
 import { readPins, wasReplacedByEmptyDirectory } from '../overlay/pins.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
+import type { SecretInputs } from '../resolve/running-inputs.ts';
 import { readLastManifest } from './blob-writer.ts';
 
 export interface BackupSubject extends HookSubject {
@@ -104,15 +105,17 @@ function outlineProject({ project, services, volumes }: Desired): ComposeProject
 export async function sealOrRecallHostFiles(
   deps: Dependencies,
   subject: BackupSubject,
+  running: SecretInputs,
   signal: AbortSignal,
 ): Promise<readonly SealedFile[]> {
-  const files = [...(await sealHostFiles(deps, subject, signal))];
+  const files = [...(await sealHostFiles(deps, subject, signal, running.files))];
   if (subject.obstacle === undefined) return files;
   const { store } = requireArchiveTools(deps).archives;
   for (const { path: sealedPath, mode, blob } of (await readLastManifest(deps, subject.stack.name))?.files ?? []) {
     const path = sealedPath.slice(SEALED_PREFIX.length);
     const isKnown = [...files, ...subject.stack.files].some((file) => file.path === path);
     if (!sealedPath.startsWith(SEALED_PREFIX) || isKnown) continue;
+    if (findRefOf(path) !== null || path.startsWith(WAITING_PREFIX)) continue;
     files.push({ path, mode, hostPath: null, realPath: null, ciphertext: await buffer(store.readBlob(blob.digest)) });
   }
   return files;

@@ -121,6 +121,8 @@ export async function runPipeline(
       ...model,
       ...(translated && { swarm: translated.swarm }),
       secretValues: [...new Set([...values.values(), ...resolution.hiddenValues])],
+      openedRefs: values,
+      hostContents: resolution.hostContents,
     },
     result: {
       desired,

@@ -1,12 +1,14 @@
 // Resolves a stack's secret references in memory. Only a deploy generates missing secrets; other callers get a list of
 // them.
 import { createHash } from 'node:crypto';
+import { archivedRefPath } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
-import type { Listing } from '../../core/state/listing.ts';
+import { type Listing, listEntriesAt } from '../../core/state/listing.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
 import type { SecretFingerprints } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 
 export interface OpenedSecrets {
   /** The values by reference. A secret that has not been generated yet has no entry. */
@@ -14,7 +16,7 @@ export interface OpenedSecrets {
   readonly unminted: readonly SecretRef[];
 }
 
-type SecretBackends = Pick<Dependencies, 'vault' | 'providers'>;
+type SecretBackends = Pick<Dependencies, 'vault' | 'providers' | 'source' | 'hide'>;
 
 /** Throws if a value is unavailable. A secret is never replaced with an empty string. */
 export async function openSecrets(
@@ -39,7 +41,7 @@ export async function openSecrets(
         // A generated value would hide that of a wider scope for good, so one answer that there is none is not enough.
         value = (await vault.find(key, scopes.slice(1))) ?? (await vault.mint(key, scopes[0] ?? 'fleet', policy));
       }
-    } else value = await requireProvider(deps, secret).read(key, listing);
+    } else value = await readReference(deps, listing, secret);
     if (value === null) throw createMissingFault(secret);
     values.set(ref, value);
   }
@@ -83,7 +85,7 @@ export async function fingerprintSecrets(
     else if (secret.scheme === 'sops' && deps.providers?.sops)
       marks[ref] = await deps.providers.sops.mark(key, listing);
     else {
-      const value = await requireProvider(deps, secret).read(key, listing);
+      const value = await readReference(deps, listing, secret);
       marks[ref] = value === null ? null : createHash('sha256').update(`${salt}\0${value}`).digest('hex');
     }
     if (marks[ref] === null && secret.policy === null) throw createMissingFault(secret);
@@ -111,6 +113,15 @@ export function forgetSecret({ state }: Pick<Dependencies, 'state'>, key: string
     const marks = { ...metadata.marks, ...Object.fromEntries(removed.map(({ ref }) => [ref, ''])) };
     state.stack.resolveMetadata.put(stack, { ...metadata, marks });
   }
+}
+
+/** The commit of a restored stack has the archived value of each reference whose source has another by now. */
+async function readReference(deps: SecretBackends, listing: Listing, secret: SecretRef): Promise<string | null> {
+  const archived = listEntriesAt(listing, archivedRefPath(secret.ref)).find(({ isSealed }) => isSealed);
+  if (!archived) return requireProvider(deps, secret).read(secret.key, listing);
+  const value = Buffer.from(await deps.source.blob(archived.oid, MAX_PROJECT_FILE_BYTES)).toString();
+  deps.hide(value);
+  return value;
 }
 
 function requireVault(deps: SecretBackends): NonNullable<Dependencies['vault']> {

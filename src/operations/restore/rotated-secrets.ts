@@ -1,44 +1,142 @@
-// Compares the secrets of an archive with today's, so that a recovery brings no revoked value back unnoticed.
+// Compares the secrets of an archive with today's, so that no restore brings a revoked value back unnoticed.
 import { basename, join } from 'node:path';
-import type { Manifest } from '../../core/archive/manifest.ts';
-import { findHostPathOf, SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
-import { ignoreFault } from '../../core/fault.ts';
+import type { FileRecord, Manifest } from '../../core/archive/manifest.ts';
+import { findHostPathOf, findRefOf, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
+import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { quoteWord } from '../../core/request/commands.ts';
 import { parseDotenv } from '../../core/spec/dotenv.ts';
-import { formatNameList } from '../../core/spec/suggest.ts';
+import { detectSopsFormat } from '../../core/spec/encrypted-file.ts';
+import { parseRef } from '../../core/spec/ref.ts';
+import { type Listing, listEntriesAt } from '../../core/state/listing.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Scope } from '../../ports/vault.ts';
-import type { CurrentSecrets, RestorePlan } from '../../state/records/restore-plan.ts';
+import type { CurrentSecrets, RestorePlan, RestoreRequest } from '../../state/records/restore-plan.ts';
 import { readArchiveBlob, requireArchiveTools } from '../archive/read-archive.ts';
 import { openContent } from '../archive/sealed-content.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { recallRunningInputs } from '../resolve/running-inputs.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { toTargetScope } from './plan/synthetic-stack.ts';
 import type { VaultValue } from './vault-values.ts';
 import { openVaultValues } from './vault-values.ts';
 
+const NO_FILES: Listing = { commit: '', entries: [], trees: new Map() };
+const MAX_SOPS_BYTES = 1024 * 1024;
+
+/** Whether a lost stack's secret comes from a backup of the controller that is older than the stack's archive. */
+async function isVaultBehind(
+  { state, store, vault }: Dependencies,
+  { madeAtMs }: Manifest,
+  key: string,
+  owner: string,
+): Promise<boolean> {
+  const backupAtMs = state.controller.bootstrap.get()?.backupAtMs ?? madeAtMs;
+  if (backupAtMs >= madeAtMs || store.applied(owner) !== null) return false;
+  const others = (scope: Scope): boolean => scope.startsWith('stack/') && scope !== `stack/${owner}`;
+  const stored = (await vault?.list()) ?? [];
+  return stored.every((entry) => entry.key !== key || others(entry.scope) || entry.updatedAtMs < madeAtMs);
+}
+
 /** Returns what `owner` reads today in place of an archived secret. */
 async function findCurrentValue(
-  { vault }: Dependencies,
-  { stack, group, vars }: Manifest,
-  { scope, key }: VaultValue,
+  deps: Dependencies,
+  manifest: Manifest,
+  { scope, key, waiting }: VaultValue,
   owner: string,
 ): Promise<string | null> {
+  const { stack, group, vars } = manifest;
+  if (waiting && owner === stack && (await isVaultBehind(deps, manifest, key, owner))) return waiting;
   // Only a reference without a scope finds a secret that has moved to another scope.
   const isUnscoped = Object.values(vars).some((value) => value.kind === 'ref' && value.ref === `ref+vault://${key}`);
   const nearest: readonly Scope[] = [`stack/${owner}`, ...(group ? [`group/${group}` as const] : []), 'fleet'];
   const own = toTargetScope(scope, stack, owner) as Scope;
-  return (await vault?.find(key, isUnscoped && nearest.includes(own) ? nearest : [own])) ?? null;
+  return (await deps.vault?.find(key, isUnscoped && nearest.includes(own) ? nearest : [own])) ?? null;
 }
 
-/** Lists the keys that have another value today, and those that have none. */
-export async function compareSecrets(deps: Dependencies, manifest: Manifest, owner: string, signal: AbortSignal) {
-  const [rotated, removed] = [new Set<string>(), new Set<string>()];
+export interface SecretComparison {
+  /** The secrets that have another value today: vault keys, and the references to other sources. */
+  readonly rotated: readonly string[];
+  /** The secrets that have no value today. */
+  readonly removed: readonly string[];
+  /** The rotated keys whose archived value is the newer one. */
+  readonly outdated: readonly string[];
+}
+
+export async function compareSecrets(
+  deps: Dependencies,
+  manifest: Manifest,
+  owner: string,
+  signal: AbortSignal,
+): Promise<SecretComparison> {
+  const [rotated, removed, outdated] = [new Set<string>(), new Set<string>(), new Set<string>()];
   for (const archived of await openVaultValues(deps, manifest, signal)) {
+    const { key, waiting } = archived;
     const value = await findCurrentValue(deps, manifest, archived, owner);
-    if (value !== archived.value) (value === null ? removed : rotated).add(archived.key);
+    if (value === archived.value) continue;
+    (value === null ? removed : rotated).add(key);
+    if (value !== null && !waiting && (await isVaultBehind(deps, manifest, key, owner))) outdated.add(key);
   }
-  return { rotated: [...rotated], removed: [...removed] };
+  for (const { ref, archived, current } of await readReferences(deps, manifest, signal)) {
+    // A command in a shell lacks the controller's variables, so it compares with the deployed value.
+    const value =
+      current ?? (await recallRunningInputs(deps, owner))?.secrets.find((secret) => secret.ref === ref)?.value;
+    if (value !== archived) (value === undefined ? removed : rotated).add(ref);
+  }
+  return { rotated: [...rotated], removed: [...removed], outdated: [...outdated] };
+}
+
+/** Lists the sealed files under their paths in a restored stack. */
+export const listSealedFiles = ({ files }: Manifest): readonly FileRecord[] =>
+  files.flatMap((file) =>
+    file.path.startsWith(SEALED_PREFIX) ? { ...file, path: file.path.slice(SEALED_PREFIX.length) } : [],
+  );
+
+/** Lists the vault keys, and the references to other sources. */
+export const listSecretNames = (manifest: Manifest): readonly string[] => [
+  ...new Set(manifest.vault.keys.map(({ key }) => key)),
+  ...listSealedFiles(manifest).flatMap(({ path }) => findRefOf(path) ?? []),
+];
+
+async function openSealedFile(deps: Dependencies, { path, blob }: FileRecord, signal: AbortSignal): Promise<Buffer> {
+  const { store } = requireArchiveTools(deps).archives;
+  return (await openContent(deps, path, await readArchiveBlob(store, blob.digest, blob.sizeBytes, signal))).bytes;
+}
+
+/** Reads both values of each reference. A controller without the archive's key can still use today's values. */
+async function readReferences(deps: Dependencies, manifest: Manifest, signal: AbortSignal) {
+  const references: { ref: string; archived: string; current: string | null }[] = [];
+  for (const file of listSealedFiles(manifest)) {
+    const ref = findRefOf(file.path) ?? '';
+    const { scheme, path = '' } = parseRef(ref) ?? {};
+    if (scheme !== 'env' && scheme !== 'file' && scheme !== 'store') continue;
+    const archived = await openSealedFile(deps, file, signal).catch(ignoreCodes('VAULT_KEY_WRONG'));
+    const current = await deps.providers?.[scheme]?.read(path, NO_FILES).catch(ignoreFault);
+    if (archived) references.push({ ref, archived: archived.toString(), current: current ?? null });
+  }
+  return references;
+}
+
+/** Returns the archived files of the restored stack, which reads from its source whatever is left out here. */
+export async function selectArchivedFiles(
+  deps: Dependencies,
+  manifest: Manifest,
+  { secrets, currentSecrets, keepSecrets = [] }: RestoreRequest,
+  signal: AbortSignal,
+): Promise<FileRecord[]> {
+  const references = secrets === 'mint' ? [] : await readReferences(deps, manifest, signal);
+  const restored = references.filter(
+    ({ ref, archived, current }) =>
+      current === null || (current !== archived && (currentSecrets?.except.includes(ref) ?? true)),
+  );
+  const isRestored = (path: string): boolean =>
+    findRefOf(path) === null
+      ? !path.startsWith(WAITING_PREFIX) && !keepSecrets.includes(nameHostFile(path))
+      : restored.some(({ ref }) => ref === findRefOf(path));
+  return manifest.files.filter(
+    ({ path }) => !path.startsWith(SEALED_PREFIX) || isRestored(path.slice(SEALED_PREFIX.length)),
+  );
 }
 
 /** Returns the values that a restore gives its target. Without `currentSecrets`, they are the archived ones. */
@@ -59,6 +157,7 @@ export async function selectVaultValues(
     // because the stack may be recovered on another node.
     else if (value === (await deps.vault?.find(key, [`stack/${current.owner}`])))
       selected.push({ scope: `stack/${manifest.stack}`, key, value });
+    else if (value === archived.waiting) selected.push({ scope: archived.scope, key, value });
   }
   return selected;
 }
@@ -73,45 +172,77 @@ export async function describeRotations(
 ): Promise<readonly string[]> {
   const owner = current?.owner ?? target;
   const { rotated, removed } = await compareSecrets(ctx.deps, manifest, owner, signal);
-  const files = ctx.nodeNames.includes(getNodeName(target))
-    ? await listChangedHostFiles(ctx.forStack(target).deps, manifest, signal)
-    : [];
+  const files = await listChangedFiles(ctx, manifest, target, signal);
   return [
     ...rotated.map((key) =>
       current && !current.except.includes(key)
-        ? `secret ${key} of ${owner} was rotated after the backup, and keeps its new value; if the data needs the old one, as with an encryption key, request the recovery with --archived-secret ${owner}=${key}`
+        ? `secret ${key} of ${owner} was rotated after the backup, and keeps its new value; if the data needs the old one, as with an encryption key, request the recovery with --archived-secret ${quoteWord(`${owner}=${key}`)}`
         : `secret ${key} of ${owner} differs from the archive, and gets its archived value back`,
     ),
     ...(current ? removed : []).map(
-      (key) => `secret ${key} of ${owner} is not in the vault, and gets its archived value back`,
+      (key) => `secret ${key} of ${owner} has no value today, and gets its archived value back`,
     ),
     ...files.map(
-      (what) =>
-        `${what} changed after the backup of ${owner}: the stack has the archived version until it follows git; if the data needs that, as with a database's password, hold the stack with --hold and repeat the change`,
+      ({ label }) =>
+        `${label} changed after the backup of ${owner}: the stack has the archived version until it follows git; if the data needs that, as with a database's password, hold the stack with --hold and repeat the change`,
     ),
   ];
 }
 
-async function listChangedHostFiles(deps: Dependencies, { files }: Manifest, signal: AbortSignal): Promise<string[]> {
+export interface ChangedFile {
+  /** What a request calls the file. */
+  readonly name: string;
+  /** Also names the changed variables of an env file. */
+  readonly label: string;
+}
+
+export const nameHostFile = (path: string): string => findHostPathOf(path) ?? path;
+
+export const listHostFiles = (manifest: Manifest): readonly FileRecord[] =>
+  listSealedFiles(manifest).filter(({ path }) => findRefOf(path) === null && !path.startsWith(WAITING_PREFIX));
+
+/** Lists the host files and the SOPS files whose content differs from the archive's. */
+export async function listChangedFiles(
+  ctx: OperationContext,
+  manifest: Manifest,
+  target: string,
+  signal: AbortSignal,
+): Promise<readonly ChangedFile[]> {
+  if (!ctx.nodeNames.includes(getNodeName(target))) return [];
+  const { deps } = ctx.forStack(target);
   const { hostFiles } = deps;
-  const changed: string[] = [];
-  for (const { path: sealed, blob } of files.filter(({ path }) => path.startsWith(SEALED_PREFIX))) {
-    const path = sealed.slice(SEALED_PREFIX.length);
+  const changed = await listChangedSopsFiles(ctx, manifest, target);
+  for (const file of listHostFiles(manifest)) {
+    const { path } = file;
     const location = findHostPathOf(path) ?? (hostFiles.overlay && join(hostFiles.overlay, path));
     // The deploy from git reports a file that is missing or unreadable.
     const current = location && (await hostFiles.read(location, MAX_PROJECT_FILE_BYTES).catch(ignoreFault));
     if (!current) continue;
-    const ciphertext = await readArchiveBlob(
-      requireArchiveTools(deps).archives.store,
-      blob.digest,
-      blob.sizeBytes,
-      signal,
-    );
-    const { bytes } = await openContent(deps, path, ciphertext);
+    const bytes = await openSealedFile(deps, file, signal);
     if (bytes.equals(current)) continue;
     // Name variables only in env files. In any other file, what looks like a name may be a part of the secret.
     const names = /\.env\b/.test(basename(path)) ? listChangedVariables(bytes, Buffer.from(current)) : [];
-    changed.push(names.length > 0 ? `${formatNameList(names)} in ${location}` : location);
+    changed.push({
+      name: nameHostFile(path),
+      label: names.length > 0 ? `${names.join(', ')} in ${location}` : location,
+    });
+  }
+  return changed;
+}
+
+async function listChangedSopsFiles(
+  ctx: OperationContext,
+  { revision }: Manifest,
+  target: string,
+): Promise<ChangedFile[]> {
+  const archived = revision && (await ctx.reader.read(revision.commit).catch(ignoreFault));
+  if (!archived) return [];
+  const live = await readCurrentFleet(ctx).catch(ignoreFault);
+  const changed: ChangedFile[] = [];
+  for (const { path, oid } of live?.fleet.stacks.get(target)?.files ?? []) {
+    if (listEntriesAt(archived.listing, path).every((entry) => entry.oid === oid)) continue;
+    const bytes = await ctx.deps.source.blob(oid, MAX_SOPS_BYTES).catch(ignoreFault);
+    if (bytes && detectSopsFormat(path, bytes)) changed.push({ name: path, label: path });
   }
   return changed;
 }

@@ -14,6 +14,8 @@ export interface VaultValue {
   readonly scope: string;
   readonly key: string;
   readonly value: string;
+  /** The newer value that waited to be deployed when the archive was made. */
+  readonly waiting?: string;
 }
 
 /** Decrypts in memory only. Throws VAULT_KEY_WRONG if this controller is not a recipient. */
@@ -41,12 +43,13 @@ export async function openVaultValues(
     typeof entry?.scope === 'string' &&
     SCOPE.test(entry.scope) &&
     typeof entry.key === 'string' &&
-    typeof entry.value === 'string';
+    typeof entry.value === 'string' &&
+    typeof (entry.waiting ?? '') === 'string';
   if (!Array.isArray(values) || !values.every(isValue)) throw invalid();
   const expectedKeys = new Set(sealed.keys.map(({ scope, key }) => `${scope} ${key}`));
   if (values.length !== expectedKeys.size || !values.every(({ scope, key }) => expectedKeys.has(`${scope} ${key}`)))
     throw invalid();
-  for (const { value } of values) hide(value);
+  for (const value of values.flatMap(({ value, waiting }) => [value, waiting ?? value])) hide(value);
   return values;
 }
 
@@ -176,10 +179,12 @@ export function previewVault(vault: Vault, writes: readonly VaultWrite[], clock:
 export const findConfirmed = async (vault: Vault, key: string, scope: Scope): Promise<string | null> =>
   (await vault.find(key, [scope])) ?? (await vault.find(key, [scope]));
 
-export async function copyMissingSecrets(vault: Vault, from: Scope, to: Scope): Promise<void> {
+export async function copySecrets(vault: Vault, from: Scope, to: Scope, overwrites: boolean): Promise<void> {
   for (const { scope, key } of await vault.list()) {
-    if (scope !== from || (await findConfirmed(vault, key, to)) !== null) continue;
+    if (scope !== from) continue;
+    const present = await findConfirmed(vault, key, to);
+    if (present !== null && !overwrites) continue;
     const value = await findConfirmed(vault, key, from);
-    if (value !== null) await vault.put(key, to, value);
+    if (value !== null && value !== present) await vault.put(key, to, value);
   }
 }

@@ -57,6 +57,8 @@ export interface RestoreRequest extends RestoreOverrides {
   /** The data to restore only in part. It is ignored without `enclosed`, so that no live stack gets incomplete data. */
   readonly parts?: readonly PartialPayload[];
   readonly currentSecrets?: CurrentSecrets;
+  /** A host file that is named here is read from the host instead of the archive. */
+  readonly keepSecrets?: readonly string[];
   readonly stack: string;
   /** Defaults to `stack`, which restores in place. */
   readonly target?: string;

@@ -111,6 +111,10 @@ export function defineStackScope(store: StateStore) {
     stopTimes: define<StopTimes>('stopped-at/'),
     /** The secret values that the containers got, for redaction. They survive an uninstall, because containers can. */
     keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
+    /** The encrypted secrets and host files that the version with this digest was deployed with, for its archives. */
+    runningInputs: define<{ readonly digest: string; readonly sealed: string }>('running-inputs/', {
+      clearOn: ['uninstall', 'purge', 'drill-end'],
+    }),
     composeOutputs: define<readonly ComposeOutput[]>('compose-outputs/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),

@@ -60,12 +60,12 @@ async function deployShop(scope = 'stack/shop') {
       await sim.run(executeRequestOperation(world.ctx, sim.clock.id(), planned.work, { signal: never }));
     },
     /** Empties the engine, and returns the request and the warnings of a bootstrap. */
-    async lose() {
+    async lose(backupAtMs = sim.clock.nowMs()) {
       const { deps } = world.ctx;
       const stacks = deps.store.allApplied().map(({ stack }) => stack);
       const heldStacks = listHeldStacks(deps, []);
       deps.state.controller.bootstrap.put({
-        backupAtMs: sim.clock.nowMs(),
+        backupAtMs,
         formerStateDir: sim.dir,
         uncheckedNodes: [],
         requestStacks: stacks,
@@ -151,6 +151,18 @@ it.each([
   await execute(request);
   expect([...world.secrets]).toEqual([[`${after} KEY`, 'rotated-value']]);
 });
+
+it.each(['revoked', 'waiting-value'])(
+  'keeps a value that waited to be deployed if an older vault has %s',
+  async (saved) => {
+    const { world, backUp, execute, lose } = await deployShop();
+    world.secrets.set('stack/shop KEY', 'waiting-value');
+    await backUp('rows');
+    world.secrets.set('stack/shop KEY', saved);
+    await execute((await lose(0)).request);
+    expect(world.secrets.get('stack/shop KEY')).toBe('waiting-value');
+  },
+);
 
 it('gives a secret its archived value only on request', async () => {
   const { world, backUp, plan, execute, lose } = await deployShop();

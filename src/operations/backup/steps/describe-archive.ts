@@ -41,6 +41,7 @@ export async function describeArchive(
     restoreJobs: settings.restore ?? [],
     quiesceModes,
     sealed,
+    running: plan.running,
     engine: swarm?.engine,
     writer: store.writer,
   });

@@ -8,6 +8,7 @@ import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import { recordRetention } from '../../archive/record-retention.ts';
 import type { SealedFile } from '../../archive/sealed-files.ts';
 import type { OperationContext } from '../../context.ts';
+import { type RunningInputs, readRunningInputs } from '../archived-inputs.ts';
 import type { BackupOptions } from '../backup-options.ts';
 import type { BackupTurn } from '../backup-turn.ts';
 import { type CapturePlan, planCapture } from '../capture/plan-capture.ts';
@@ -34,6 +35,7 @@ export interface ArchivePlan extends ArchiveOrder {
   readonly purpose: 'backup' | 'safety';
   readonly note: (line: string) => void;
   readonly settings: BackupConfig & { readonly databases: readonly Database[] };
+  readonly running: RunningInputs;
   readonly hostFiles: readonly SealedFile[];
   /** What is read if no database can be dumped. */
   readonly capture: CapturePlan;
@@ -57,7 +59,8 @@ export async function planArchive(
   if (!archives || !payloads) throw new Fault('USAGE', 'no archive store is configured');
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   recordRetention(ctx.deps, stack.name, settings);
-  const hostFiles = await waits.waitFor(sealOrRecallHostFiles(ctx.deps, subject, signal));
+  const running = await readRunningInputs(nodeCtx, subject, note);
+  const hostFiles = await waits.waitFor(sealOrRecallHostFiles(ctx.deps, subject, running, signal));
   const capture = await planCapture(ctx, subject, settings, purpose, signal, order.options);
   const hasOwnJobs = !isCold && hasDumpJobs(stack.backup);
   if (capture.jobs?.problem) {
@@ -78,6 +81,7 @@ export async function planArchive(
     purpose,
     note,
     settings,
+    running,
     hostFiles,
     capture,
     sources,

@@ -18,6 +18,7 @@ import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
+import { recordRunningInputs } from '../../resolve/running-inputs.ts';
 import { recheckWatchedData } from '../../storage/vanished-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { dropRetriedFailure } from '../report-waiting.ts';
@@ -97,6 +98,9 @@ export function record(run: DeployRun): Step<DeployTarget> {
         await recordWritableFiles(stackCtx.deps, evaluated, { deployed: true });
       }
       await runtime.finishDeploy(evaluated, ctx);
+      await recordRunningInputs(run.ctx.forStack(evaluated.stack).deps, evaluated, () =>
+        evaluated.resolved.model(ctx.signal),
+      );
       await pruneKeptSecrets(run.deps, evaluated, ctx.signal);
       for (const message of evaluated.resolved.desired.secretWarnings ?? []) {
         if (before?.desired.digest === evaluated.resolved.desired.digest) break;

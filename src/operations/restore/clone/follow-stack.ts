@@ -9,7 +9,7 @@ import { runLifecycleAction } from '../../lifecycle/start-stop.ts';
 import { isRestoredHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { handOverLeftBehind } from '../../storage/track-storage.ts';
-import { copyMissingSecrets } from '../vault-values.ts';
+import { copySecrets } from '../vault-values.ts';
 
 // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
 export const FOLLOW_GIT = { then: 'follow-git' } as const;
@@ -19,7 +19,7 @@ export const FOLLOW_GIT = { then: 'follow-git' } as const;
  */
 export async function followStack(
   ctx: OperationContext,
-  { stack, target }: { readonly stack: string; readonly target: string },
+  { stack, target, archive }: { readonly stack: string; readonly target: string; readonly archive?: string | null },
   holds: readonly Hold[],
   signal: AbortSignal,
 ): Promise<void> {
@@ -36,7 +36,8 @@ export async function followStack(
   if (rejected) rejectedImages.put(target, rejected);
   handOverLeftBehind(deps, stack, target);
   // The keys that the deployed revision uses came with the archive. A newer commit may need the others.
-  if (deps.vault) await copyMissingSecrets(deps.vault, `stack/${stack}`, `stack/${target}`);
+  // A move of the live data also takes along the values that wait to be deployed.
+  if (deps.vault) await copySecrets(deps.vault, `stack/${stack}`, `stack/${target}`, archive === null);
   for (const [older, replacement] of listReplacements(deps))
     if (replacement === stack)
       markReplaced(

@@ -20,7 +20,7 @@ import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
-import { selectVaultValues } from '../rotated-secrets.ts';
+import { selectArchivedFiles, selectVaultValues } from '../rotated-secrets.ts';
 import {
   assertRestoredPins,
   assertStoppableUsers,
@@ -183,7 +183,7 @@ async function renderStack(
   } = await buildSyntheticStack({
     ctx,
     archive: id,
-    manifest,
+    manifest: { ...manifest, files: await selectArchivedFiles(deps, manifest, request, signal) },
     derived,
     target,
     overrides: request,

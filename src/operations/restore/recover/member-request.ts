@@ -18,7 +18,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { isUnrestoredHold } from '../../reconcile/request-holds.ts';
 import { listSharedData } from '../plan/private-data.ts';
 import { toRestoredVar } from '../plan/synthetic-stack.ts';
-import { describeRotations } from '../rotated-secrets.ts';
+import { describeRotations, listSecretNames } from '../rotated-secrets.ts';
 
 type Subject = Pick<Recover, 'stacks' | 'node' | 'rename' | 'archivedSecrets'>;
 
@@ -34,10 +34,10 @@ export function chooseCurrentSecrets(
   deps: Dependencies,
   request: Subject,
   stack: string,
-  { vault }: Manifest,
+  manifest: Manifest,
 ): CurrentSecrets | undefined {
   const except = new Map(Object.entries(request.archivedSecrets ?? {})).get(stack) ?? [];
-  const keys = vault.keys.map(({ key }) => key);
+  const keys = listSecretNames(manifest);
   const unknown = except.find((key) => !keys.includes(key));
   if (unknown !== undefined)
     throw new Fault(
