@@ -6,6 +6,7 @@ import { findAppliedRole } from '../../core/diff/one-shots.ts';
 import { listRecreatedNetworks } from '../../core/diff/rollouts.ts';
 import { asFault } from '../../core/fault.ts';
 import { isHookWorking, listScaledServices } from '../../core/hook/running-hooks.ts';
+import type { MountedContent } from '../../core/state/desired.ts';
 import { nextHealMs } from '../../core/status/heal-backoff.ts';
 import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
@@ -135,8 +136,11 @@ async function planDeployedHeal(run: Healer, latest: EvaluatedStack, step: strin
   if (!applied || applied.desired.swarm) return null;
   const { observer, revisions } = run.ctx.forStack(stack);
   const deployed = await revisions.evaluateApplied(name, await observer.observeStacks([applied.desired]));
-  // By the backup step, the new files are already written. An old service that mounts files must not start with those.
-  const mounting = step === 'back-up' ? applied.desired.services.filter(({ mounts }) => mounts.length > 0) : [];
+  // By the backup step, the new files are already written. An old service must not start with changed ones.
+  const written = latest.resolved.desired.services.flatMap(({ mounts }) => mounts);
+  const isChanged = ({ source, digest }: MountedContent): boolean =>
+    !written.some((mount) => mount.source === source && mount.digest === digest);
+  const mounting = step === 'back-up' ? applied.desired.services.filter(({ mounts }) => mounts.some(isChanged)) : [];
   const excluded = mounting.map((service) => service.name);
   return deployed && stack.drift === 'heal' ? planHeal(run, { ...deployed, attempt: null }, excluded) : null;
 }
