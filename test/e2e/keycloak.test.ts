@@ -303,7 +303,7 @@ describe('keycloak', () => {
 
   it("accepts the vault's password after its database has gone back to before a rotation", async () => {
     const archive = (await fleet.query('backup', DB)).out.trim();
-    const request = { kind: 'Restore', stack: DB, archive, safety: 'none', then: 'follow-git' } as Request;
+    const request = { kind: 'Restore', stack: DB, archive, safety: 'none' } as Request;
     const source = { name: 'main', url: fleet.bare, ref: 'main' };
     const deps = await openDependencies({ stateDir: fleet.state, source, settleMs: 300 });
     try {
@@ -324,6 +324,7 @@ describe('keycloak', () => {
     ]);
     expect(sql('select password from account')).toBe(ROTATED);
     expect((await fleet.query('stack', 'test', SSO)).code).toBe(0);
+    expect((await fleet.query('resume', DB)).code).toBe(0);
   });
 
   it.each([
