@@ -276,7 +276,8 @@ describe('a stack created by a request', () => {
     const { removed, failures } = await world.sim.run(pruneStacks(cliCtx, digest, never, never, ['shop2']));
     expect([removed.map(({ stack }) => stack), failures]).toEqual([['shop2'], new Map()]);
     const { store, state } = world.sim.deps;
-    expect([names(world), store.values('restored/').size, store.values('archive-pin/').size]).toEqual([['shop'], 0, 0]);
+    expect(names(world)).toEqual(['shop', 'shop2']);
+    expect([store.values('restored/').size, store.values('archive-pin/').size]).toEqual([0, 0]);
     expect(world.sim.world.container('shop-web-1').state).toBe('running');
     const volumes = () => [...world.sim.world.engine.volumes.keys()].filter((name) => name.startsWith('shop2'));
     expect(volumes()).toEqual(['shop2_data']);

@@ -329,6 +329,7 @@ describe('clearStack', () => {
         'windows/',
         'backup-needs/',
         'watched-data/',
+        'restored-provider/',
         ...prefixes,
       ]
         .map((prefix) => toKey(prefix, 'shop'))

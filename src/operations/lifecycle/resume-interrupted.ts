@@ -4,11 +4,11 @@
 import type { OperationContext } from '../context.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { withGate } from '../guards/with-stack-run.ts';
-import { listDueClients, runClientHooks } from '../hooks/client-hooks.ts';
 import { endAbandonedPhases } from '../hooks/end-open-phases.ts';
 import { listAbandonedPhases } from '../hooks/open-phases.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
+import { listDueClients, runClientHooks } from './client-hooks.ts';
 import { unquiesceStack } from './quiesce.ts';
 
 /** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */

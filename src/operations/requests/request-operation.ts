@@ -10,7 +10,7 @@ import { listRestoreTargets } from '../../state/request-subjects.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
-import { runHooksOfClients } from '../hooks/client-hooks.ts';
+import { runHooksOfClients } from '../lifecycle/client-hooks.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { findNameConflict } from '../restore/clone/clone-obstacles.ts';
 import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';

@@ -10,7 +10,6 @@ import type { Use } from '../../core/storage/uses.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isMovedHold } from '../reconcile/request-holds.ts';
 import { listFleetMounts } from './fleet-mounts.ts';
 import { findMissedData } from './predecessor.ts';
 
@@ -24,7 +23,7 @@ export async function recordRemovedData(deps: Dependencies, applied: Applied, in
   const { state, store, clock, redact } = deps;
   const { stack, desired, revision } = applied;
   // The data of a moved stack is mounted at its new place.
-  if (isTemporaryStack(state, applied) || store.holds(stack).some(isMovedHold)) return;
+  if (isTemporaryStack(state, applied) || store.holds(stack).some(({ because }) => because === 'moved')) return;
   const record = state.stack.storage.get(stack);
   const others = listFleetMounts(deps).flatMap((other) => (other.stack === stack ? [] : other.uses));
   const uses = listKnownUses(desired, record?.uses, index).filter(

@@ -8,14 +8,14 @@ import type { Dependencies } from '../dependencies.ts';
 import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
+import { loadDeployedSubject } from '../hooks/load-revision.ts';
+import { CLIENT_OPERATION, describeClientFailure } from '../hooks/open-phases.ts';
+import { clearHookRun, toHookRecord } from '../hooks/run-history.ts';
+import { type PhaseOptions, runPhase } from '../hooks/run-phase.ts';
 import { hasServerDown } from '../reconcile/partial-heal.ts';
 import { isRestoredHold } from '../reconcile/request-holds.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { loadDeployedSubject } from './load-revision.ts';
-import { CLIENT_OPERATION, describeClientFailure } from './open-phases.ts';
-import { clearHookRun, toHookRecord } from './run-history.ts';
-import { type PhaseOptions, runPhase } from './run-phase.ts';
 
 /** The hooks run unattended, so they wait for the same states as a scheduled job. */
 const GUARD = 'scheduled-job';
