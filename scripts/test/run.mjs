@@ -126,12 +126,16 @@ async function setUp(files, engine) {
 async function setUpEngine(suites) {
   const isNewest = suites.some((name) => SUITES_ON_NEWEST_DOCKER.includes(name));
   process.env.WINDLASS_DOCKER ||= isNewest ? 'newest' : 'classic';
+  let hasEngine = false;
   try {
     await ensureEngine();
+    hasEngine = true;
     await ensureImages();
     return null;
   } catch (error) {
     if (!(error instanceof SetUpError)) throw error;
+    // Only the exit code 3 says that this machine cannot build the images. Any other is a failure of the build.
+    if (isEngineOptional && hasEngine && error.exitCode !== 3) throw error;
     log(`the tests that need Docker will ${isEngineOptional ? 'be left out' : 'fail'}: ${error.message}`);
     return error.message;
   }

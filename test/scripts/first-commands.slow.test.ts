@@ -61,6 +61,14 @@ it('npm test leaves nothing out in CI', async () => {
   expect(exitCode).toBe(1);
 });
 
+it('npm test fails if there is an engine and the build of the images breaks', async () => {
+  write('scripts/engine', '#!/bin/sh\n');
+  write('scripts/images', '#!/bin/sh\nexit 1\n');
+  const { exitCode, stderr } = await runScript('test');
+  expect(stderr).toContain('scripts/images');
+  expect(exitCode).toBe(1);
+});
+
 it.each([
   ['demo', 'SIGINT', 130],
   ['test', 'SIGTERM', 143],
