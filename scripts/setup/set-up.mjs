@@ -40,20 +40,20 @@ export function projectEnvironment() {
 /**
  * Runs a program and resolves to its exit code (128 + the signal number if it was killed). Signals are forwarded,
  * except Ctrl-C on a terminal, which reaches the child directly. Set `oneSignal` for a program that exits immediately
- * on a second signal.
+ * on a second signal. Set `ownGroup` for one that reads no input and ends its children itself: they then get no Ctrl-C.
  */
 export function run(
   command,
   args,
-  { cwd = root, env = projectEnvironment(), stdio = 'inherit', oneSignal = false } = {},
+  { cwd = root, env = projectEnvironment(), stdio = 'inherit', oneSignal = false, ownGroup = false } = {},
 ) {
   return new Promise((resolve, reject) => {
     const onTerminal = process.stdin.isTTY || process.stderr.isTTY;
     // A separate process group keeps the child from receiving a group signal twice: directly and forwarded.
-    const child = spawn(command, args, { cwd, env, stdio, detached: oneSignal && !onTerminal });
+    const child = spawn(command, args, { cwd, env, stdio, detached: ownGroup || (oneSignal && !onTerminal) });
     let lastMs = Number.NEGATIVE_INFINITY;
     const forward = (signal) => {
-      if (signal === 'SIGINT' && onTerminal) return;
+      if (signal === 'SIGINT' && onTerminal && !ownGroup) return;
       // npm forwards signals that this process has already received directly.
       if (performance.now() - lastMs < 300) return;
       lastMs = performance.now();

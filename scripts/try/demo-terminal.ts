@@ -1,7 +1,7 @@
 // Runs the demo's commands in a temporary folder, checks their results, and prints them as a transcript.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -45,6 +45,7 @@ export class DemoTerminal {
   /** The working directory of all commands. */
   readonly clone = join(this.folder, 'clone');
   readonly settingsFile = join(this.folder, 'windlass.yaml');
+  readonly stateDir = join(this.folder, 'state');
   readonly #isVerbose: boolean;
   readonly #signal: AbortSignal;
   readonly #env: NodeJS.ProcessEnv;
@@ -61,7 +62,7 @@ export class DemoTerminal {
       ...Object.fromEntries(inherited),
       GIT_CONFIG_GLOBAL: '/dev/null',
       GIT_CONFIG_NOSYSTEM: '1',
-      WINDLASS_STATE: join(this.folder, 'state'),
+      WINDLASS_STATE: this.stateDir,
     };
     mkdirSync(this.clone);
     signal.addEventListener('abort', () => this.#stopAll());
@@ -104,11 +105,10 @@ export class DemoTerminal {
     }
   }
 
-  /** Ends the controller and any other command, and removes the folder. */
+  /** Ends the controller and any other command. */
   async close(): Promise<void> {
     if (!this.#signal.aborted) this.#stopAll();
     await Promise.allSettled(this.#processes.map(({ exitCode }) => exitCode));
-    rmSync(this.folder, { recursive: true, force: true });
   }
 
   #stopAll(): void {

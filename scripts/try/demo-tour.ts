@@ -1,8 +1,9 @@
 // The tour of `npm run demo`. The README tells the same story, and test/release/demo.test.ts compares the two.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { removeKeepTags } from '../test/keep-tags.ts';
 import { DemoError, DemoTerminal } from './demo-terminal.ts';
 
 const STACK = 'demo-shop';
@@ -30,7 +31,8 @@ script: sort -o /data/orders /data/orders
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => interruption.abort(signal));
 // The reader of a pipe may leave early, as `head` does.
-process.stdout.on('error', () => interruption.abort('SIGPIPE'));
+for (const stream of [process.stdout, process.stderr]) stream.on('error', () => interruption.abort('SIGPIPE'));
+interruption.signal.addEventListener('abort', () => console.error('demo: stopping, and removing the stack'));
 
 const terminal = new DemoTerminal(process.argv.includes('--verbose'), interruption.signal);
 const canSign = spawnSync('ssh-keygen', ['-?']).error === undefined;
@@ -185,6 +187,16 @@ function requireUnusedName(): void {
   throw new DemoError(`this engine already has something named ${STACK}.${help}`);
 }
 
+async function cleanUp(ownsStack: boolean): Promise<void> {
+  await terminal.close();
+  try {
+    if (ownsStack) for (const args of listRemovals()) runDocker(args);
+    removeKeepTags(terminal.stateDir);
+  } finally {
+    rmSync(terminal.folder, { recursive: true, force: true });
+  }
+}
+
 async function runTour(): Promise<void> {
   let ownsStack = false;
   try {
@@ -199,8 +211,7 @@ async function runTour(): Promise<void> {
     await testBackup();
     await rehearseUpdate();
   } finally {
-    await terminal.close();
-    if (ownsStack) for (const args of listRemovals()) runDocker(args);
+    await cleanUp(ownsStack);
   }
   console.log('\nDone, and the stack is removed. Deploy one of your own with docs/getting-started.md.');
 }

@@ -14,5 +14,6 @@ await main(async () => {
   await ensureEngine();
   await ensureImages('web');
   await ensureDependencies();
-  return await run(projectNode, ['scripts/try/demo-tour.ts', ...args], { oneSignal: true });
+  // A second Ctrl-C must not reach the docker commands that remove the stack.
+  return await run(projectNode, ['scripts/try/demo-tour.ts', ...args], { ownGroup: true });
 });
