@@ -7,7 +7,8 @@ import { belongsToHost } from '../../core/protect/system-folders.ts';
 import { type BackupDataSource, isIncludedInBackup, matchesAnyGlob } from '../../core/spec/backup-selection.ts';
 import { type BackupConfig, hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import type { Desired, DesiredService } from '../../core/state/desired.ts';
+import { hasField, listFieldPaths } from '../../core/state/service-fields.ts';
 import { listServiceMounts } from '../../core/state/service-mounts.ts';
 import { cleanPath } from '../../core/storage/location.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
@@ -62,14 +63,25 @@ export function listUndeclaredDatabases(deps: Dependencies, stack: LoadedStack, 
   const covered = listWritableMounts(deps, stack.name, desired).filter(
     (mount) => judgeMount(deps, stack, desired, mount) === 'covered',
   );
-  return desired.services.flatMap(({ name, image, fields }) => {
-    if (stack.databases?.[name]) return [];
+  return desired.services.flatMap((definition) => {
+    const { name, image } = definition;
+    if (stack.databases?.[name] || isDatabaseClient(definition)) return [];
     const targets = covered.filter(({ service }) => service === name).map(({ target }) => target);
     // The guess needs only the names of the variables.
-    const variables = Object.keys(fields).flatMap((path) => /^environment\.(.+)/.exec(path)?.[1] ?? []);
+    const variables = listFieldPaths(definition).flatMap((path) => /^environment\.(.+)/.exec(path)?.[1] ?? []);
     const environment = Object.fromEntries(variables.map((variable) => [variable, '']));
     return guessDatabase(name, { image, environment }, targets) ? name : [];
   });
+}
+
+/** Whether a service uses a database's image only for its tools, as a migration or a loop around `pg_dump` does. */
+function isDatabaseClient(service: DesiredService): boolean {
+  if (service.oneShot) return true;
+  if (!hasField(service, /^(?:command|entrypoint)\./)) return false;
+  // A server can have a command too, for its options.
+  if (hasField(service, /^environment\.(?:PGDATA|POSTGRES_(?:PASSWORD|HOST_AUTH)|(?:MARIADB|MYSQL)_\w*(?:ROOT|EMPTY))/))
+    return false;
+  return !listServiceMounts(service).some(({ target }) => /^\/var\/lib\/(?:postgresql|mysql)/.test(target));
 }
 
 const judgeMount = (deps: Dependencies, stack: LoadedStack, desired: Desired, mount: WritableMount): Verdict =>

@@ -98,6 +98,22 @@ volumes: { data: {}, rows: {} }
   expect(results).toMatchObject(Array(count).fill(warning));
 });
 
+it("doctor names a server with options, but no service that only uses the tools of a database's image", async () => {
+  sim.world.addImage('postgres:15');
+  await apply(YEARLY);
+  sim.source.push({
+    'shop/compose.yaml': `services:
+  web: { image: windlass-test/busybox:1, environment: { POSTGRES_PASSWORD: trial }, volumes: ["data:/data"] }
+  db: { image: "postgres:15", command: -c work_mem=8MB, volumes: ["rows:/var/lib/postgresql/data"] }
+  dumper: { image: "postgres:15", command: dump-nightly, environment: { PGHOST: db }, volumes: ["dumps:/dumps"] }
+volumes: { data: {}, rows: {}, dumps: {} }
+`,
+  });
+  expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({ code: 0 });
+  const results = (await checkBackups(sim.ctx)).filter(({ check }) => check === 'databases');
+  expect(results).toMatchObject([{ says: expect.stringContaining('shop: service db') }]);
+});
+
 describe('a stack with an archive', () => {
   it('has a failed drill in every view, and keeps the released state and exit code', async () => {
     await apply(YEARLY);
