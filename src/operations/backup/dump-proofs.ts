@@ -1,5 +1,8 @@
 // Decides which of a backup's database dumps need a proof, which is a trial replay into an empty server. It runs those
 // proofs, and reports the dumps that could not be proven.
+//
+// A proof uses the same isolated server as an upgrade. Starting the database as a restore does would need a finished
+// archive, the node's drill lease and the database's dependencies.
 
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';

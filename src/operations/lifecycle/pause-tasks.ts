@@ -1,4 +1,7 @@
 // Pauses the containers of Swarm tasks through the engines of their nodes. Swarm itself can only replace a container.
+//
+// A backup does this for a service with data under its host name. Refusing that backup would leave the stack without
+// archives, and a `backup` hook would block the very deploy that sets `hostname`.
 import { awaitAll } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';

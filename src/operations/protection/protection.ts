@@ -1,5 +1,6 @@
 // Answers whether a stack's data could be restored. `get`, `doctor`, the dashboard, the metrics and the alerts all show
-// this one answer. It reads only the stored state.
+// this one answer, so that they cannot disagree. It reads only the stored state, because `get` and the metrics must
+// answer without git, a node or a store. What git says about backups is stored when a commit is accepted or deployed.
 
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';

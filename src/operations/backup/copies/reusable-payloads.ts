@@ -1,4 +1,9 @@
 // Remembers which blob a backup made of data with a given fingerprint, so that the next backup need not read it again.
+//
+// If a backup finds the same fingerprint while the services run, it makes no advance copy. A service may write as it
+// shuts down, so only a second comparison, after the stop, proves that the data is unchanged. If that one fails, a
+// direct read could keep the services down for hours, so the backup starts them again and begins anew. This is rare,
+// because the data of a service that writes at every stop never gets a fingerprint.
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { ReusablePayload } from '../../../state/records/backup.ts';
