@@ -1,5 +1,8 @@
 // Limits how fast this process writes to one replica. The limit is applied where the bytes leave, because pausing
 // between the large parts of an upload would still fill the uplink for seconds at a time.
+//
+// restic's own limit would not work, because restic reaches the store through Windlass, which sends each file only once
+// it has all of it.
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const SLICE_BYTES = 32 * 1024;

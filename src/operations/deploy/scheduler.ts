@@ -1,5 +1,8 @@
 // Decides when each stack of a layer starts. A stack holds one of its node's workers from its first step until its
 // containers have started, so its files and pre hooks are never applied long before its containers are replaced.
+//
+// Workers keep a large fleet from overloading its hosts. A stack waits for one before its first step, or the wait would
+// use up that step's deadline. It needs none while it settles, which costs the host nothing.
 
 import { Semaphore } from '../../core/async/concurrency.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';

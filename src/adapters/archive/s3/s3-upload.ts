@@ -1,6 +1,8 @@
 // Streams a blob to S3 in constant memory. A blob's key is its digest, so a large blob whose digest is not known in
 // advance is uploaded to temporary objects, called segments, and then copied. Cloudflare R2 requires equal parts,
 // so an upload that nears the part limit continues in a new segment instead of using larger parts.
+//
+// The server joins the segments in parts of 512 MiB, and S3 allows 10,000 parts, which limits a blob to 4.8 TiB.
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import type { Upload } from '../remote/remote-objects.ts';
 import type { S3Connection } from './s3-connection.ts';
