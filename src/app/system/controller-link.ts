@@ -17,33 +17,54 @@ export function findController(
   return ctx.deps.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
 }
 
+interface TriggerOptions {
+  readonly fetch: boolean;
+  /** How long the controller may take for each stack. */
+  readonly timeoutMs: number;
+  readonly by?: string | undefined;
+  readonly stop?: AbortSignal;
+}
+
 /**
- * Asks the running controller to reconcile, and waits for its acknowledgement. Returns false if no controller is
- * running.
+ * Asks the running controller to reconcile the stacks, or all if none is named, and waits for its acknowledgement.
+ * Returns false if no controller is running, or if it exits meanwhile.
  */
-export async function triggerReconcile(
+export async function triggerStacks(
+  ctx: OperationContext,
+  stacks: readonly string[],
+  { fetch, timeoutMs, by, stop }: TriggerOptions,
+): Promise<boolean> {
+  if (!findController(ctx)) return false;
+  const { state, clock, settings } = ctx.deps;
+  const queue = state.openReconcileTriggers();
+  const shared = { fetch, atMs: clock.nowMs(), ...(by !== undefined && { by }) };
+  const triggers = (stacks.length > 0 ? stacks : ['']).map((stack) => ({ ...shared, id: clock.id(), stack }));
+  // All stacks are queued before the wait, so that a busy controller gets to each of them later.
+  for (const trigger of triggers) queue.add(trigger);
+  const countPending = (): number => triggers.filter((trigger) => !queue.isAcknowledged(trigger)).length;
+  for (let pending = triggers.length; pending > 0; pending--) {
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    while (countPending() >= pending) {
+      const controller = state.controller.heartbeat.get();
+      if (!controller || settings.hasEnded(controller.owner)) return false;
+      if (clock.nowMs() > deadlineMs)
+        throw new Fault(
+          'CONTROLLER_BUSY',
+          `the controller is busy, and has not started the reconcile within ${Math.round(timeoutMs / 1000)} s`,
+        );
+      await clock.sleep(50, stop);
+    }
+  }
+  return true;
+}
+
+export const triggerReconcile = (
   ctx: OperationContext,
   stack: string,
   fetch: boolean,
   timeoutMs: number,
   by?: string,
-): Promise<boolean> {
-  if (!findController(ctx)) return false;
-  const { state, clock } = ctx.deps;
-  const triggers = state.openReconcileTriggers();
-  const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs(), ...(by !== undefined && { by }) };
-  triggers.add(trigger);
-  const deadlineMs = clock.nowMs() + timeoutMs;
-  while (!triggers.isAcknowledged(trigger)) {
-    if (clock.nowMs() > deadlineMs)
-      throw new Fault(
-        'CONTROLLER_BUSY',
-        `the controller is busy, and has not started the reconcile within ${Math.round(timeoutMs / 1000)} s`,
-      );
-    await clock.sleep(50);
-  }
-  return true;
-}
+): Promise<boolean> => triggerStacks(ctx, [stack], { fetch, timeoutMs, by });
 
 /**
  * Triggers a reconcile of the stack. Returns false if no controller responds; stored changes still take effect later.
