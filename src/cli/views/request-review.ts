@@ -9,7 +9,7 @@ import { formatDetailRow, formatPolicyDoubts, formatRuleRows } from './approval.
 /** The keys whose values `describeDataLoss` puts into words. */
 const DESCRIBED_KEYS: Readonly<Record<Request['kind'], readonly string[]>> = {
   Purge: ['stack', 'volumes'],
-  Restore: ['archive', 'only', 'safety', 'then'],
+  Restore: ['archive', 'only', 'hooks', 'safety', 'then'],
   Recover: ['archive', 'moreArchives', 'from', 'safety', 'then'],
   Clone: ['stack', 'target', 'secrets'],
   Move: ['stack', 'target', 'node', 'archive', 'leave'],

@@ -77,14 +77,20 @@ export const isWait = ({ kind }: HookAction): boolean => kind === 'sleep' || kin
 export const isHttpAction = (action: HookAction): boolean =>
   action.kind === 'http' || (action.kind === 'job' && action.job.context === 'http');
 
-export const withoutHttpActions = (actions: readonly HookAction[]): readonly HookAction[] =>
+export const omitActions = (
+  actions: readonly HookAction[],
+  isOmitted: (action: HookAction) => boolean,
+): readonly HookAction[] =>
   actions
-    .filter((action) => !isHttpAction(action))
+    .filter((action) => !isOmitted(action))
     .map((action) =>
       action.kind === 'if'
-        ? { ...action, yes: withoutHttpActions(action.yes), no: withoutHttpActions(action.no) }
+        ? { ...action, yes: omitActions(action.yes, isOmitted), no: omitActions(action.no, isOmitted) }
         : action,
     );
+
+export const withoutHttpActions = (actions: readonly HookAction[]): readonly HookAction[] =>
+  omitActions(actions, isHttpAction);
 
 /** Lists all actions depth-first, including those in the branches of an `if`. */
 export function flattenActions(actions: readonly HookAction[]): readonly HookAction[] {

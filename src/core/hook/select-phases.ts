@@ -19,6 +19,8 @@ export interface DeployFacts {
   readonly owedPhases?: readonly HookPhase[];
   /** The phases for which the stack has actions. */
   readonly declaredPhases?: readonly string[];
+  /** Set for a restore that puts data of another version under the deployed one. */
+  readonly isMigratingRestore?: boolean;
 }
 
 /** Classifies a deploy for its hooks. Drift repair and no-op deploys are `heal`, which has no phases of its own. */
@@ -59,9 +61,15 @@ export function listOwnPhases(operation: DeployOperation | 'heal'): DuePhases {
   return { before: [`pre_${operation}`], after: [`post_${operation}`, 'post_deployed'] };
 }
 
+/** The deployed version's `post_restore` expects that version's schema, so it follows the migrations. */
+export const MIGRATING_RESTORE_PHASES: DuePhases = {
+  before: ['pre_restore', 'pre_update'],
+  after: ['post_update', 'post_restore', 'post_deployed'],
+};
+
 export function selectDeployPhases(facts: DeployFacts): DuePhases {
   const operation = classifyDeploy(facts);
-  const own = listOwnPhases(operation);
+  const own = facts.isMigratingRestore ? MIGRATING_RESTORE_PHASES : listOwnPhases(operation);
   const after = [...new Set([...selectOwedPhases(operation, facts), ...own.after])].sort(
     (left, right) => Number(left === 'post_deployed') - Number(right === 'post_deployed'),
   );

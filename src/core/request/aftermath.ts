@@ -8,7 +8,7 @@ import {
   type Request,
 } from '../spec/kinds/request.ts';
 import { getNodeName, getProjectName } from '../state/stack-id.ts';
-import { MISMATCH_WARNING } from './partial-restore.ts';
+import { MISMATCH_WARNING, ROLL_BACK_FIRST } from './partial-restore.ts';
 
 const describeHold = (stack: string): string =>
   `${stack} is then held at the restored state until a commit changes it, or \`windlass resume ${stack}\` is run on the controller's host.`;
@@ -24,7 +24,14 @@ export const describeAftermath = (request: Request): readonly string[] => [
 
 function describeStacks(request: Request): readonly string[] {
   if (request.kind === 'Restore' && request.only)
-    return [`${request.stack} keeps its deployed version, and is not held.`, MISMATCH_WARNING];
+    return [
+      `${request.stack} keeps its deployed version, and is not held.`,
+      MISMATCH_WARNING,
+      request.hooks === 'run'
+        ? 'Its restore hooks run. On data of another version, so do its one-shots and update hooks.'
+        : 'Its hooks do not run. On data of another version, its one-shots run again.',
+      ROLL_BACK_FIRST,
+    ];
   switch (request.kind) {
     case 'Purge':
       return [];

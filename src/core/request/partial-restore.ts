@@ -11,24 +11,37 @@ export interface PartialRestoreFacts {
   readonly isSameVersion: boolean;
   /** The one-shots that run again. */
   readonly oneShots: readonly string[];
-  /** The staying volumes and folders that those one-shots can write. */
+  /** The hook phases that run, in order, with their actions. */
+  readonly hooks: readonly { readonly phase: string; readonly actions: readonly string[] }[];
+  /** The staying volumes and folders that the one-shots and hooks can write, and that the safety archive holds. */
   readonly exposed: readonly string[];
+  /** The further services that are stopped while the safety archive reads `exposed`. */
+  readonly stoppedForArchive: readonly string[];
+  /** What the one-shots and hooks can write although the safety archive does not hold it. */
+  readonly unarchived: readonly string[];
   /** The phases whose hooks a signer might expect to run. */
   readonly skippedHooks: readonly string[];
 }
 
 export const MISMATCH_WARNING = 'The other volumes and folders stay, so rows and files may no longer match.';
 
+export const ROLL_BACK_FIRST =
+  'If a release did the damage, roll it back first, or its migrations repeat the damage on the restored data.';
+
 export function describePartialRestore(facts: PartialRestoreFacts): readonly string[] {
-  const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, exposed, skippedHooks } = facts;
+  const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, hooks, skippedHooks } = facts;
+  const { exposed, stoppedForArchive, unarchived } = facts;
   const lines = [`Goes back to ${formatUtcMinute(madeAtMs)}: ${restored.join(', ')}`];
   if (staying.length > 0) lines.push(`Stays as it is: ${staying.join(', ')}`, MISMATCH_WARNING);
   if (stopped.length > 0) lines.push(`Stopped and started again: ${stopped.join(', ')}`);
   if (!isSameVersion)
-    lines.push('The archive is of another version, and the deployed version must cope with its data.');
+    lines.push('The archive is of another version, and the deployed version must cope with its data.', ROLL_BACK_FIRST);
   if (oneShots.length > 0) lines.push(`One-shots that run again: ${oneShots.join(', ')}`);
-  if (exposed.length > 0)
-    lines.push(`They can also change ${exposed.join(', ')}, which the safety archive does not hold.`);
+  for (const { phase, actions } of hooks) lines.push(`Hook ${phase} runs: ${actions.join(', ')}`);
+  if (exposed.length > 0) lines.push(`They can also change ${exposed.join(', ')}, which the safety archive holds too.`);
+  if (stoppedForArchive.length > 0) lines.push(`Stopped while that is archived: ${stoppedForArchive.join(', ')}`);
+  if (unarchived.length > 0)
+    lines.push(`They can also change ${unarchived.join(', ')}, which the safety archive does not hold.`);
   if (skippedHooks.length > 0) lines.push(`Hooks that do not run: ${skippedHooks.join(', ')}`);
   return lines;
 }

@@ -439,6 +439,8 @@ function recordStart(
       : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
+    ...(isRetry && before.dueOneShots ? { dueOneShots: before.dueOneShots } : {}),
+    ...(isRetry && before.migration ? { migration: before.migration } : {}),
     ...(isRetry && before.failedOneShots ? { failedOneShots: before.failedOneShots } : {}),
     // Keep the record of the updates sent to Swarm, unless Swarm has halted one and that was reported. Only a
     // deliberate retry gets here then, and it must send the update again.

@@ -1,6 +1,6 @@
 // Works out which hook phases a deploy still has to run, and previews their actions.
 
-import { describeAction, type HookAction } from '../../core/hook/action.ts';
+import { describeAction, type HookAction, omitActions } from '../../core/hook/action.ts';
 import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
 import { NO_SAFEGUARDS, type Safeguards } from '../../core/hook/safeguards.ts';
@@ -49,6 +49,7 @@ function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null):
     unfinished: changedBy && { operation: changedBy, isReverted: isApplied },
     owedPhases: listOwedPhases(attempt),
     declaredPhases: Object.keys(evaluated.stack.hooks),
+    isMigratingRestore: isRetry && attempt?.migration !== undefined,
   };
 }
 
@@ -81,6 +82,7 @@ export const findDuePhases = (evaluated: EvaluatedStack, attempt: Attempt | null
  */
 export const findDueSafeguards = (evaluated: EvaluatedStack, attempt: Attempt | null): Safeguards =>
   evaluated.safeguards &&
+  !attempt?.migration &&
   findDuePhases(evaluated, attempt).before.includes('pre_update') &&
   !isHarmlessUpdate(evaluated, attempt)
     ? evaluated.safeguards
@@ -95,6 +97,18 @@ export function renderPhaseActions(
   const { diagnostics, ...rendered } = renderHooks(stack, snapshot.fleet.stacks, phase);
   if (diagnostics.length > 0) throw new InvalidStack(diagnostics);
   return rendered;
+}
+
+/**
+ * A restore leaves out the backups of the update hooks. It has its safety archive, and half-restored data must not
+ * become the stack's latest backup.
+ */
+export function renderRestoreActions(
+  { stack, snapshot }: Pick<EvaluatedStack, 'stack' | 'snapshot'>,
+  phase: HookPhase,
+): readonly HookAction[] {
+  const isOfUpdate = phase === 'pre_update' || phase === 'post_update';
+  return omitActions(renderPhaseActions(stack, snapshot, phase).actions, ({ kind }) => isOfUpdate && kind === 'backup');
 }
 
 export interface HookPreview {

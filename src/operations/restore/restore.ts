@@ -192,7 +192,8 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     await unquiesceStack(journal.ctx, target, signal);
     if (only) await recordBrokenServices(journal, only);
     else openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
-    await takeSafetyArchive(journal, options, 'archived');
+    if (only?.exposed) journal.save({ phase: 'archived' });
+    else await takeSafetyArchive(journal, options, 'archived');
   }
   signal.throwIfAborted();
   if (journal.record.phase === 'archived') await restoreSecrets(journal, signal);
@@ -204,6 +205,12 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   if (journal.record.phase === 'staged') await bootStagedData(journal, signal);
   signal.throwIfAborted();
   if (journal.record.phase === 'booted') {
+    // Data that stays in use cannot be read again after the switch, so it is archived as late as possible.
+    if (only?.exposed && journal.record.safetyArchive === null) {
+      await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
+      await unquiesceStack(journal.ctx, target, signal);
+      await takeSafetyArchive(journal, options, 'booted');
+    }
     await recordLiveUses(journal);
     const { generation } = await switchData(journal, signal);
     await pinOverlayPaths(journal.ctx.deps, journal.plan);

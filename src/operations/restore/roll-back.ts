@@ -21,6 +21,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { deleteUnusedCommits } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
+import { describeLeftovers } from './partial/restart-deployed.ts';
 import { resetOverlayRecords } from './partial/tracked-files.ts';
 import { unpinOverlayPaths } from './plan/overlay-data.ts';
 import type { RestoreJournal } from './restore-journal.ts';
@@ -88,7 +89,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     await removeSwitchLeftovers(journal, signal);
     await removeStagedData(journal, signal);
     for (const { name } of plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
-    remarks.push(...retainUndoneData(journal));
+    remarks.push(...retainUndoneData(journal), ...describeLeftovers(journal));
     reinstateStack(journal.ctx.deps, journal.record);
     deleteUnusedCommits(journal);
   } catch (error) {

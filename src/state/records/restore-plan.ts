@@ -6,6 +6,7 @@ import type { PayloadPart } from '../../core/archive/payload-part.ts';
 import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
+import type { Attempt } from '../../core/state/applied.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import type { KeptPart } from '../../core/storage/ownership.ts';
 import type { DataLocation } from '../../ports/data-mover.ts';
@@ -111,12 +112,14 @@ export interface KeptData extends KeptPart {
 /** Data that a partial restore unpacks from the archive, but whose live contents stay. */
 export type StayingData = Pick<KeptData, 'kind' | 'payload' | 'path' | 'except'>;
 
-/** A volume or folder that a partial restore replaces. */
+/** A volume or folder that a partial restore replaces or archives. */
 export interface ChosenPart {
   /** The name that selects the part in a request. */
   readonly name: string;
   /** The volume's name on the engine, or the absolute path that is mounted. */
   readonly source: string;
+  /** Set for a part that stays. Its database is archived as files, because a complete safety archive has no dumps. */
+  readonly stays?: true;
 }
 
 /**
@@ -132,6 +135,12 @@ export interface PartialRestore {
   readonly stopped: readonly string[];
   /** The one-shots that run again, because the data is of another version. */
   readonly oneShots: readonly string[];
+  /** The hook phases that run. Absent if there are none. */
+  readonly phases?: readonly string[];
+  /** Set if the update hooks are among them. */
+  readonly migration?: NonNullable<Attempt['migration']>;
+  /** The parts that stay, but are in the safety archive because a one-shot or hook can write them. Absent if none. */
+  readonly exposed?: readonly ChosenPart[];
   /** The record that each file from git in a chosen folder gets, or null if the archived version lacks the file. */
   readonly files: Readonly<Record<string, string | null>>;
 }

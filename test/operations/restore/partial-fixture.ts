@@ -36,6 +36,31 @@ export async function deployPrograms(files: Record<string, string> = {}, world =
   return { world, archive };
 }
 
+export const HOOK_PHASES = ['pre_restore', 'pre_update', 'post_update', 'post_restore'];
+
+/** Deploys a version after the archived one, whose `pre_update` changes the uploads. `jobs` lists the later hook jobs. */
+export async function deployWithHooks() {
+  const hooks = Object.fromEntries(HOOK_PHASES.map((phase): [string, object[]] => [phase, [{ job: 'work' }]]));
+  hooks['pre_update'] = [{ job: 'work', once: 'revision' }];
+  const { world, archive } = await deployPrograms({
+    'stack.yaml': `${STACK}hooks: ${JSON.stringify(hooks)}\n`,
+    'work.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n',
+  });
+  await deploy(world, { 'compose.yaml': COMPOSE.replace('one', 'two') });
+  const jobs: { phase: string; running: string[] }[] = [];
+  const watchJobs = (): void => {
+    world.process.onMutation = (call) => {
+      if (call !== 'oneShots.start') return;
+      const { phase } = world.sim.deps.state.hookJournal.all()[0]!.run;
+      const running = [...world.sim.world.engine.containers.values()].filter(({ state }) => state === 'running');
+      jobs.push({ phase, running: running.map(({ name }) => name.split('-')[1]!).sort() });
+      if (phase === 'pre_update') world.data.set('shop_uploads', 'migrated');
+    };
+  };
+  watchJobs();
+  return { world, archive, jobs, watchJobs };
+}
+
 export const toRequest = (fields: object): Request => ({ kind: 'Restore', stack: 'shop', ...fields }) as Request;
 
 export const plan = (world: RestoreWorld, fields: object) =>

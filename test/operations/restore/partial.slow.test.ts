@@ -11,7 +11,9 @@ import {
   COMPOSE,
   deploy,
   deployPrograms,
+  deployWithHooks,
   execute,
+  HOOK_PHASES,
   observe,
   plan,
   planWork,
@@ -112,12 +114,36 @@ it('runs a migration again only on the data of another version', async () => {
   await restoreOnly(world, archive, ['db']);
   expect(await observe(world, 'migrate')).toEqual(first);
   await deploy(world, { 'compose.yaml': compose.replace('one', 'two') });
-  expect(await review(world, archive, 'db')).toMatchObject({ oneShots: ['migrate'], exposed: ['uploads'] });
+  expect(await review(world, archive, 'db')).toMatchObject({ oneShots: ['migrate'], unarchived: ['uploads'] });
   await restoreOnly(world, archive, ['db'], 'r2');
   const second = await observe(world, 'migrate');
   expect(second.state).toBe('exited');
   expect(second.startedAtMs).toBeGreaterThanOrEqual((await observe(world, 'db')).startedAtMs);
   expect((await observe(world, 'web')).startedAtMs).toBeGreaterThan(second.startedAtMs);
+});
+
+it('migrates older data with the hooks, and archives what they can write', async () => {
+  const { world, archive, jobs } = await deployWithHooks();
+  const request = { stack: 'shop', archive, only: ['db'], hooks: 'run' } as const;
+  expect((await world.sim.run(reviewParts(world.ctx, request, request.only, never))).facts).toMatchObject({
+    hooks: HOOK_PHASES.map((phase) => ({ phase, actions: ['job work'] })),
+    exposed: ['uploads'],
+    unarchived: [],
+    skippedHooks: [],
+  });
+  const radio = await observe(world, 'radio');
+  await execute(world, await planWork(world, request));
+  expect(jobs.map(({ phase }) => phase)).toEqual(HOOK_PHASES);
+  expect(jobs[1]?.running).toEqual(['db', 'radio']);
+  expect(await observe(world, 'radio')).toEqual(radio);
+  expect(readData(world)).toEqual({ ...TODAY, rows: 'old rows', uploads: 'migrated' });
+
+  const safety = world.sim.deps.state.request.restores.get('r1')!.safetyArchive!;
+  expect((await readManifest(world, safety)).only).toEqual(['rows', 'uploads']);
+  jobs.length = 0;
+  await execute(world, await planWork(world, { archive: safety, only: ['rows', 'uploads'], hooks: 'run' }), 'undo');
+  expect(jobs.map(({ phase }) => phase)).toEqual(['pre_restore', 'post_restore']);
+  expect(readData(world)).toEqual(TODAY);
 });
 
 it.each(sweep(['always', 'no'], ['always']))(

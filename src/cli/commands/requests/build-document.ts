@@ -118,6 +118,7 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
     only: readOnly(flags),
+    hooks: textFlag(flags, 'hooks') ?? (flags['only'] === undefined ? undefined : 'run'),
     ...readOverrides(flags),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });

@@ -31,11 +31,14 @@ export async function chooseParts(
     const parts = isLocal
       ? await describeChoice(context, request, only).catch((error) => tolerate(context, error))
       : [];
-    return { document: { ...given, only }, parts };
+    return { document: withParts(request, only), parts };
   }
   const isAsked = isLocal && context.io.interactive && !context.flags['yes'];
   return isAsked ? offerParts(context, request) : unchanged;
 }
+
+/** A request without `hooks` runs none, because the signers of earlier releases were told so. */
+const withParts = (request: Restore, only: readonly string[]) => ({ ...request, only, hooks: request.hooks ?? 'run' });
 
 const isWrongChoice = (error: unknown): error is Fault =>
   error instanceof Fault && (error.code === 'NOT_FOUND' || error.code === 'USAGE');
@@ -50,11 +53,11 @@ function tolerate({ io, flags }: CommandContext, error: unknown): readonly strin
 
 async function describeChoice(
   context: CommandContext,
-  { stack, archive }: Restore,
+  request: Restore,
   only: readonly string[],
 ): Promise<readonly string[]> {
   const { requests } = await context.openApp('state');
-  return (await requests.describeParts({ stack, archive, only }, context.call)).map(oneLine);
+  return (await requests.describeParts(withParts(request, only), context.call)).map(oneLine);
 }
 
 async function offerParts(context: CommandContext, request: Restore): Promise<ChosenParts> {
@@ -71,7 +74,7 @@ async function offerParts(context: CommandContext, request: Restore): Promise<Ch
     const only = splitNames([answer]);
     if (only.length === 0) return whole;
     try {
-      return { document: { ...request, only }, parts: await describeChoice(context, request, only) };
+      return { document: withParts(request, only), parts: await describeChoice(context, request, only) };
     } catch (error) {
       if (!isWrongChoice(error)) throw error;
       io.log(oneLine(error.message));

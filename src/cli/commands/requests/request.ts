@@ -136,6 +136,11 @@ export const restore: Command = {
       value: 'NAME,…',
       help: "restore only these volumes, folders, or services' data; the rest and the deployed version stay",
     },
+    hooks: {
+      type: 'string',
+      value: 'run|skip',
+      help: 'with --only, whether to run the restore hooks, and on older data the update hooks; default run',
+    },
     target,
     node,
     ...overrideFlags,

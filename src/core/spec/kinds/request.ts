@@ -115,6 +115,13 @@ export const Restore = Type.Object(
         },
       ),
     ),
+    hooks: Type.Optional(
+      oneOf(['run', 'skip'], {
+        description:
+          'with `only`: `run` runs the restore hooks, and the update hooks if the archive is of another version; the command writes `run`',
+        default: 'skip',
+      }),
+    ),
     ...overrides,
     replay,
     safety,

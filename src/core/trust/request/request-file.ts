@@ -165,6 +165,8 @@ function checkTargets(request: Request, addError: AddError): void {
       return;
     }
     case 'Restore':
+      if (request.hooks && !request.only)
+        addError(['hooks'], '`hooks` needs `only`', 'a whole restore always runs its restore hooks; remove `hooks`');
       for (const key of WHOLE_RESTORE_KEYS)
         if (request.only && request[key] !== undefined)
           addError(

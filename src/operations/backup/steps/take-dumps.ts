@@ -31,10 +31,12 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
   const { move, isNested = false, untilMs, onTransfer } = plan.options;
   const { signal } = plan.waits;
   const { services } = subject.resolved.desired;
+  const stays = (source: string) => plan.options.only?.some((part) => part.stays && part.source === source);
   const isInScope = (service: string): boolean =>
     !plan.options.only ||
     plan.capture.locations.some(
-      ({ verdict, mounts }) => verdict?.status === 'captured' && listWriters(mounts).includes(service),
+      ({ verdict, mounts, source }) =>
+        verdict?.status === 'captured' && !stays(source) && listWriters(mounts).includes(service),
     );
   // A move needs no dumps: it stops the servers, so their files are consistent.
   const databases = settings.databases.filter(

@@ -68,7 +68,7 @@ export async function beginChanges(
 }
 
 /** Returns false if a one-shot has ended the changes early, with a failure that the deploy gets past. */
-async function applyChanges(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<boolean> {
+export async function applyChanges(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<boolean> {
   try {
     await run.ctx.runtimeFor(evaluated.stack).apply(evaluated, {
       ...ctx,

@@ -6,7 +6,7 @@ import { withOwedPhases } from '../../../core/hook/owed-phases.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { getAttemptOperation, withCompletedPhase } from '../../hooks/completed-phases.ts';
-import { findDuePhases, renderPhaseActions } from '../../hooks/due-phases.ts';
+import { findDuePhases, renderPhaseActions, renderRestoreActions } from '../../hooks/due-phases.ts';
 import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
@@ -16,11 +16,14 @@ import { restoreStoppedServices, stopFailedDependencies } from '../../hooks/stop
 import { isSuspended, type Supervision } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 import { findPossibleFix } from '../newer-commit.ts';
 import { createJobReporter } from '../report-waiting.ts';
-import { beginChanges } from './converge.ts';
+import { applyChanges, beginChanges } from './converge.ts';
+
+const POLL_MS = 500;
 
 /** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */
 export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<DeployTarget> {
@@ -57,6 +60,8 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         if (when === 'before') store.putAttempt(withOwedPhases(attempt));
         const isBeforeDeploy = when === 'before' && attempt.operation !== 'restore';
         const deploy = isBeforeDeploy ? await preparePrePhase(run, ctx, evaluated, phase) : undefined;
+        const early = (phase === 'pre_update' && attempt.migration?.earlyServices) || [];
+        if (early.length > 0) await startEarlyServices(run, ctx, name, early);
         const result = await runPhase(
           run.ctx,
           { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
@@ -64,6 +69,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
           {
             signal: ctx.signal,
             deploy,
+            ...(attempt.migration && { remainder: { actions: renderRestoreActions(evaluated, phase), outputs: {} } }),
             supervision: describeSupervision(run, evaluated, ctx.note),
             // Suspension does not stop a restore, because the operator requested it explicitly.
             isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
@@ -80,9 +86,14 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         }
         store.putAttempt(withCompletedPhase(store.attempt(name) ?? attempt, phase, digestPhase(evaluated, phase)));
         if (result) clearHookRun(run.ctx, result);
-        const started = result?.state.services?.started ?? [];
-        if (deploy && started.length > 0)
-          await stopFailedDependencies(run.ctx, await deploy.evaluate(), started, ctx.signal);
+        const started = result?.state.services?.started ?? early;
+        if (started.length > 0)
+          await stopFailedDependencies(
+            run.ctx,
+            await getEvaluation(run, { cache: ctx.cache, fresh: true }, name),
+            started.filter((service) => !isOneShot(evaluated.applied, service)),
+            ctx.signal,
+          );
       }
       // The hooks may have kept a manual change to a replica count, so observe again before converging.
       if (when === 'before' && summaries.has(name)) await getEvaluation(run, { cache: ctx.cache, fresh: true }, name);
@@ -92,6 +103,40 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
       return { satisfied: phases.length === 0, note: (summaries.get(payload.stack) ?? []).join('\n') };
     },
   };
+}
+
+/** Starts the services that a restore has stopped and that its `pre_update` needs, and waits while they are starting. */
+async function startEarlyServices(
+  run: DeployRun,
+  ctx: StepContext,
+  stack: string,
+  services: readonly string[],
+): Promise<void> {
+  const { clock, settings } = run.deps;
+  const evaluate = () => getEvaluation(run, { cache: ctx.cache, fresh: true }, stack);
+  let current = await evaluate();
+  const timeoutMs = Math.min(current.stack.timeoutMs ?? settings.timeoutMs, 2 ** 31 - 1);
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  const limited = { ...ctx, signal: AbortSignal.any([ctx.signal, AbortSignal.timeout(timeoutMs)]) };
+  for (let isDone = false; !isDone; current = await evaluate()) {
+    const changes = current.diff.changes.filter(({ service }) => services.includes(service));
+    if (changes.length === 0) break;
+    await beginChanges(run, ctx, current, changes);
+    isDone = await applyChanges(run, limited, { ...current, diff: { ...current.diff, changes } });
+  }
+  const servers = current.resolved.desired.services.filter(
+    ({ name }) => services.includes(name) && !isOneShot(current.applied, name),
+  );
+  const runtime = run.ctx.runtimeFor(current.stack);
+  while (
+    servers.some(({ name }) => runtime.assessService(current, name) === 'starting') &&
+    clock.nowMs() < deadlineMs
+  ) {
+    await clock.sleep(POLL_MS, ctx.signal);
+    current = await evaluate();
+  }
+  // Without a healthcheck nothing tells when a server is ready, so it gets the time that a deploy gives it.
+  if (servers.some(({ hasHealthcheck }) => !hasHealthcheck)) await clock.sleep(settings.settleMs, ctx.signal);
 }
 
 async function preparePrePhase(

@@ -30,13 +30,20 @@ import { planRestorePlacement, type RestorePlacement } from '../swarm/restore-pl
 import { findBootConflict } from './boot-conflict.ts';
 import { toExactName } from './choose-parts.ts';
 import { buildDeployedCommit } from './deployed-commit.ts';
-import { listChosenData, type PartsReview, reviewParts, toReplacingManifest } from './review-parts.ts';
+import {
+  listChosenData,
+  type PartsReview,
+  reviewParts,
+  type StackArchive,
+  toReplacingManifest,
+} from './review-parts.ts';
 import { liesInside, type StackPart } from './stack-parts.ts';
 import { planFileRecords } from './tracked-files.ts';
 
-export type PartialRequest = Pick<RestoreRequest, 'stack' | 'archive' | 'safety' | 'replay'> & {
-  readonly only: readonly string[];
-};
+export type PartialRequest = StackArchive &
+  Pick<RestoreRequest, 'replay'> & {
+    readonly only: readonly string[];
+  };
 
 export type PartialPlanResult =
   | { readonly kind: 'plan'; readonly plan: RestorePlan }
@@ -122,12 +129,20 @@ async function draftPlan(
   for (const folder of outer) folders.push(await withInnerMounts(ctx.deps, subject, model, manifest, folder));
   const sharing = await reviewSharing(nodeCtx, { target, manifest: toReplacingManifest(review) }, [], signal);
   const databases = (manifest.databases ?? []).map(({ service }) => service);
+  const toStoredPart = (part: StackPart) => ({ name: toExactName(review.parts, part), source: part.data.source });
+  const phases = review.facts.hooks.map(({ phase }) => phase);
+  const isMigrating = phases.includes('pre_update') || phases.includes('post_update');
   const only: PartialRestore = {
-    chosen: review.chosen.map((part) => ({ name: toExactName(review.parts, part), source: part.data.source })),
+    chosen: review.chosen.map(toStoredPart),
     staying: listStayingData(review),
     writers: review.writers,
     stopped: review.facts.stopped,
     oneShots: review.facts.oneShots,
+    ...(phases.length > 0 && { phases }),
+    ...(isMigrating && { migration: { earlyServices: review.earlyServices } }),
+    ...(review.exposed.length > 0 && {
+      exposed: review.exposed.map((part) => ({ ...toStoredPart(part), stays: true })),
+    }),
     files: await planFileRecords(ctx, review, signal),
   };
   return {

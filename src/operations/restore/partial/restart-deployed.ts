@@ -6,6 +6,7 @@ import { getServiceKey, listStackServices } from '../../../core/swarm/stack-obje
 import type { PartialRestore } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { followsFailedRelease } from '../../archive/unfinished-deploy.ts';
+import { openPostPhase } from '../../hooks/open-phases.ts';
 import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
@@ -30,15 +31,27 @@ export async function recordBrokenServices(
     journal.report(`service ${name}`, 'did not work before the restore, which does not wait for it');
 }
 
-/** Call this before the restore is stored as switched, so that a crash does not make a one-shot run twice. */
+/** Call this before the restore is stored as switched, so that a crash does not make a one-shot or hook run twice. */
 export async function prepareRestart(
   { ctx, plan }: RestoreJournal,
   only: PartialRestore,
   signal: AbortSignal,
 ): Promise<void> {
-  const { engine, swarm } = ctx.deps;
+  const { engine, swarm, store, state } = ctx.deps;
   const project = getProjectName(plan.target);
   putOverlayRecords(ctx.deps, plan.target, only);
+  if (only.phases) {
+    // The restored data has not seen the `once: revision` actions.
+    for (const phase of only.phases)
+      for (const id of state.stack.hookOnceMarkers.entries(`${plan.target}/${phase}/`).keys())
+        state.stack.hookOnceMarkers.delete(id);
+    openPostPhase(ctx.deps, { stack: plan.target, operation: 'restore' });
+    store.putAttempt({
+      ...createAttempt(ctx.deps, await evaluateWithImages(ctx, plan.target, plan.commit), 'restore'),
+      dueOneShots: only.oneShots,
+      ...(only.migration && { migration: only.migration }),
+    });
+  }
   if (plan.volumeNodes) {
     for (const service of listStackServices(await swarm.observe(signal), project))
       if (only.oneShots.includes(getServiceKey(service, project))) await swarm.removeService(service.ID, signal);
@@ -51,23 +64,39 @@ export async function prepareRestart(
 /** It can be repeated. Throws the deploy's Fault. */
 export async function restartDeployed(
   { ctx, plan }: RestoreJournal,
-  { oneShots }: PartialRestore,
+  { oneShots, phases }: PartialRestore,
   signal: AbortSignal,
 ): Promise<EvaluatedStack> {
   const { deps } = ctx;
   const evaluate = () => evaluateWithImages(ctx, plan.target, plan.commit);
   const current = await evaluate();
-  // The hooks of a restore were written for all of the data. One that loads a dump would overwrite data that must stay.
   const { before, after } = listOwnPhases('restore');
-  deps.store.putAttempt({
-    ...createAttempt(deps, current, 'restore'),
-    completedPhases: [...before, ...after],
-    dueOneShots: oneShots,
-  });
+  // The attempt that `prepareRestart` stores tracks the hooks, and is gone once all of them have run.
+  if (!phases || deps.store.attempt(plan.target)?.operation !== 'restore')
+    deps.store.putAttempt({
+      ...createAttempt(deps, current, 'restore'),
+      completedPhases: [...before, ...after],
+      dueOneShots: oneShots,
+    });
   const { manifest } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
   const excusableOneShots = [
     ...(current.applied?.failedOneShots ?? []),
     ...(followsFailedRelease(deps, manifest) ? oneShots : []),
   ];
   return deployForRestore(ctx, { ...(await evaluate()), excusableOneShots }, 'restore', signal);
+}
+
+/** Says what the one-shots and hooks of a failed partial restore may have left outside the data that was put back. */
+export function describeLeftovers({ plan: { only, target }, record }: RestoreJournal): readonly string[] {
+  if (!only || !Object.hasOwn(record.items, 'reference')) return [];
+  const remarks: string[] = [];
+  if (only.exposed)
+    remarks.push(
+      `its one-shots or hooks may have changed ${only.exposed.map(({ name }) => name).join(', ')}, whose earlier state is in archive ${record.safetyArchive?.slice(0, 12)}`,
+    );
+  if (only.phases?.includes('pre_update') && only.phases.includes('post_update'))
+    remarks.push(`if pre_update has left something on, run \`windlass hooks run ${target} post_update\``);
+  if (only.phases && record.fault?.code === 'HOOK_FAILED')
+    remarks.push('to restore without the hooks, make a new request with `--hooks skip`');
+  return remarks;
 }

@@ -6,6 +6,7 @@ import { Fault } from '../../../core/fault.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
 import type { ReplacedData } from '../../../core/request/discard.ts';
 import type { PartialRestoreFacts } from '../../../core/request/partial-restore.ts';
+import type { Restore } from '../../../core/spec/kinds/request.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { getLocationName } from '../../../ports/data-mover.ts';
 import type { RestoreRequest } from '../../../state/records/restore-plan.ts';
@@ -18,10 +19,11 @@ import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import { assertMatchingArchive } from '../plan/check-archive.ts';
 import { chooseParts } from './choose-parts.ts';
 import { assertSameMajors, isDeployedVersion } from './compare-versions.ts';
+import { findExposedData, listDueHooks, listDueOneShots, listEarlyServices } from './due-work.ts';
 import { type Choice, type NarrowedArchive, narrowArchive } from './narrow-archive.ts';
 import { liesInside, listNames, listStackParts, type StackPart } from './stack-parts.ts';
 
-export type StackArchive = Pick<RestoreRequest, 'stack' | 'archive'>;
+export type StackArchive = Pick<RestoreRequest, 'stack' | 'archive' | 'safety'> & Pick<Restore, 'hooks'>;
 
 export interface DeployedParts {
   readonly archive: ParsedArchive;
@@ -34,6 +36,10 @@ export interface PartsReview extends DeployedParts, Choice, NarrowedArchive {
   readonly model: ComposeProject;
   /** The services that write the chosen data. */
   readonly writers: readonly string[];
+  /** The staying parts that the safety archive holds too. */
+  readonly exposed: readonly StackPart[];
+  /** The services that `pre_update` needs. */
+  readonly earlyServices: readonly string[];
   readonly facts: PartialRestoreFacts;
 }
 
@@ -77,9 +83,13 @@ export async function reviewParts(
 
   const affected = listAffectedServices(applied, model, { parts, chosen });
   const isSameVersion = await isDeployedVersion(ctx, applied, whole);
-  const phases = ['pre_restore', 'post_restore', ...(isSameVersion ? [] : ['pre_update', 'post_update'])];
+  const choice = { parts, chosen, applied, model, subject: next.subject };
+  const declared = listDueHooks(next.subject, isSameVersion);
+  const hooks = request.hooks === 'run' ? declared : [];
   const staying = parts.filter((part) => !chosen.includes(part) && part.writers.length > 0);
-  const oneShots = isSameVersion ? [] : listDueOneShots(applied, parts, affected);
+  const oneShots = isSameVersion ? [] : listDueOneShots(choice, affected);
+  const writable = findExposedData(choice, oneShots, hooks);
+  const exposed = await selectArchivable(ctx, request, writable.parts, signal);
   const facts: PartialRestoreFacts = {
     madeAtMs: whole.madeAtMs,
     restored: listNames(chosen),
@@ -87,10 +97,24 @@ export async function reviewParts(
     stopped: affected.filter((service) => !isOneShot(applied, service)),
     isSameVersion,
     oneShots,
-    exposed: listNames(staying.filter((part) => part.writers.some((service) => oneShots.includes(service)))),
-    skippedHooks: phases.filter((phase) => next.subject.stack.hooks[phase]?.length),
+    hooks: hooks.map(({ phase, actions }) => ({ phase, actions: actions.map(({ name }) => ctx.deps.redact(name)) })),
+    exposed: listNames(exposed),
+    stoppedForArchive: [...new Set(exposed.flatMap((part) => part.writers))].filter(
+      (service) => !affected.includes(service) && !isOneShot(applied, service),
+    ),
+    unarchived: [...listNames(writable.parts.filter((part) => !exposed.includes(part))), ...writable.jobMounts],
+    skippedHooks: declared.filter((hook) => !hooks.includes(hook)).map(({ phase }) => phase),
   };
-  return { ...deployed, ...narrowed, chosen, model, writers, facts };
+  return {
+    ...deployed,
+    ...narrowed,
+    chosen,
+    model,
+    writers,
+    exposed,
+    earlyServices: listEarlyServices(choice, hooks),
+    facts,
+  };
 }
 
 /** Lists the services that can reach the chosen data, and those that depend on them. Swarm has no dependencies. */
@@ -108,20 +132,18 @@ function listAffectedServices(
     .filter((name) => (desired.swarm ? [name] : withDependencies(model, [name])).some((used) => users.includes(used)));
 }
 
-/**
- * Lists the one-shots that may have to migrate the chosen data. One without data or dependencies of its own counts too,
- * because nothing shows which server it works on.
- */
-function listDueOneShots(
-  applied: Applied,
-  parts: readonly StackPart[],
-  affected: readonly string[],
-): readonly string[] {
-  return applied.desired.services.flatMap(({ name, dependsOn, replicas }) => {
-    const hasDependencies = dependsOn.length > 0 && !applied.desired.swarm;
-    const isUnattached = !hasDependencies && parts.every(({ writers }) => !writers.includes(name));
-    return replicas > 0 && isOneShot(applied, name) && (affected.includes(name) || isUnattached) ? name : [];
-  });
+/** Selects the exposed parts that the safety archive can read. */
+async function selectArchivable(
+  ctx: OperationContext,
+  { stack, safety, hooks }: StackArchive,
+  exposed: readonly StackPart[],
+  signal: AbortSignal,
+): Promise<readonly StackPart[]> {
+  // The signers of a request without `hooks` were not told that further services stop for the safety archive.
+  if (exposed.length === 0 || safety === 'none' || hooks === undefined) return [];
+  const only = exposed.map(({ name, data: { source } }) => ({ name, source }));
+  const { capture } = await planNextBackup(ctx, stack, { purpose: 'safety', isCold: true, only }, signal);
+  return exposed.filter(({ data }) => capture.only?.some(({ source }) => source === data.source));
 }
 
 /** Returns the manifest with only the payloads of which something replaces live data. */

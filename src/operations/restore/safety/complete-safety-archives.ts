@@ -105,8 +105,14 @@ async function completeSafetyArchive(journal: RestoreJournal, signal: AbortSigna
   const { manifest: first } = await readArchive(archives, firstId);
   const isArchived = ({ identity }: SafetySource): boolean =>
     first.payloads.some((old) => isSamePayload(old, identity));
-  const previous = await locatePreviousData(journal, isArchived, signal);
-  const archive = await writeArchive(journal, first, previous, signal);
+  const located = await locatePreviousData(journal, isArchived, signal);
+  const exposed = listExposedSources(record, first, located);
+  const previous = {
+    ...located,
+    inUse: located.inUse.filter((name) => exposed.every(({ mounted }) => mounted !== name)),
+  };
+  const carried = first.payloads.filter((old) => exposed.some(({ identity }) => isSamePayload(old, identity)));
+  const archive = await writeArchive(journal, first, previous, carried, signal);
   // The first archive and the previous data are removed on the strength of this archive.
   if ((await getMainStore(archives).verify(archive ?? firstId, signal)).wrong.length > 0)
     throw new Fault('ARCHIVE_DAMAGED', `archive ${archive ?? firstId} does not read back as it was written`);
@@ -124,8 +130,25 @@ async function completeSafetyArchive(journal: RestoreJournal, signal: AbortSigna
   const message = `archive ${archive} holds the data as it was at the switch${remark}`;
   publishSafetyEvent(ctx, record, previous.gone.length > 0 ? 'warning' : 'info', message);
   const isReplaced = (old: PayloadRecord): boolean =>
-    old.kind === 'dump' || previous.atRest.some(({ identity }) => isSamePayload(old, identity));
+    old.kind === 'dump' ||
+    carried.includes(old) ||
+    previous.atRest.some(({ identity }) => isSamePayload(old, identity));
   if (omitted.length === 0 && first.payloads.every(isReplaced)) await removeFirstArchive(ctx, firstId, archive);
+}
+
+/**
+ * Lists the sources that a partial restore has left in place for its one-shots and hooks to write. Only the first
+ * archive has their earlier state, so the new archive takes over those payloads.
+ */
+function listExposedSources(
+  { plan, safetyDue }: RestoreRecord,
+  first: Manifest,
+  { atRest, inUse }: PreviousData,
+): readonly SafetySource[] {
+  if (!plan.only?.exposed) return [];
+  return (safetyDue ?? [])
+    .filter(({ mounted }) => inUse.includes(mounted) && !atRest.some((inner) => isWithin(inner.mounted, mounted)))
+    .filter(({ identity }) => first.payloads.some((old) => isSamePayload(old, identity) && !old.rebuilt));
 }
 
 /**
@@ -145,6 +168,7 @@ async function writeArchive(
   journal: RestoreJournal,
   first: Manifest,
   previous: PreviousData,
+  carried: readonly PayloadRecord[],
   signal: AbortSignal,
 ): Promise<string | null> {
   const { deps } = journal.ctx;
@@ -167,6 +191,7 @@ async function writeArchive(
         ),
       );
     await confirmResticPayloads(deps, first.stack, payloads, signal);
+    payloads.push(...carried);
     const isUnchanged = (old: PayloadRecord): boolean =>
       !old.rebuilt &&
       payloads.some((payload) => isSamePayload(old, payload) && old.plainDigest === payload.plainDigest);

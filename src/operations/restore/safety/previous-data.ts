@@ -72,7 +72,9 @@ async function locateSource(
   // Data that cannot have its declared name is replaced by mounting another place.
   const isReplaced = journal.plan.replaced.some((data) => isWithin(entry.mounted, data.name));
   if (!isReplaced && !isArchived) return NOTHING;
-  const mayHaveChanged = (entry.hasTrackedFiles && !isReplaced) || (await mayBeWritten(journal, entry.source, signal));
+  const isExposed = journal.plan.only?.exposed !== undefined;
+  const mayHaveChanged =
+    ((entry.hasTrackedFiles || isExposed) && !isReplaced) || (await mayBeWritten(journal, entry.source, signal));
   return mayHaveChanged ? { ...NOTHING, inUse: [entry.mounted] } : { ...NOTHING, atRest: [entry] };
 }
 

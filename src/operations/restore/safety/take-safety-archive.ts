@@ -21,7 +21,7 @@ export interface SafetyOptions {
 
 /** Returns the options with which the plan's safety archive is planned. */
 export const toSafetyBackup = ({ only }: RestorePlan): NextBackupOptions =>
-  only ? { purpose: 'safety', isCold: true, only: only.chosen } : { purpose: 'safety' };
+  only ? { purpose: 'safety', isCold: true, only: [...only.chosen, ...(only.exposed ?? [])] } : { purpose: 'safety' };
 
 /**
  * Takes the backup and moves the journal to `phase`. The stack goes on writing afterwards, so a restore also records
@@ -34,7 +34,7 @@ export async function takeSafetyArchive(
 ): Promise<void> {
   const { ctx, plan, record } = journal;
   if (!plan.safety) return journal.save({ phase });
-  const safetyArchive = await backup(plan.target, 'safety', plan.only?.chosen);
+  const safetyArchive = await backup(plan.target, 'safety', toSafetyBackup(plan).only);
   ctx.deps.state.archive.pins.put(safetyArchive, formatArchivePin({ kind: 'safety', restore: record.id }));
   // An upgrade needs no second read, because it carries the later writes over into the new version.
   const due = plan.upgrade ? {} : { safetyDue: await listSafetySources(ctx.unrouted, plan, signal) };
