@@ -1,6 +1,7 @@
 // Runs the work that a node's stacks schedule: backups, jobs, image checks and drills. They share one loop, and
 // core/status/schedule.ts says what is due.
 
+import { schedulePageChecks } from './schedules/page-checks.ts';
 import { listStacksOnNode } from '../core/spec/fleet-index.ts';
 import { recordBackupNeeds } from '../operations/protection/record-needs.ts';
 import type { NodeController } from './node-controller.ts';
@@ -11,7 +12,7 @@ import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import { scheduleImageChecks } from './schedules/image-checks.ts';
 import { followJobs, scheduleJobs } from './schedules/jobs.ts';
 
-export type WorkKind = 'runningJobs' | 'backups' | 'jobs' | 'imageChecks' | 'drills';
+export type WorkKind = 'runningJobs' | 'backups' | 'jobs' | 'imageChecks' | 'pageChecks' | 'drills';
 
 const RECORD_MS = 60_000;
 
@@ -32,6 +33,7 @@ export class Scheduler {
       backups: scheduleBackups(scope, isAvailable),
       jobs: scheduleJobs(node, { isAvailable, refresh }),
       imageChecks: scheduleImageChecks(scope),
+      pageChecks: schedulePageChecks(scope, isAvailable),
       drills: scheduleDrills(scope),
     };
   }

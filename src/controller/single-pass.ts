@@ -63,6 +63,7 @@ export class SinglePass {
     // No engine events are watched, so this finds the effects of one stack's deploy on the others.
     await this.#runStep(() => nodes.resync(TRIGGER));
     await this.#waitForStartingStacks();
+    await this.#runOnNodes((scheduler) => scheduler.runOnce('pageChecks'));
     await this.#runOnNodes((scheduler) => scheduler.runOnce('backups'));
     await this.#runOnNodes((scheduler) => scheduler.startOnce('jobs'));
     await this.#waitForJobs();

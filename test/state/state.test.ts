@@ -69,6 +69,7 @@ const KEYS = {
     drillSchedules: 'drill-schedule/',
     rehearsals: 'rehearsals/',
     answers: 'answers/',
+    pageChecks: 'page-check/',
     drillRounds: 'drill-round/',
     lastDrills: 'last-drill/',
     lastPassedDrills: 'last-verified/',
@@ -235,6 +236,7 @@ describe('clearStack', () => {
       'uninstall',
       [
         'answers/',
+        'page-check/',
         'drill-round/',
         'reusable-payloads/',
         'installing/',
@@ -256,6 +258,7 @@ describe('clearStack', () => {
       'purge',
       [
         'answers/',
+        'page-check/',
         'drill-round/',
         'dump-proofs/',
         'fresh-extensions/',

@@ -1,5 +1,6 @@
 // Executes a plan in this process.
 
+import { checkPages } from '../../operations/ask/check-pages.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
@@ -157,6 +158,9 @@ export async function applyPlan(
         ),
       ),
     );
+  const asking = { signal: options.stop ?? options.signal ?? new AbortController().signal, isBrief: true };
+  for (const problem of await Promise.all(view.evaluations.map(({ name }) => checkPages(ctx, name, asking))))
+    if (problem) note(`warning: ${problem}`);
   return { outcome, removed, kept, failures };
 }
 

@@ -23,7 +23,7 @@ import { observeJobs } from './observe-jobs.ts';
 import { observeProtection, observeReplicaLag } from './observe-protection.ts';
 import { RequestObserver } from './observe-requests.ts';
 import { observeRetention } from './observe-retention.ts';
-import { observeEvents, observeImageChecks, observeRemovals, observeStacks } from './observe-stacks.ts';
+import { observeEvents, observeImageChecks, observePages, observeRemovals, observeStacks } from './observe-stacks.ts';
 import { observeStoreHealth } from './observe-stores.ts';
 
 /** More than the event log holds, so that a round never sees a state whose events it has not read. */
@@ -126,6 +126,7 @@ export class Collector {
     observeEvents(observation);
     observeDisks(observation, this.#options.disks.readings);
     this.#observePart('stacks', findings, () => observeStacks(observation));
+    this.#observePart('pages', findings, () => observePages(observation));
     this.#observePart('registry checks', findings, () => observeImageChecks(observation));
     this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
     const isSummary = this.#observePart('backups', findings, () => this.#observeBackups(observation)) ?? false;

@@ -56,6 +56,20 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
   }
 }
 
+/** A page that fails after a restore or a rollback is no outage of the containers, so it is a problem of its own. */
+export function observePages({ scope, problems, findings }: Observation): void {
+  const checks = scope.deps.state.stack.pageChecks.entries();
+  for (const [stack, { failure: message }] of checks) {
+    const content = { ...describeStack(stack, 'the application does not work'), topic: 'health', reason: 'PageFailed' };
+    if (message) findings.set(toProblemKey('page', stack), failing({ ...content, level: 'error', message }));
+  }
+  for (const stack of listSubjects(problems, 'page')) {
+    if (checks.has(stack) || !isInInventory(scope.deps, stack)) continue;
+    const content = { ...describeStack(stack, 'the page no longer fails'), topic: 'health', reason: 'PageRecovered' };
+    findings.set(toProblemKey('page', stack), clear({ ...content, message: '' }));
+  }
+}
+
 /** A stack whose registry cannot be read gets no image updates, although it is Ready. */
 export function observeImageChecks({ scope, problems, findings }: Observation): void {
   const checks = scope.deps.state.stack.imageChecks.entries();

@@ -64,6 +64,7 @@ export interface Notice {
 export type ProblemKind =
   | 'stack'
   | 'services'
+  | 'page'
   | 'drift'
   | 'images'
   | 'uninstall'

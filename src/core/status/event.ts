@@ -43,6 +43,8 @@ export type EventReason =
   | 'ImageFound'
   | 'ImageNotFollowed'
   | 'JobFailed'
+  | 'PageFailed'
+  | 'PageRecovered'
   | 'JobRecovered'
   | 'KeptDataRemoved'
   | 'LeaseLost'

@@ -90,7 +90,7 @@ function judge(deps: Dependencies, applied: Applied, index: ObservedIndex, recor
   const isWell = verdict.health.state === 'healthy';
   const held = findStoppingHold(deps, stack, isWell);
   const stopped = held ?? (isWell ? null : findStoppingOperation(deps, stack));
-  const detail = attempt?.answers?.failure;
+  const detail = attempt?.answers?.failure ?? deps.state.stack.pageChecks.get(stack)?.failure;
   if (!stopped) return isWell && detail ? { ...verdict, health: { state: 'failed', detail } } : verdict;
   return {
     health: stopped,

@@ -1,5 +1,6 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
 
+import { checkPages } from '../ask/check-pages.ts';
 import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
@@ -186,6 +187,8 @@ export async function executeRequestOperation(
   const warnings = incomplete.map(
     ({ plan }) => `the safety archive of ${plan.target} is not complete yet, so its previous data is kept`,
   );
+  const pages = await Promise.all(targets.map((target) => checkPages(ctx, target, options)));
+  warnings.unshift(...pages.filter((problem) => problem !== null));
   const restores = [
     ctx.deps.state.request.restores.get(id) ?? [],
     ...targets.map((target) => listAttempts(ctx.deps, `${id}-${target}`).slice(-1)),

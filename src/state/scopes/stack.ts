@@ -196,6 +196,7 @@ export function defineStackScope(store: StateStore) {
     rehearsals: define<readonly StoredRehearsal[]>('rehearsals/', { clearOn: ['uninstall', 'purge'] }),
     /** How the stack's copies have last answered. It is empty if no service spoke HTTP. */
     answers: define<readonly ServiceAnswer[]>('answers/', { clearOn: ['uninstall', 'purge'] }),
+    pageChecks: define<PageCheck>('page-check/', { clearOn: ['uninstall', 'purge'] }),
     /** Counts the drills that restored a sample of `backup.bulk`, and so selects the next sample. */
     drillRounds: define<number>('drill-round/', { clearOn: ['uninstall', 'purge'] }),
     lastDrills: define<LastDrill>('last-drill/'),
@@ -204,3 +205,11 @@ export function defineStackScope(store: StateStore) {
 }
 
 export type StackScope = ReturnType<typeof defineStackScope>;
+
+/** Stored from a restore or a rollback until the live stack has served its known working pages. */
+export interface PageCheck {
+  readonly id: string;
+  readonly after: 'restore' | 'rollback' | 'update';
+  /** Describes the bad answers. Absent until the stack has been asked. */
+  readonly failure?: string;
+}

@@ -1,6 +1,7 @@
 // The last deploy step, which stores the applied revision. A stack counts as deployed only after all other steps
 // succeeded.
 
+import { openPageCheck } from '../../ask/check-pages.ts';
 import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
@@ -118,6 +119,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;
       if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(run.ctx, evaluated);
+      openPageCheck(run.deps, payload.stack, operation);
       recordSettled(run.deps, payload.stack, operation === 'heal');
       // The new status is stored only after another observation. The old error must not show again until then.
       const retried = dropRetriedFailure(run.deps, payload.stack, store.conditions(payload.stack));
