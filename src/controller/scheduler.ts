@@ -1,7 +1,6 @@
 // Runs the work that a node's stacks schedule: backups, jobs, image checks and drills. They share one loop, and
 // core/status/schedule.ts says what is due.
 
-import { schedulePageChecks } from './schedules/page-checks.ts';
 import { listStacksOnNode } from '../core/spec/fleet-index.ts';
 import { recordBackupNeeds } from '../operations/protection/record-needs.ts';
 import type { NodeController } from './node-controller.ts';
@@ -11,6 +10,7 @@ import { scheduleDrills } from './schedules/drills.ts';
 import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import { scheduleImageChecks } from './schedules/image-checks.ts';
 import { followJobs, scheduleJobs } from './schedules/jobs.ts';
+import { schedulePageChecks } from './schedules/page-checks.ts';
 
 export type WorkKind = 'runningJobs' | 'backups' | 'jobs' | 'imageChecks' | 'pageChecks' | 'drills';
 

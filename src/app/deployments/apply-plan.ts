@@ -1,10 +1,10 @@
 // Executes a plan in this process.
 
-import { checkPages } from '../../operations/ask/check-pages.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isAncestryFault } from '../../core/status/rejection.ts';
+import { checkPages } from '../../operations/ask/check-pages.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { removeUnusedImages } from '../../operations/deploy/collect-images.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';

@@ -31,8 +31,10 @@ const listWorkingPages = ({ state }: Dependencies, stack: string): readonly Serv
 /** Call this before a deploy is recorded. An update renews an open check, because it may be the fix. */
 export function openPageCheck(deps: Dependencies, stack: string, operation: Attempt['operation']): void {
   const { pageChecks } = deps.state.stack;
-  const isDue = operation === 'restore' || operation === 'rollback' || (operation === 'update' && pageChecks.get(stack));
-  if (isDue && listWorkingPages(deps, stack).length > 0) pageChecks.put(stack, { id: deps.clock.id(), after: operation });
+  const isDue =
+    operation === 'restore' || operation === 'rollback' || (operation === 'update' && pageChecks.get(stack));
+  if (isDue && listWorkingPages(deps, stack).length > 0)
+    pageChecks.put(stack, { id: deps.clock.id(), after: operation });
 }
 
 /** False while Windlass itself has stopped or is replacing services, whose silence would prove nothing. */
@@ -43,7 +45,11 @@ export function canCheckPages(deps: Dependencies, stack: string): boolean {
 }
 
 /** Runs the stack's open check, if it has one. Returns what is wrong or could not be checked, and never throws. */
-export async function checkPages(parent: OperationContext, stack: string, options: CheckOptions): Promise<string | null> {
+export async function checkPages(
+  parent: OperationContext,
+  stack: string,
+  options: CheckOptions,
+): Promise<string | null> {
   const { deps } = parent;
   try {
     const [check, applied] = [deps.state.stack.pageChecks.get(stack), deps.store.applied(stack)];
@@ -53,7 +59,8 @@ export async function checkPages(parent: OperationContext, stack: string, option
     const current = deps.state.stack.pageChecks.get(stack);
     if (current?.id !== check.id || !canCheckPages(deps, stack)) return null;
     const bad = answers.filter(({ verdict }) => verdict === 'failed');
-    if (bad.length === 0 && obstacles.size > 0) return `${stack} was not asked for a page: ${[...obstacles.values()].join('; ')}`;
+    if (bad.length === 0 && obstacles.size > 0)
+      return `${stack} was not asked for a page: ${[...obstacles.values()].join('; ')}`;
     const failure = bad.length > 0 ? `after the ${check.after}, ${bad.map(describeAnswer).join('; ')}` : null;
     if (failure && options.isBrief && bad.every(({ after }) => !after || isStarting(after)))
       return `${stack} may still be starting: ${failure}`;
@@ -64,7 +71,12 @@ export async function checkPages(parent: OperationContext, stack: string, option
   }
 }
 
-async function askKnownPages(ctx: OperationContext, applied: Applied, check: PageCheck, options: CheckOptions): Promise<LaterAnswers> {
+async function askKnownPages(
+  ctx: OperationContext,
+  applied: Applied,
+  check: PageCheck,
+  options: CheckOptions,
+): Promise<LaterAnswers> {
   const { desired } = applied;
   const { stack, resolved } = await loadDeployedSubject(ctx, applied, options.signal);
   const known = listWorkingPages(ctx.deps, applied.stack);
@@ -82,7 +94,12 @@ async function askKnownPages(ctx: OperationContext, applied: Applied, check: Pag
   });
 }
 
-async function storeVerdict({ deps, observer }: OperationContext, { stack, revision, desired }: Applied, check: PageCheck, failure: string | null): Promise<void> {
+async function storeVerdict(
+  { deps, observer }: OperationContext,
+  { stack, revision, desired }: Applied,
+  check: PageCheck,
+  failure: string | null,
+): Promise<void> {
   const { store, state } = deps;
   if (failure) state.stack.pageChecks.put(stack, { ...check, failure });
   else state.stack.pageChecks.delete(stack);
@@ -92,6 +109,7 @@ async function storeVerdict({ deps, observer }: OperationContext, { stack, revis
     const run = store.runs({ stack, outcome: 'succeeded' }).find(({ operation }) => operation === check.after);
     if (run) store.putRun({ ...run, message: failure });
   }
-  if (!failure) publishEvent(deps, { stack, level: 'info', reason: 'PageRecovered', message: 'the page works again', revision });
+  if (!failure)
+    publishEvent(deps, { stack, level: 'info', reason: 'PageRecovered', message: 'the page works again', revision });
   updateHealth(deps, stack, await observer.observeStacks([desired]));
 }

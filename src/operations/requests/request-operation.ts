@@ -1,6 +1,5 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
 
-import { checkPages } from '../ask/check-pages.ts';
 import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
@@ -8,6 +7,7 @@ import { getRecoverTarget, getRequestTarget, isInPlaceRequest, type Request } fr
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { listRestoreTargets } from '../../state/request-subjects.ts';
+import { checkPages } from '../ask/check-pages.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';

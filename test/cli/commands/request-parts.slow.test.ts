@@ -46,6 +46,7 @@ const answer = (...names: string[]) =>
 it('offers the parts, asks again after a wrong name, and says what goes back and what stays', async () => {
   const { err, signed } = await answer('bd', 'db, songs');
   expect(signed?.only, err).toEqual(['db', 'songs']);
+  expect(signed.hooks).toBe('run');
   expect(err).toContain('volume:radio (radio), rows (db), songs (radio), uploads (web)');
   expect(err).toMatch(/not held.*may no longer match.*Goes back to .*: rows, songs.*Stays as it is: radio, uploads/s);
 });
@@ -56,6 +57,7 @@ it('requests the whole stack after an empty answer', async () => {
 
 it.each([
   { flags: ['--only', ''], error: '--only names nothing' },
+  { flags: ['--hooks', 'skip'], error: '`hooks` needs `only`' },
   { flags: ['--only', 'uplods'], error: 'NOT_FOUND' },
   { flags: ['--only', 'db', '--target', 'copy'], error: '`target` cannot be combined' },
 ])('signs nothing with $flags', async ({ flags, error }) => {

@@ -1,12 +1,12 @@
 // The last deploy step, which stores the applied revision. A stack counts as deployed only after all other steps
 // succeeded.
 
-import { openPageCheck } from '../../ask/check-pages.ts';
 import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import { openPageCheck } from '../../ask/check-pages.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { warnAboutHiddenFiles } from '../../images/hidden-files.ts';
 import { recordUnpinnedImages } from '../../images/needed-images.ts';
