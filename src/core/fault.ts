@@ -358,11 +358,11 @@ export const FAULTS = {
   },
   REHEARSAL_FAILED: {
     retry: 'retry',
-    help: 'the rehearsal did not touch the live stack; push a fix or a revert, or repair the data, take a new backup and run `windlass reconcile STACK`',
+    help: 'the update was not deployed; push a fix, or deploy it anyway with `windlass reconcile STACK --skip-rehearsal`',
   },
   REHEARSAL_INCONCLUSIVE: {
     retry: 'retry',
-    help: 'the rehearsal did not touch the live stack; fix the cause, or set `safeUpdates: when-possible` in its stack.yaml, which backs up and goes on',
+    help: 'the update was not deployed; fix the cause and run `windlass reconcile STACK`, or add `--skip-rehearsal` to deploy it anyway',
   },
   REHEARSAL_NO_DATA: {
     retry: 'manual',

@@ -70,6 +70,14 @@ it.concurrent('Catch a bad update', PATIENTLY, async (context) => {
   await follow(`${page}#Check the result`);
 });
 
+it.concurrent('Rotate a database password', PATIENTLY, async (context) => {
+  await ensureImage(POSTGRES_15_IMAGE);
+  const { follow, run } = await startTrial(context);
+  await follow('guides/rotate-a-database-password.md');
+  const runs = JSON.parse(await run('windlass history wiki -o json'));
+  expect(runs.filter(({ operation }) => operation === 'rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
+});
+
 it.concurrent('Restore a part of a stack', PATIENTLY, async (context) => {
   await Promise.all([GITEA_IMAGE, POSTGRES_15_IMAGE].map(ensureImage));
   const { terminal, follow, run } = await startTrial(context);

@@ -5,13 +5,14 @@ import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordCurrentNeeds } from '../../operations/protection/record-needs.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
-import type { ConfirmedCall, Detailed } from '../call.ts';
+import type { Call, ConfirmedCall, Detailed } from '../call.ts';
 import { acceptWithoutDeploy, applyPlan } from './apply-plan.ts';
 import { createPlan, type PlanView } from './plan.ts';
 import { hasChanges, hasWork } from './plan-changes.ts';
 import { listSkippedStacks, type SkippedStack } from './plan-result.ts';
 import { updateBlockedStatuses } from './record-status.ts';
 import { revalidatePlan, type SavedPlan } from './saved-plan.ts';
+import { runWhenFree, skipRehearsals, withoutRehearsals } from './skip-rehearsal.ts';
 
 export interface ApplyInput {
   /** If empty, the whole fleet is applied. A saved plan has its own list. */
@@ -24,6 +25,8 @@ export interface ApplyInput {
   readonly withoutData?: boolean;
   /** Takes over the named stacks even if they lose settings of their running containers. */
   readonly acceptsLoss?: boolean;
+  /** Deploys the named stacks without rehearsing their updates. */
+  readonly skipRehearsal?: boolean;
   /** Uninstalls the stacks that were removed from git. */
   readonly prune: boolean;
 }
@@ -61,7 +64,7 @@ export interface ApplyDetails {
 /** The result is null if the commit is rejected. Nothing has changed then, and the plan holds the reason. */
 export async function apply(
   ctx: OperationContext,
-  { stacks, node, saved, withoutData = false, acceptsLoss = false, prune }: ApplyInput,
+  { stacks, node, saved, withoutData = false, acceptsLoss = false, skipRehearsal, prune }: ApplyInput,
   { onPreview, confirm, ...call }: ConfirmedCall<PlanView>,
 ): Promise<Detailed<ApplyResult | null, ApplyDetails>> {
   const options = { withoutData, prune };
@@ -69,9 +72,25 @@ export async function apply(
     ? await revalidatePlan(ctx, saved, options)
     : await createPlan(ctx, stacks, { ...options, node, acceptsLoss });
   const view: PlanView = prune ? planned : { ...planned, prunePlan: { ...planned.prunePlan, removable: [] } };
-  onPreview(view);
+  onPreview(skipRehearsal ? withoutRehearsals(view) : view);
   if (view.rejection) return { result: null, details: { view, summary: null } };
   if (hasChanges(view)) await confirm();
+  if (!skipRehearsal || !skipRehearsals(ctx, view, call)) return execute(ctx, view, options, call);
+  // A controller whose rehearsal has ended may deploy the commit first, so the plan is made again.
+  return runWhenFree(ctx, stacks, call, async () => {
+    const { commit } = view.snapshot.revision;
+    const rest = await createPlan(ctx, stacks, { ...options, node, acceptsLoss, commit });
+    if (!hasWork(rest) && rest.held.size === 0) call.note('the controller has deployed the update');
+    return execute(ctx, rest, options, call);
+  });
+}
+
+async function execute(
+  ctx: OperationContext,
+  view: PlanView,
+  options: { readonly withoutData: boolean; readonly prune: boolean },
+  call: Call,
+): Promise<Detailed<ApplyResult, ApplyDetails>> {
   updateBlockedStatuses(ctx, view);
   const undeployed = { leftOut: listSkippedStacks(view), ...(view.rollbacks && { rollbacks: view.rollbacks }) };
   if (!hasWork(view)) {

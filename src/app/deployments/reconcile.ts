@@ -14,6 +14,7 @@ import { applyPlan } from './apply-plan.ts';
 import { withImageCheck } from './check-images.ts';
 import { createPlan, type PlanView } from './plan.ts';
 import { updateBlockedStatuses } from './record-status.ts';
+import { skipWaitingRehearsals, withoutRehearsals } from './skip-rehearsal.ts';
 
 const ACKNOWLEDGE_TIMEOUT_MS = 30_000;
 
@@ -26,6 +27,8 @@ export interface ReconcileInput {
   readonly failFast?: boolean;
   /** Asks the registry for moved tags first. */
   readonly checkImages?: boolean;
+  /** Deploys the waiting updates of the named stacks without rehearsing them. */
+  readonly skipRehearsal?: boolean;
 }
 
 export type ReconcileNowResult =
@@ -61,9 +64,10 @@ export async function reconcileNow(
   const { stacks = [], wait, timeoutMs } = input;
   for (const stack of stacks) await requireStack(ctx, stack);
   const local = await withImageCheck(ctx, input, call, async () => {
+    if (input.skipRehearsal) await skipWaitingRehearsals(ctx, { stacks }, call);
     for (const stack of stacks.length > 0 ? stacks : [''])
       if (!(await triggerReconcile(ctx, stack, true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
-        return reconcileLocally(ctx, stacks, call);
+        return reconcileLocally(ctx, input, call);
     return null;
   });
   if (local) return local;
@@ -92,14 +96,14 @@ export async function waitUntilReady(
 
 async function reconcileLocally(
   ctx: OperationContext,
-  stacks: readonly string[],
+  { stacks = [], skipRehearsal }: ReconcileInput,
   { onPreview, ...call }: ReconcileCall,
 ): Promise<Detailed<ReconcileNowResult, LocalReconcile>> {
   call.note('no controller is running on this state directory; reconciling once in this process');
   const planned = await createPlan(ctx, stacks, { prune: false, obeysWindows: true, followsLocalTags: false });
   // Uninstalling is left to `apply`, which asks for confirmation.
   const view: PlanView = { ...planned, prunePlan: { ...planned.prunePlan, removable: [], guard: null } };
-  onPreview(view);
+  onPreview(skipRehearsal ? withoutRehearsals(view) : view);
   if (view.rejection) throw view.rejection;
   updateBlockedStatuses(ctx, view);
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, prune: false });

@@ -141,14 +141,14 @@ export async function connectServices(
           (await client.call<RollbackEnd>(request, stop, note).catch(ignoreCodes('NOT_FOUND'))) ?? { outcome: 'queued' }
         );
       },
-      async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages }, call) {
+      async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages, skipRehearsal }, call) {
         // An older controller refuses parameters that it does not know.
         const body = checkImages ? { checkImages } : {};
         const stacks: string[] = [];
         for (const stack of named.length > 0 ? named : [undefined]) {
           const trigger = {
             method: 'POST',
-            path: below(stack && (await toExactAddress(stack)), 'reconcile'),
+            path: below(stack && (await toExactAddress(stack)), skipRehearsal ? 'skip-rehearsal' : 'reconcile'),
             body,
           } as const;
           stacks.push(...(await client.call<{ stacks: string[] }>(trigger, call.stop, call.note)).stacks);

@@ -8,6 +8,7 @@ import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Call, StackInput } from '../call.ts';
 import { withImageCheck } from '../deployments/check-images.ts';
+import { type SkipInput, skipWaitingRehearsals } from '../deployments/skip-rehearsal.ts';
 import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { notifyController, triggerReconcile } from '../system/controller-link.ts';
@@ -39,11 +40,12 @@ export function recordAction({ deps }: OperationContext, { stack, action, actor,
 /** Unlike `reconcileNow`, this never deploys by itself, which would compete with a controller that starts or stops. */
 export async function triggerController(
   ctx: OperationContext,
-  input: { readonly stacks: readonly string[]; readonly checkImages?: boolean },
+  input: SkipInput & { readonly checkImages?: boolean; readonly skipRehearsal?: boolean },
   call: Call,
 ): Promise<{ readonly by: 'controller'; readonly stacks: readonly string[] }> {
   const { stacks } = input;
   await withImageCheck(ctx, input, call, async () => {
+    if (input.skipRehearsal) await skipWaitingRehearsals(ctx, input, call);
     for (const stack of stacks.length > 0 ? stacks : [''])
       if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS, call.trigger)))
         throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');

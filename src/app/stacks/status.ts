@@ -178,6 +178,7 @@ export function withLiveState(
   if (!failure && !isReady) return dropRetriedFailure(ctx.deps, stack, previous) ?? previous;
   if (!failure && !isQuiescedByBackup(ctx, stack)) return withUnfinishedUpdate(ctx, stack, withOutage(previous));
   const { conditions } = computeStatus({
+    stack,
     nowMs: failure?.atMs ?? ctx.deps.clock.nowMs(),
     previous,
     revision: previous.find(({ type }) => type === 'Ready')?.revision ?? '',

@@ -11,6 +11,8 @@ import { nameActivity } from '../../core/status/activity.ts';
 import { findCondition } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import { groupWarnings } from '../../core/status/group-warnings.ts';
+import { findProblem } from '../../core/status/next-step.ts';
+import { findGateFailure, findGateLog } from '../../core/status/rehearsal.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
@@ -71,6 +73,7 @@ export function formatStatuses(
   const notes = statuses.flatMap((status) =>
     [
       ...formatRequest(status).map((line) => `request ${line}`),
+      ...formatGateHelp(status),
       ...formatActivities(status, nowMs),
       ...formatLeftBehind(io, status),
       ...formatUpdates(status, nowMs),
@@ -128,8 +131,26 @@ function formatUpdates(
   ];
 }
 
+/** Says what broke on the copy, what it logged, and what to do next. */
+function formatGateFailure({ name, conditions, lastRehearsal }: StackStatus, message: string): string[] {
+  return [
+    oneLine(message),
+    ...findGateLog(conditions, lastRehearsal).map((line) => `| ${oneLine(line)}`),
+    ...formatGateHelp({ name, conditions }),
+  ];
+}
+
+function formatGateHelp({ name, conditions }: Pick<StackSummary, 'name' | 'conditions'>): string[] {
+  const problem = findGateFailure(conditions) && findProblem(name, conditions);
+  return problem ? [problem.help] : [];
+}
+
 export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
   const { lastRun } = status;
+  // The gate's failure is shown once, at the end.
+  const held = findGateFailure(status.conditions)?.message;
+  const quote = (message: string): string => (message === held ? '(see below)' : message);
+  const conditions = status.conditions.map((condition) => ({ ...condition, message: quote(condition.message) }));
   const rows: [string, string][] = [['stack', io.paint('bold', status.name)]];
   if (status.node !== LOCAL_NODE) rows.push(['node', status.node]);
   if (status.swarm) rows.push(['runtime', 'swarm']);
@@ -147,7 +168,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
     const { count, revision, lastFault } = status.attempt;
     rows.push([
       'attempt',
-      `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(lastFault.message)}` : ''}`,
+      `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`,
     ]);
   }
   for (const line of formatRequest(status)) rows.push(['request', line]);
@@ -171,12 +192,13 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   if (lastRun)
     rows.push([
       'last run',
-      `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(lastRun.message)}` : ''}`,
+      `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(quote(lastRun.message))}` : ''}`,
     ]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
-    ...(status.conditions.length > 0 ? ['', formatConditions(status.conditions, nowMs)] : []),
+    ...(status.conditions.length > 0 ? ['', formatConditions(conditions, nowMs)] : []),
+    ...(held ? ['', ...formatGateFailure(status, held)] : []),
     ...(healthCheck === undefined ? [] : ['', ...formatHealthCheck(healthCheck)]),
     ...(status.keptLog ? ['', ...formatKeptLog(status.keptLog)] : []),
     ...(lastRun?.output ? ['', 'the database printed:', ...lastRun.output.map((line) => `| ${oneLine(line)}`)] : []),

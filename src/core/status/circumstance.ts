@@ -19,3 +19,35 @@ const CIRCUMSTANCES: ReadonlySet<FaultCode> = new Set([
 
 export const isCircumstance = (code: FaultCode): boolean =>
   isOutageCode(code) || CIRCUMSTANCES.has(code) || /^(?:ARCHIVE|PAYLOAD|GIT|STATE|REHEARSAL)_/.test(code);
+
+const PASSING_CODES: ReadonlySet<string> = new Set<FaultCode>([
+  'ARCHIVE_FAILED',
+  'ARCHIVE_STORE_GONE',
+  'ARCHIVE_UNREACHABLE',
+  'DISK_TIMEOUT',
+  'ENGINE_TIMEOUT',
+  'GIT_UNREACHABLE',
+  'LOCK_HELD',
+  'PAYLOAD_FAILED',
+  'PAYLOAD_STALLED',
+  'REPOSITORY_LOCKED',
+  'SECRET_STORE_FAILED',
+]);
+
+/** How the engine refuses a definition, which it would do every time. */
+const BAD_DEFINITION =
+  /does not exist|pool overlaps|executable file not found|no such file|unable to find user|invalid /i;
+/** How Compose reports an engine that is overloaded or restarting. */
+const ENGINE_TROUBLE =
+  /deadline exceeded|connection reset|broken pipe|\bEOF\b|i\/o timeout|internal server error|bad gateway|unavailable/i;
+
+/** Whether the engine or a store has failed in a way that may be over at the next try. */
+export function isPassingFailure({ code, message }: { readonly code: string; readonly message: string }): boolean {
+  if (code === 'ENGINE_REFUSED') return !BAD_DEFINITION.test(message);
+  if (code === 'COMPOSE_FAILED') return ENGINE_TROUBLE.test(message);
+  return isOutageCode(code as FaultCode) || PASSING_CODES.has(code);
+}
+
+/** Whether a backup cannot get at the data at all, such as a volume on a Swarm node that is not configured. */
+export const isOutOfReach = (code: FaultCode): boolean =>
+  code === 'SWARM_NODE_UNKNOWN' || code === 'VOLUME_AMBIGUOUS' || code === 'PAYLOAD_NO_WAY';

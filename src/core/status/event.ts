@@ -52,6 +52,7 @@ export type EventReason =
   | 'FileIgnored'
   | 'Recovered'
   | 'Rehearsed'
+  | 'RehearsalSkipped'
   | 'ReplicaNotPruned'
   | 'Replicated'
   | 'StoreDamaged'

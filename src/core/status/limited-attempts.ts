@@ -19,10 +19,10 @@ export const getAttemptLimit = (fault: FaultFacts, oneShotAttempts: number): num
 
 /**
  * Whether a failure is retried only `oneShotAttempts` times. A failed post hook is retried without a limit, because it
- * may be all that ends a maintenance mode.
+ * may be all that ends a maintenance mode. So is a rehearsal that a passing failure, its `cause`, has ended.
  */
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
-  isGateCode(code) ||
+  (isGateCode(code) && data['cause'] === undefined) ||
   code === 'ONE_SHOT_FAILED' ||
   data['isCopyRefused'] === true ||
   data['order'] === 'start-first' ||

@@ -89,6 +89,7 @@ export interface HealthSummary {
 }
 
 export interface StatusInput {
+  readonly stack: string;
   readonly nowMs: number;
   /** Set if a failure must not be announced as over yet, because a service may be between two crashes. */
   readonly defersRecovery?: boolean;

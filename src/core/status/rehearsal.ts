@@ -1,6 +1,8 @@
 // The result of trying an update on a copy of a stack's data.
+
 import type { Evidence } from '../ask/evidence.ts';
 import { formatDuration } from '../spec/duration.ts';
+import type { Condition } from './condition.ts';
 
 export interface Rehearsal {
   readonly stack: string;
@@ -65,3 +67,16 @@ export const hasUpdateFailed = ({ outcome, code }: Rehearsal): boolean =>
 
 export const describeTimeLimit = (timeoutMs: number): string =>
   `it took longer than ${formatDuration(timeoutMs)}; raise \`rehearsals.timeout\` in windlass.yaml`;
+
+/** Returns the Ready condition if the gate holds the stack's update. */
+export const findGateFailure = (conditions: readonly Condition[]): Condition | undefined =>
+  conditions.find(
+    ({ type, reason }) => type === 'Ready' && (reason === 'RehearsalFailed' || reason === 'RehearsalInconclusive'),
+  );
+
+/** How much of a rehearsal's message is sure to fit into a condition. */
+const QUOTED_LENGTH = 100;
+
+/** Returns the log of `last` if that rehearsal holds the update. It may instead be the rehearsal of a pull request. */
+export const findGateLog = (conditions: readonly Condition[], last: Rehearsal | undefined): readonly string[] =>
+  last && findGateFailure(conditions)?.message.includes(last.message.slice(0, QUOTED_LENGTH)) ? last.log : [];

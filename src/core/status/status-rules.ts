@@ -182,26 +182,26 @@ export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['failed'], {
     description: 'a cancelled rehearsal stalls the stack until a commit or a manual reconcile',
     when: ({ fault }) => isCancelledRehearsal(fault),
-    result: ({ fault }) =>
+    result: ({ fault }, { stack }) =>
       stall(
         getReason(fault),
-        `${fault.message}; push a commit or run \`windlass reconcile STACK\` to try again`,
+        `${fault.message}; push a commit or run \`windlass reconcile ${stack}\` to try again`,
         'interval',
       ),
   }),
   ruleFor(['failed'], {
     description: 'a rehearsal that has not passed stalls the stack, which keeps running its deployed version',
     when: ({ fault, gaveUpAfter }) => gaveUpAfter !== undefined && isGateCode(fault.code),
-    result: ({ fault }) => stall(getReason(fault), `${fault.message}; ${FAULTS[fault.code].help}`, 'interval'),
+    result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
   }),
   ruleFor(['failed'], {
     description:
       'a one-shot or pre phase that has used its attempts stalls the stack until a commit or a manual reconcile',
     when: ({ gaveUpAfter }) => gaveUpAfter !== undefined,
-    result: ({ fault, gaveUpAfter }) =>
+    result: ({ fault, gaveUpAfter }, { stack }) =>
       stall(
         getReason(fault),
-        `gave up after attempt ${gaveUpAfter}; ${fault.code === 'HOOK_FAILED' ? HOOK_REMEDY : 'push a fix'} or run \`windlass reconcile STACK\`: ${fault.message}`,
+        `gave up after attempt ${gaveUpAfter}; ${fault.code === 'HOOK_FAILED' ? HOOK_REMEDY : 'push a fix'} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
         'interval',
       ),
   }),

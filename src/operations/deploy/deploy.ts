@@ -50,6 +50,7 @@ import { getFaultLog, readFailureLog, readProblemLog, withLog } from './failure-
 import { revertProjectFiles } from './revert-files.ts';
 import { hasChangedNothing } from './rollback-target.ts';
 import { DeployScheduler } from './scheduler.ts';
+import { describeSkip, endSkip } from './skipped-rehearsal.ts';
 import { buildAppliedRecord } from './steps/record.ts';
 import { deploySteps } from './steps/registry.ts';
 
@@ -129,11 +130,12 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
   const removed: RunRecord[] = [];
   const removing = new Map<string, Promise<void>>();
   const id = clock.id();
+  const planned = new Map(stacks.map((evaluated) => [evaluated.name, evaluated]));
   const run: DeployRun = {
     id,
     deps,
     ctx,
-    stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
+    stacks: new Map(planned),
     scheduler: new DeployScheduler(deps.settings.concurrency),
     worker: options.worker ?? null,
     isNested: options.isNested,
@@ -182,7 +184,7 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
   const recorder: Observer = {
     onTargetEnd(_phase, stack, _slot, error) {
       ended.add(stack);
-      if (!error) return finish(stack, 'succeeded', '');
+      if (!error) return finish(stack, 'succeeded', runs.has(stack) ? endSkip(deps, planned.get(stack)!) : '');
       const failed = toDeployFault(error);
       const { data } = failed;
       const superseded = data['outcome'] === 'superseded';
@@ -434,7 +436,7 @@ function recordStart(
     ...(before?.touched ? { touched: true } : {}),
     ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup, backupGaps: before.backupGaps } : {}),
     // The old version's answers stay the measure once it may be gone. The copy's hold only for the same update.
-    ...(before?.answers && (before.touched || listOwedPhases(before).length > 0)
+    ...(before?.answers && !describeSkip(run.deps, evaluated) && (before.touched || listOwedPhases(before).length > 0)
       ? { answers: { ...before.answers, ...(!isRetry && { ofCopy: [] }) } }
       : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),

@@ -66,6 +66,7 @@ export function updateStackStatus(
   const wasFailing = hasUnresolvedFailure(previous);
   const defersRecovery = wasFailing && readHealthRecord(deps, stack).isOnProbation === true;
   const status = computeStatus({
+    stack,
     nowMs,
     previous,
     defersRecovery,

@@ -1,16 +1,19 @@
 // Gives a deploy the result of its update's rehearsal. It takes the backups that are missing for it, and reuses an earlier
 // result where that still holds.
+
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { getOrderMs } from '../../core/archive/order.ts';
 import { holdsData } from '../../core/archive/partial.ts';
+import { findPasswordChange, type PasswordChange, REFUSED_LOGIN } from '../../core/diff/password-changes.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
-import { isCircumstance } from '../../core/status/circumstance.ts';
+import { isCircumstance, isOutOfReach, isPassingFailure } from '../../core/status/circumstance.ts';
+import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { hasUpdateFailed, type Rehearsal } from '../../core/status/rehearsal.ts';
 import { isInFuture } from '../../core/status/stored-times.ts';
 import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { getRestoreOrderMs } from '../../state/last-restore.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
-import { listRehearsals } from '../../state/rehearsal-results.ts';
+import { listRehearsals, storeRehearsal } from '../../state/rehearsal-results.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -30,6 +33,9 @@ interface Gate {
   readonly neighbours: readonly Neighbour[];
   /** The stacks whose data the rehearsal needs. */
   readonly needed: readonly string[];
+  readonly passwordChange: PasswordChange;
+  /** An archive from after this time is not replaced, or each retry would stop the services for another backup. */
+  readonly currentSinceMs: number;
 }
 
 /** A backup that the gate has tried to take. */
@@ -43,21 +49,35 @@ export const createRehearseAction =
   async (update, options) => {
     const ctx = parent.forStack(update.name);
     const neighbours = await findNeighbours(ctx, update.name, options.signal, update);
-    return passGate({ ctx, update, options, neighbours, needed: listNeededStacks(update, neighbours) });
+    // After a failure, the operator may have set the password in the database before asking for this try.
+    const failure = listRehearsals(ctx.deps, update.name).find(({ isFinal }) => isFinal);
+    return passGate({
+      ctx,
+      update,
+      options,
+      neighbours,
+      needed: listNeededStacks(update, neighbours),
+      passwordChange: findPasswordChange(update.applied?.desired, update.resolved.desired),
+      currentSinceMs: Math.max(ctx.deps.store.attempt(update.name)?.startedAtMs ?? 0, failure?.result.atMs ?? 0),
+    });
   };
 
 async function passGate(gate: Gate): Promise<Rehearsal> {
-  const backups = await takeBackups(gate, await listUnusableArchives(gate));
+  const backups = [...(await takeBackups(gate, await listUnusableArchives(gate)))];
   const members = await chooseArchives(gate);
 
   const earlier = members && (await findReusableResult(gate, members, backups));
   if (earlier) return earlier;
+  if (gate.passwordChange === 'likely')
+    backups.push(...(await takeBackups(gate, listOldArchives(gate, members, backups))));
   const first = await runRehearsal(gate, backups);
   if (haveFailed(backups)) return judge(gate, first, backups);
 
-  const renewals = await takeBackups(gate, await listSuspectArchives(gate, first, members, backups));
-  if (renewals.length === 0 || haveFailed(renewals)) return judge(gate, first, renewals);
-  return runRehearsal(gate, [...backups, ...renewals]);
+  const suspects = await listSuspectArchives(gate, first, listOldArchives(gate, members, backups));
+  backups.push(...(await takeBackups(gate, suspects)));
+  // Compose reports a bad definition and a slip of the engine alike, and only a second try tells them apart.
+  const mayDiffer = suspects.length > 0 || first.code === 'COMPOSE_FAILED';
+  return judge(gate, mayDiffer && !haveFailed(backups) ? await runRehearsal(gate, backups) : first, backups);
 }
 
 /** Lists the stacks that need a backup before the rehearsal. */
@@ -92,18 +112,19 @@ const chooseArchives = ({ ctx, update, neighbours }: Gate): Promise<readonly Mem
   listMembers(ctx.deps, update.name, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
 
 async function findReusableResult(
-  { ctx, update, options }: Gate,
+  gate: Gate,
   members: readonly Member[],
   backups: readonly Backup[],
 ): Promise<Rehearsal | null> {
+  const { ctx, update, options } = gate;
   const key = computeRehearsalKey(update, members, await ctx.observer.observe('known'));
-  const earlier = listRehearsals(ctx.deps, update.name).find((stored) => stored.key === key)?.result;
-  if (!earlier) return null;
+  const { result: earlier, isFinal } = listRehearsals(ctx.deps, update.name).find((one) => one.key === key) ?? {};
+  if (!earlier || isInterrupted(earlier)) return null;
   if (earlier.outcome === 'passed') {
     // A pass holds only if the stack has not since gained data that no backup covers.
     if (haveFailed(backups)) return null;
     if ((await compareData(ctx, members.at(-1)!, options.signal, update)).missing.length > 0) return null;
-  } else if (!options.reusesFailure) return null;
+  } else if (!options.reusesFailure || (!isFinal && (await mayLackPassword(gate, earlier)))) return null;
   options.note(`reusing the rehearsal of ${earlier.revision.slice(0, 7)}, which had the same images and archive`);
   return earlier;
 }
@@ -123,34 +144,82 @@ function runRehearsal(gate: Gate, backups: readonly Backup[]): Promise<Rehearsal
   );
 }
 
-/** Lists the stacks for which a new archive might change the result. */
-async function listSuspectArchives(
+/** Lists the needed stacks whose archive is from before this try. */
+const listOldArchives = (
   gate: Gate,
-  result: Rehearsal,
   members: readonly Member[] | null,
   backups: readonly Backup[],
-): Promise<readonly string[]> {
-  const { ctx, update, needed, options } = gate;
-  // Replace only an archive from before this deploy, or each retry would stop the services for another backup.
-  const startedAtMs = ctx.deps.store.attempt(update.name)?.startedAtMs ?? 0;
-  const isOld = members && !isRenewed(backups, update.name) && members.at(-1)!.manifest.madeAtMs <= startedAtMs;
-  // A new password is first set in the live database, so an older archive refuses even the right one.
-  const mayPredateValues =
-    isOld && hasUpdateFailed(result) && (await reloadDeployedVersion(ctx, update, options.signal))?.hasNewValues;
-  if (!blamesArchive(result) && !mayPredateValues) return [];
-  const withFailedDump = needed.filter((stack) => hasFailedDump(gate, stack));
-  if (withFailedDump.length > 0) return withFailedDump;
-  if (mayPredateValues) return needed.filter((stack) => !isRenewed(backups, stack));
-  return isOld ? [update.name] : [];
+): readonly string[] =>
+  gate.needed.filter(
+    (name) =>
+      !backups.some(({ stack }) => stack === name) &&
+      members?.some(({ stack, manifest }) => stack === name && manifest.madeAtMs <= gate.currentSinceMs),
+  );
+
+/** Lists the stacks for which a new archive might change the result. */
+async function listSuspectArchives(gate: Gate, result: Rehearsal, old: readonly string[]): Promise<readonly string[]> {
+  if (isInterrupted(result)) return [];
+  if (blamesArchive(result)) {
+    const withFailedDump = gate.needed.filter((stack) => hasFailedDump(gate, stack));
+    return withFailedDump.length > 0 ? withFailedDump : old.filter((stack) => stack === gate.update.name);
+  }
+  return old.length > 0 && (await mayLackPassword(gate, result)) ? old : [];
 }
 
-/** Adds the failed backups to a result that they may explain. */
-function judge({ ctx }: Gate, result: Rehearsal, backups: readonly Backup[]): Rehearsal {
-  if (result.outcome !== 'inconclusive') return result;
+/** Whether the update may have failed only because the archived data lacks a password that the live data has. */
+async function mayLackPassword({ ctx, update, options, passwordChange }: Gate, result: Rehearsal): Promise<boolean> {
+  if (!hasUpdateFailed(result) || ['plan', 'pull', 'build'].includes(result.step ?? '')) return false;
+  if (passwordChange !== 'none' || result.log.some((line) => REFUSED_LOGIN.test(line))) return true;
+  return (await reloadDeployedVersion(ctx, update, options.signal))?.hasNewValues === true;
+}
+
+/** Returns the gate's verdict. Throws REHEARSAL_INCONCLUSIVE with a `cause` if a passing failure has prevented one. */
+function judge(gate: Gate, result: Rehearsal, backups: readonly Backup[]): Rehearsal {
+  const { stack } = result;
   const problems = backups.flatMap(({ stack, fault }) =>
-    fault ? ctx.deps.redact(`the backup of ${stack} failed: ${fault.message}`) : [],
+    fault ? gate.ctx.deps.redact(`the backup of ${stack} failed: ${fault.message}`) : [],
   );
-  return { ...result, message: [...problems, result.message].join('; ') };
+  const message = [...problems, result.message].join('; ');
+  const cause = findPassingCause(result, backups);
+  if (cause) {
+    const code = isOutageCode(cause) ? cause : 'REHEARSAL_INCONCLUSIVE';
+    throw new Fault(code, `the update cannot be rehearsed for now: ${message}`, { data: { stack, cause } });
+  }
+  rememberVerdict(gate, result, backups);
+  return result.outcome === 'inconclusive' ? { ...result, message } : result;
+}
+
+function findPassingCause(result: Rehearsal, backups: readonly Backup[]): Fault['code'] | undefined {
+  if (result.outcome === 'passed') return undefined;
+  if (isInterrupted(result)) return result.code as Fault['code'];
+  return backups.find(({ fault }) => fault?.retry === 'retry' && !isOutOfReach(fault.code))?.fault?.code;
+}
+
+/** The image of an old version may be gone for good, but the live update would pull its own once the registry is back. */
+const isInterrupted = (result: Rehearsal): boolean =>
+  isPassingFailure(result) || (result.code === 'IMAGE_PULL_FAILED' && !blamesArchive(result));
+
+function rememberVerdict({ ctx: { deps }, passwordChange }: Gate, result: Rehearsal, backups: readonly Backup[]): void {
+  const { stack, revision } = result;
+  const { passwordChanges } = deps.state.stack;
+  if (hasUpdateFailed(result)) {
+    const stored = listRehearsals(deps, stack).find((one) => one.result.revision === revision);
+    if (stored) storeRehearsal(deps, { ...stored, isFinal: true });
+  } else if (passwordChange === 'likely' || (passwordChange === 'possible' && followsFailure(deps, result)))
+    passwordChanges.put(stack, deps.clock.nowMs());
+  else if (!haveFailed(backups)) passwordChanges.delete(stack);
+}
+
+const followsFailure = ({ store }: OperationContext['deps'], { stack, revision }: Rehearsal): boolean =>
+  store.runs({ stack, outcome: 'failed', limit: 1 }).some((run) => run.revision === revision);
+
+/**
+ * The archive from just before a new password's deploy has the old password beside data that wants the new one. The
+ * deployed version would fail on its copy, and so excuse a bad update.
+ */
+function hasOldPassword({ deps }: OperationContext, { stack, madeAtMs }: Manifest): boolean {
+  const changedAtMs = deps.state.stack.passwordChanges.get(stack);
+  return changedAtMs !== null && Math.max(changedAtMs, madeAtMs) <= (deps.store.applied(stack)?.atMs ?? 0);
 }
 
 const haveFailed = (backups: readonly Backup[]): boolean => backups.some(({ fault }) => fault !== null);
@@ -190,7 +259,7 @@ async function lacksUsableArchive(gate: Gate, stack: string): Promise<boolean> {
     .list()
     .filter((restore) => getRestoreOrderMs(restore) > getOrderMs(manifest))
     .some(({ plan, phase }) => plan.target === stack && phase === 'done' && plan.archive !== id);
-  if (isReplaced) return true;
+  if (isReplaced || hasOldPassword(ctx, manifest)) return true;
   const { missing, filledSince, live } = await compareData(ctx, { stack, manifest }, options.signal);
   if (filledSince.length > 0 && !isFromThisDeploy(gate, manifest)) return true;
   return missing.some(({ isCurable }) => isCurable) || (live === 'filled' && !holdsData(manifest));

@@ -103,8 +103,17 @@ function recordResult(deps: Dependencies, run: RunRecorder, rehearsal: Rehearsal
   const { outcome, ...event } = RESULTS[rehearsal.outcome];
   const { stack, revision } = rehearsal;
   const message = `the rehearsal ${rehearsal.outcome === 'inconclusive' ? 'was ' : ''}${summarizeRehearsal(rehearsal)}`;
+  // A deploy reports the failure itself, once it is sure of it.
+  const isReported = rehearsal.outcome === 'failed' && run.record.trigger === 'deploy';
   // A stack without data is no reason to warn at each of its updates.
-  publishEvent(deps, { stack, ...event, ...(rehearsal.neverHadData && { level: 'info' as const }), message, revision });
+  if (!isReported)
+    publishEvent(deps, {
+      stack,
+      ...event,
+      ...(rehearsal.neverHadData && { level: 'info' as const }),
+      message,
+      revision,
+    });
   run.update({ rehearsal });
   run.finish(outcome, rehearsal.outcome === 'failed' ? summarizeRehearsal(rehearsal) : rehearsal.message);
 }

@@ -73,6 +73,7 @@ export interface ApiResults {
   streamEvents?: never;
   reconcileFleet: ReconcileNowResult;
   reconcileStack: ReconcileNowResult;
+  skipRehearsal: ReconcileNowResult;
   suspendStack: Suspension;
   resumeStack: ResumeResult;
   planRollback: ResultOf<App['serving']['planRollback']>;

@@ -33,6 +33,17 @@ export const ACTION_ROUTES: readonly Route[] = [
     handle: ({ app, stacks, body, call }) => app.serving.triggerController({ stacks, ...body }, call),
   }),
   defineRoute({
+    id: 'skipRehearsal',
+    method: 'POST',
+    path: '/stacks/{id}/skip-rehearsal',
+    summary: 'Deploy the waiting commit without its rehearsal, like `windlass reconcile STACK --skip-rehearsal`',
+    address: { alsoIn: 'git', selectsCopies: true },
+    body: { checkImages, commit: text('The full ID of the commit. The request fails if a newer one waits.', 64) },
+    action: 'reconcile without a rehearsal',
+    handle: ({ app, stacks, body, call }) =>
+      app.serving.triggerController({ stacks, ...body, skipRehearsal: true }, call),
+  }),
+  defineRoute({
     id: 'suspendStack',
     method: 'POST',
     path: '/stacks/{id}/suspend',

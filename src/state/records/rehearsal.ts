@@ -9,4 +9,14 @@ export interface StoredRehearsal {
   readonly key: string | null;
   /** Whatever else the result depends on for the caller that asked for it. */
   readonly basis?: string;
+  /** Set by the gate on a failure that newer archives would not change. */
+  readonly isFinal?: true;
+}
+
+/** An operator's decision to deploy a commit without its rehearsal. */
+export interface RehearsalSkip {
+  readonly commit: string;
+  /** The digest of the version that was deployed at the time. */
+  readonly replaces: string;
+  readonly by: string;
 }

@@ -34,7 +34,7 @@ import type { BuiltImage, ImageCheck, UnpinnedImages } from '../records/images.t
 import type { JobPause, JobRecord } from '../records/job.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
-import type { StoredRehearsal } from '../records/rehearsal.ts';
+import type { RehearsalSkip, StoredRehearsal } from '../records/rehearsal.ts';
 import type { ComposeOutput, ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
 import { StackRepository, type StackRepositoryOptions } from '../stack-repository.ts';
@@ -192,6 +192,9 @@ export function defineStackScope(store: StateStore) {
      */
     secretRedirects: define<string>('secrets-of/'),
     drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
+    rehearsalSkips: define<RehearsalSkip>('rehearsal-skip/', { clearOn: 'always' }),
+    /** When the gate let an update through that may have changed a password. It is kept until the next update. */
+    passwordChanges: define<number>('password-change/', { clearOn: 'always' }),
     /** Newest first. */
     rehearsals: define<readonly StoredRehearsal[]>('rehearsals/', { clearOn: ['uninstall', 'purge'] }),
     /** How the stack's copies have last answered. It is empty if no service spoke HTTP. */

@@ -6,7 +6,7 @@ import { Fault } from '../../../src/core/fault.ts';
 const painter = { paint: (_colour: string, text: string) => text };
 
 it('names the stack in the commands of the help, if it is known', () => {
-  const fault = (data = {}) => new Fault('REHEARSAL_FAILED', 'the rehearsal failed', { data });
+  const fault = (data = {}) => new Fault('REHEARSAL_INCONCLUSIVE', 'the update cannot be rehearsed', { data });
   expect(formatFault(painter, fault(), { stack: 'shop' })).toContain('`windlass reconcile shop`');
   expect(formatFault(painter, fault({ stack: 'attic/shop' }))).toContain('`windlass reconcile attic/shop`');
   expect(formatFault(painter, fault())).toContain('`windlass reconcile STACK`');

@@ -269,7 +269,9 @@ describe('the gate', () => {
       more: { 'shop/conf': text },
     });
     const world = await deployFirst(mounted('old'));
-    const [containers, written] = [listContainers(world), world.sim.deps.store.written('shop')];
+    // The file may hold a new password, so the gate takes a backup, which restarts the container.
+    const listStates = () => world.sim.world.containersOf('shop').map(({ id, state }) => `${id} ${state}`);
+    const [containers, written] = [listStates(), world.sim.deps.store.written('shop')];
     world.sim.source.push(declare({ ...mounted('new'), script: 'echo duplicate key; exit 1' }));
     const steps = [];
     const { failures } = await world.sim.apply({
@@ -281,7 +283,7 @@ describe('the gate', () => {
     });
     expect(steps.at(-1)).toBe('rehearse');
     expect(steps).not.toContain('materialize');
-    expect([listContainers(world), world.sim.deps.store.written('shop')]).toEqual([containers, written]);
+    expect([listStates(), world.sim.deps.store.written('shop')]).toEqual([containers, written]);
     expect(listRuns(world, 'deploy')[0].hooks).toBeUndefined();
   });
 
@@ -363,7 +365,8 @@ describe('the gate', () => {
     if (hadBackup) await world.sim.run(world.ctx.createArchive('shop', never));
     vi.spyOn(world.sim.deps.archives.store, 'putManifest').mockRejectedValue(new Fault(code, 'no backup'));
     world.sim.source.push(declare({ version: 2, settings, more }));
-    expect((await apply(world))?.code).toBe(failure);
+    const fault = await apply(world);
+    expect(fault?.data.cause ?? fault?.code).toBe(failure);
   });
 
   it('ends its rehearsal at a graceful stop', async () => {

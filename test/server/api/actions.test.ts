@@ -115,6 +115,15 @@ it('answers a client that accepts events with heartbeats and then the outcome, o
   expectDocumentedMessage(ROUTES.find(({ id }) => id === 'backUpStack')!, result);
 });
 
+it('skips no rehearsal of a commit that the caller has not seen, nor where no update waits', async () => {
+  const { sim, post } = await serveFleet();
+  const stale = await post('/stacks/shop/skip-rehearsal', { commit: 'a'.repeat(40) });
+  expect(stale.body.error.code).toBe('PLAN_STALE');
+  // No controller runs here, so the request ends where it would trigger one.
+  expect((await post('/stacks/shop/skip-rehearsal')).body.error.code).toBe('CANCELLED');
+  expect(sim.deps.state.stack.rehearsalSkips.get('shop')).toBeNull();
+});
+
 it('acknowledges only the data that was shown', async () => {
   const { sim, post, listActions } = await serveFleet();
   const location = { kind: 'volume', node: 'local', name: 'shop_old' };

@@ -152,7 +152,18 @@ it('guards, documents and redacts every route', async () => {
   // A new action must be added here on purpose: none may restore, purge, approve or reveal.
   const actions = inApi.filter(({ method }) => method !== 'GET').map(({ path }) => path.split('/').at(-1));
   expect(new Set(actions)).toEqual(
-    new Set(['reconcile', 'suspend', 'resume', 'backups', 'rollback', 'restart', 'cancel', 'acknowledge', 'run']),
+    new Set([
+      'reconcile',
+      'skip-rehearsal',
+      'suspend',
+      'resume',
+      'backups',
+      'rollback',
+      'restart',
+      'cancel',
+      'acknowledge',
+      'run',
+    ]),
   );
   const lastEvents = sim.deps.store.events({ limit: 1 });
   for (const { method, path } of mounted) {

@@ -41,6 +41,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
   const { reconcile, suspend, resume, backup, rollback, restart, cancel, acknowledge } = calls;
   const outcomes = [
     { goal: 'reconcile the stack', call: reconcile, done: succeed('Reconcile triggered') },
+    { goal: 'skip the rehearsal', call: calls.skipRehearsal, done: succeed('Deploy without a rehearsal requested') },
     { goal: 'suspend the stack', call: suspend, done: succeed('Suspension recorded') },
     {
       goal: 'resume the stack',
@@ -76,7 +77,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
       {backup.isPending && <Banner tone="busy" title="Backing up" />}
       {restart.isPending && <Banner tone="busy" title="Restarting" />}
       {outcomes.map((outcome) => (
-        <Outcome key={outcome.goal} {...outcome} onPlanAgain={planAgain} />
+        <Outcome key={outcome.goal} {...outcome} onPlanAgain={outcome.call === rollback ? planAgain : undefined} />
       ))}
     </>
   );
@@ -86,7 +87,7 @@ interface OutcomeProps {
   readonly goal: string;
   readonly call: Actions['calls'][keyof Actions['calls']];
   readonly done: Appearance | undefined;
-  readonly onPlanAgain: () => void;
+  readonly onPlanAgain: (() => void) | undefined;
 }
 
 function Outcome({ goal, call: { error, isSuccess, reset }, done, onPlanAgain }: OutcomeProps) {
@@ -97,7 +98,7 @@ function Outcome({ goal, call: { error, isSuccess, reset }, done, onPlanAgain }:
         The controller has the request to {goal}, and does not need this page for it. See History and Events.
       </Banner>
     );
-  if (error instanceof ApiError && error.code === 'PLAN_STALE') {
+  if (onPlanAgain && error instanceof ApiError && error.code === 'PLAN_STALE') {
     const review = (
       <Button size="xs" variant="default" onClick={onPlanAgain}>
         Show the new plan

@@ -1,7 +1,9 @@
 // The buttons of the operator's actions on a stack, and their confirmations.
+
 import { Button, NativeSelect, Text, TextInput } from '@mantine/core';
-import { Archive, type LucideIcon, Pause, Play, RefreshCw, Undo2 } from 'lucide-react';
+import { Archive, FastForward, type LucideIcon, Pause, Play, RefreshCw, Undo2 } from 'lucide-react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import { findGateFailure } from '../../../../src/core/status/rehearsal.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { Dialog } from './dialog.tsx';
@@ -24,6 +26,12 @@ interface Props {
 const isRolledBack = ({ conditions }: StackStatus): boolean =>
   ['RolledBack', 'RollbackFailed'].includes(findCondition({ conditions }, 'Ready')?.reason ?? '');
 
+/** Returns the commit that waits for its rehearsal, or that the gate holds. */
+function findGatedCommit({ conditions, activities, attempt }: StackStatus): string | undefined {
+  const isRehearsed = activities?.some(({ kind, trigger }) => kind === 'rehearsal' && trigger === 'deploy');
+  return isRehearsed ? attempt?.revision : findGateFailure(conditions)?.revision;
+}
+
 export function ActionButtons({ status, actions }: Props) {
   const isOperator = useMayAct(status.name);
   if (!useMayAct(status.name, 'reconciler')) return null;
@@ -34,6 +42,7 @@ export function ActionButtons({ status, actions }: Props) {
   const needsConfirmation = isRolledBack(status) || holds.some(({ kind }) => kind !== 'suspended');
   // Resuming a stack that waits for its restore would deploy it empty.
   const awaitsData = applied === null && status.request !== undefined;
+  const commit = findGatedCommit(status);
   const createButton = (action: 'suspend' | 'resume' | 'backup' | 'rollback', label: string, Icon: LucideIcon) =>
     isOperator && (
       <Button
@@ -54,6 +63,16 @@ export function ActionButtons({ status, actions }: Props) {
       >
         Reconcile
       </Button>
+      {isOperator && commit && (
+        <Button
+          variant="default"
+          leftSection={<FastForward size={16} />}
+          loading={calls.skipRehearsal.isPending}
+          onClick={() => propose({ action: 'skipRehearsal', commit })}
+        >
+          Skip the rehearsal
+        </Button>
+      )}
       {applied && createButton('rollback', isRolledBack(status) ? 'Go further back' : 'Roll back', Undo2)}
       {!isSuspended && createButton('suspend', 'Suspend', Pause)}
       {(isSuspended || (needsConfirmation && !awaitsData)) && createButton('resume', 'Resume', Play)}
@@ -102,6 +121,15 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
               <li key={`${kind}/${service}`}>{[service, kind, reason].filter(Boolean).join(': ')}</li>
             ))}
           </ul>
+        </Dialog>
+      );
+    case 'skipRehearsal':
+      return (
+        <Dialog {...describe('Deploy', `${name} without a rehearsal`)}>
+          <Text size="sm">
+            Commit {proposal.commit.slice(0, 7)} will run on the live data, although it has not passed on a copy. The
+            backup before the update, holds and deploy windows still apply. The history records your name.
+          </Text>
         </Dialog>
       );
     case 'backup':

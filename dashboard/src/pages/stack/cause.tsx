@@ -8,6 +8,7 @@ import { plural } from '../../../../src/core/plural.ts';
 import type { CommitSummary } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { RunRecord } from '../../../../src/core/status/event.ts';
+import { findGateLog } from '../../../../src/core/status/rehearsal.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId } from './parts.tsx';
@@ -88,7 +89,8 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
   const deployed = isFailing && !(pendingChange && status.attempt?.touched) ? change : null;
   const healthCheck =
     failing.find((instance) => instance.healthCheck)?.healthCheck ?? (isFailing && status.lastRun?.healthCheck);
-  if (!pendingChange && !deployed && failing.length === 0 && !status.keptLog) return null;
+  const gateLog = findGateLog(status.conditions, status.lastRehearsal).join('\n');
+  if (!pendingChange && !deployed && !gateLog && failing.length === 0 && !status.keptLog) return null;
   return (
     <div className="cause">
       <dl className="field-list">
@@ -120,6 +122,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
         ))}
       </dl>
       {healthCheck && <HealthCheckOutput text={healthCheck} />}
+      {gateLog && <ContainerOutput title="Last output on the copy" text={gateLog} />}
       {status.keptLog && <KeptLog log={status.keptLog} />}
     </div>
   );

@@ -14,6 +14,7 @@ import { useAction } from '../../api/queries.ts';
 export type Proposal =
   | { readonly action: 'suspend' | 'resume' | 'backup' | 'cancel' }
   | { readonly action: 'rollback'; readonly to?: string }
+  | { readonly action: 'skipRehearsal'; readonly commit: string }
   | { readonly action: 'restart'; readonly service: string }
   | { readonly action: 'acknowledge'; readonly shown: readonly string[] };
 
@@ -21,6 +22,7 @@ export function useStackActions(stack: string) {
   const [proposal, propose] = useState<Proposal | null>(null);
   const calls = {
     reconcile: useAction(stackPath(stack, 'reconcile')),
+    skipRehearsal: useAction(stackPath(stack, 'skip-rehearsal')),
     suspend: useAction(stackPath(stack, 'suspend')),
     resume: useAction<ResumeResult>(stackPath(stack, 'resume')),
     backup: useAction<BackupResult>(stackPath(stack, 'backups')),

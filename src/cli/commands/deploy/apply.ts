@@ -34,6 +34,10 @@ export const command: Command = {
       type: 'boolean',
       help: 'take over the named stacks even if their running containers lose the settings that the plan lists',
     },
+    'skip-rehearsal': {
+      type: 'boolean',
+      help: 'deploy the waiting commit of the named stacks without its rehearsal; the backup is still taken',
+    },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
     verbose: VERBOSE_FLAG,
   },
@@ -48,10 +52,22 @@ export const command: Command = {
       throw new UsageError(
         '--accept-loss applies only to named stacks\n  help     run `windlass apply STACK --accept-loss`',
       );
+    const skipRehearsal = flags['skip-rehearsal'] === true;
+    if (skipRehearsal && targets.stacks.length === 0)
+      throw new UsageError(
+        '--skip-rehearsal applies only to named stacks\n  help     run `windlass apply STACK --skip-rehearsal`',
+      );
     const format = { showsDigest: flags['verbose'] === true };
     const app = await openApp();
     const { result, details } = await app.deployments.apply(
-      { ...targets, node, acceptsLoss, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
+      {
+        ...targets,
+        node,
+        acceptsLoss,
+        skipRehearsal,
+        withoutData: flags['without-data'] === true,
+        prune: !flags['no-prune'],
+      },
       {
         ...call,
         progress: await createProgressObserver(io, flags),

@@ -28,6 +28,10 @@ export const command: Command = {
       type: 'boolean',
       help: 'first ask the registry whether tags have moved, and deploy the new images',
     },
+    'skip-rehearsal': {
+      type: 'boolean',
+      help: 'deploy the waiting commit of the named stacks without its rehearsal; the backup is still taken',
+    },
     wait: { type: 'boolean', help: 'wait until the stacks are Ready at the latest commit' },
     'fail-fast': FAIL_FAST_FLAG,
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
@@ -38,9 +42,15 @@ export const command: Command = {
     if (stacks.length > 0 && flags['all']) throw new UsageError('specify either a stack or --all, not both');
     const failFast = flags['fail-fast'] === true;
     if (failFast && !flags['wait']) throw new UsageError('--fail-fast has no effect without --wait');
+    const skipRehearsal = flags['skip-rehearsal'] === true;
+    if (skipRehearsal && stacks.length === 0)
+      throw new UsageError(
+        '--skip-rehearsal applies only to named stacks\n  help     run `windlass reconcile STACK --skip-rehearsal`',
+      );
     const input = {
       stacks,
       failFast,
+      skipRehearsal,
       checkImages: flags['check-images'] === true,
       wait: flags['wait'] === true,
       timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000),

@@ -5,10 +5,12 @@ import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
-import { isOutageCode } from '../../../core/status/fault-reason.ts';
+import { isOutOfReach } from '../../../core/status/circumstance.ts';
+import { isGateCode } from '../../../core/status/limited-attempts.ts';
 import { hasUpdateFailed, isClear, type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
 import { findDueSafeguards } from '../../hooks/due-phases.ts';
 import { isFixOfOutage } from '../../reconcile/outages.ts';
@@ -17,13 +19,11 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { assertNotCancelled } from '../cancelled-rehearsal.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { withRehearsalTurn } from '../rehearsal-turn.ts';
+import { describeSkip } from '../skipped-rehearsal.ts';
 import { askBeforeUpdate } from './ask.ts';
 
 const rehearsedKey = planKey<true>('rehearsed');
 const backupWaivedKey = planKey<true>('backup-waived');
-
-/** The errors of a backup that cannot get at the data at all, such as a volume on a Swarm node that is not configured. */
-const OUT_OF_REACH: readonly Fault['code'][] = ['SWARM_NODE_UNKNOWN', 'VOLUME_AMBIGUOUS', 'PAYLOAD_NO_WAY'];
 
 async function loadDue(
   run: DeployRun,
@@ -51,13 +51,17 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
       // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new try.
       const reusesFailure = run.getNewest !== undefined;
-      if (reusesFailure) assertNotCancelled(run.deps, evaluated);
       const note = (line: string): void => ctx.note(line);
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
       let answers: readonly ComparedAnswer[] = [];
+      // The decision is read after the turn has begun, so that a later one finds the rehearsal and ends it. A signed
+      // upgrade is always rehearsed.
       await withRehearsalTurn(run, payload.stack, { signal: stop, note }, async (signal, turn) => {
+        const skip = run.isNested ? null : describeSkip(run.deps, evaluated);
+        if (skip) return note(`warning: ${skip}`);
+        if (reusesFailure) assertNotCancelled(run.deps, evaluated);
         const result = await rehearseUpdate(evaluated, {
           signal,
           note,
@@ -65,14 +69,29 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
           timeoutMs: rehearsal?.timeoutMs ?? null,
           reusesFailure,
           isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
+        }).catch((error: unknown) => {
+          if (rehearsal?.onFailure !== 'continue' || !(error instanceof Fault) || !isGateCode(error.code)) throw error;
+          note(`warning: ${error.message}`);
         });
+        if (!result) return;
         const fault = judge(result);
         const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
         if (fault && !goesOn) throw fault;
+        if (fault && result.outcome === 'failed') {
+          const { stack, revision } = result;
+          publishEvent(run.deps, {
+            stack,
+            revision,
+            level: 'error',
+            reason: 'RehearsalFailed',
+            message: fault.message,
+          });
+        }
         answers = result.evidence?.answers ?? [];
         note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizePass(result)}`);
       });
-      await askBeforeUpdate(run, evaluated, answers, { signal: stop, note });
+      if (run.isNested || !describeSkip(run.deps, evaluated))
+        await askBeforeUpdate(run, evaluated, answers, { signal: stop, note });
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
   };
@@ -85,17 +104,14 @@ function summarizePass(result: Rehearsal): string {
 
 /** Returns the error that keeps the update from the live stack, or null. */
 function judge(result: Rehearsal): Fault | null {
-  const { code, log, stack } = result;
+  const { log, stack } = result;
   if (isClear(result)) return null;
   const data = { stack, log };
   if (hasUpdateFailed(result))
     return new Fault('REHEARSAL_FAILED', `the rehearsal ${summarizeRehearsal({ ...result, outcome: 'failed' })}`, {
       data,
     });
-  const message = `the update cannot be rehearsed: ${result.message}`;
-  return new Fault(isOutageCode(code as Fault['code']) ? (code as Fault['code']) : 'REHEARSAL_INCONCLUSIVE', message, {
-    data,
-  });
+  return new Fault('REHEARSAL_INCONCLUSIVE', `the update cannot be rehearsed: ${result.message}`, { data });
 }
 
 /**
@@ -137,6 +153,5 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
  */
 function isBackupImpossible({ deps }: DeployRun, { stack }: EvaluatedStack, error: unknown): boolean {
   if (stack.safeUpdates !== 'with-backups' || !stack.acceptsInconclusive) return false;
-  const isOutOfReach = error instanceof Fault && OUT_OF_REACH.includes(error.code);
-  return isOutOfReach && deps.state.stack.lastBackups.get(stack.name) === null;
+  return error instanceof Fault && isOutOfReach(error.code) && deps.state.stack.lastBackups.get(stack.name) === null;
 }

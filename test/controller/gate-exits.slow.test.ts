@@ -1,0 +1,88 @@
+// Tests the operator's way past the gate, and that neither a new password nor a passing failure needs it.
+import { describe, expect, it, vi } from 'vitest';
+import { formatStatus } from '../../src/cli/views/status.ts';
+import { Fault } from '../../src/core/fault.ts';
+import { compose, SlowWorkFleet, stack } from './slow-work-fleet.ts';
+
+const GATE = 'safeUpdates: when-possible';
+
+function skip({ sim, commands, call }: SlowWorkFleet, command = 'reconcile') {
+  const input = { stacks: [stack], skipRehearsal: true, timeoutMs: 60_000, prune: false };
+  return sim.run(commands.deployments[command](input, { ...call, user: 'anna' }));
+}
+
+const listOutcomes = (fleet: SlowWorkFleet, commit: string) =>
+  fleet.listRuns('rehearsal').flatMap(({ revision, outcome }) => (revision === commit ? outcome : []));
+
+describe('skipping the rehearsal', () => {
+  it.each(['reconcile', 'apply'])('with %s ends the running one, backs up, and is recorded', async (command) => {
+    const fleet = await SlowWorkFleet.deploy(GATE);
+    await fleet.startController();
+    const backups = fleet.listRuns('backup').length;
+    fleet.slowStep = 'write';
+    const commit = fleet.release(3);
+    await fleet.until(() => fleet.isHanging);
+    await skip(fleet, command);
+    await fleet.until(() => fleet.runs(3) && !fleet.isLocked);
+    expect(listOutcomes(fleet, commit)).toEqual(['cancelled']);
+    expect(fleet.listRuns('backup')).toHaveLength(backups + 1);
+    expect(fleet.listRuns('deploy')[0].message).toContain('anna');
+    expect(fleet.sim.deps.state.stack.rehearsalSkips.get(stack)).toBeNull();
+  });
+
+  it.each([3, 4])('obeys a hold, outlives its process, and counts for one commit (version %i)', async (version) => {
+    const fleet = await SlowWorkFleet.deploy(GATE);
+    const { sim, commands, call } = fleet;
+    await sim.run(commands.stacks.suspend({ stack, reason: '', untilMs: 0 }, call));
+    const skipped = fleet.release(3);
+    await skip(fleet);
+    const commit = version === 3 ? skipped : fleet.release(version);
+    await fleet.startController('Suspended');
+    expect(fleet.runs(2)).toBe(true);
+    await sim.run(commands.stacks.resume({ stack }, call));
+    await fleet.until(() => fleet.runs(version));
+    expect(listOutcomes(fleet, commit)).toEqual(version === 3 ? [] : ['succeeded']);
+  });
+
+  it('is the next step after a failure and its log, and obeys a freeze', async () => {
+    const fleet = await SlowWorkFleet.deploy(GATE);
+    const { sim, commands, call } = fleet;
+    await fleet.startController();
+    sim.source.push({
+      'shop/compose.yaml': compose(3),
+      'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${GATE}\nhooks: { test: [{ job: look }] }\nwindows: [{ deny: "20 0 * * *", duration: 1m }]`,
+      'shop/look.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: db\nscript: echo no orders; exit 1\n',
+    });
+    await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+    const text = formatStatus({ paint: (_, plain) => plain }, await sim.run(commands.stacks.get({ stack }, call)), 0);
+    expect(text.split('the rehearsal failed')).toHaveLength(2);
+    expect(text).toMatch(/the rehearsal failed.*\n\| no orders\n.*`windlass reconcile shop --skip-rehearsal`/);
+    const events = sim.deps.store.events({ limit: 50 }).filter(({ reason }) => reason === 'RehearsalFailed');
+    expect(events).toMatchObject([{ level: 'error' }]);
+    sim.clock.jump(Date.UTC(2026, 0, 1, 0, 20));
+    await fleet.within(6_000, () => false);
+    await skip(fleet);
+    await fleet.until(() => fleet.status.reason === 'OutsideWindow');
+    expect(fleet.getContainer('web').spec.labels.version).toBe('2');
+    await fleet.until(() => fleet.runs(3));
+  });
+});
+
+it.each([
+  ['payloads', 'write', 'ENGINE_TIMEOUT'],
+  ['engine', 'up', 'ENGINE_REFUSED'],
+  ['payloads', 'read', 'PAYLOAD_FAILED'],
+])('retries after a passing failure of %s.%s, and lets nothing through', async (port, method, code) => {
+  const fleet = await SlowWorkFleet.deploy(`${GATE}\noneShotAttempts: 1\nonFailure: rollback`);
+  const { sim } = fleet;
+  await fleet.startController();
+  const failing = vi.spyOn(sim.deps[port], method).mockImplementation(() => {
+    throw new Fault(code, 'not now');
+  });
+  const bad = compose(3).replace('environment: {', 'command: [sh, -c, "exit 1"], environment: { PASSWORD: other,');
+  sim.source.push({ 'shop/compose.yaml': bad });
+  await fleet.until(() => fleet.status.reason === 'RehearsalInconclusive');
+  failing.mockRestore();
+  await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+  expect(fleet.getContainer('web').spec.labels.version).toBe('2');
+});
