@@ -4,7 +4,6 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isAncestryFault } from '../../core/status/rejection.ts';
-import { checkPages } from '../../operations/ask/check-pages.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { removeUnusedImages } from '../../operations/deploy/collect-images.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
@@ -14,6 +13,7 @@ import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../op
 import { stopReachableCopies } from '../../operations/lifecycle/replaced-copies.ts';
 import { formatResumedPhase, resumeInterruptedWork } from '../../operations/lifecycle/resume-interrupted.ts';
 import { bindRestoreHolds, endBoundHold } from '../../operations/reconcile/bound-holds.ts';
+import { checkPages } from '../../operations/reconcile/check-pages.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';

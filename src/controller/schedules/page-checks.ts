@@ -1,6 +1,6 @@
 // Asks the stacks of a node for their pages after a restore or a rollback, and again until those work.
 import { hasElapsed } from '../../core/status/stored-times.ts';
-import { canCheckPages, checkPages } from '../../operations/ask/check-pages.ts';
+import { canCheckPages, checkPages } from '../../operations/reconcile/check-pages.ts';
 import type { NodeScope } from '../scope.ts';
 import type { DueWork } from './due-loop.ts';
 

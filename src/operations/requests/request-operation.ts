@@ -7,11 +7,11 @@ import { getRecoverTarget, getRequestTarget, isInPlaceRequest, type Request } fr
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { listRestoreTargets } from '../../state/request-subjects.ts';
-import { checkPages } from '../ask/check-pages.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
 import { runHooksOfClients } from '../lifecycle/client-hooks.ts';
+import { checkPages } from '../reconcile/check-pages.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { findNameConflict } from '../restore/clone/clone-obstacles.ts';
 import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';

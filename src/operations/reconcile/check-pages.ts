@@ -1,19 +1,21 @@
 // Asks a live stack for its known working pages after a restore, a recovery or a rollback. A bad answer is only
 // reported, and the question takes no lock, so nothing waits for it.
+
 import { isWorking, type ServiceAnswer } from '../../core/ask/compare.ts';
-import { describeAnswer } from '../../core/ask/evidence.ts';
+import { describeAnswer, isGoodAnswer } from '../../core/ask/evidence.ts';
 import { findPublicHosts, listAskedServices } from '../../core/ask/settings.ts';
 import { getErrorMessage } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { PageCheck } from '../../state/scopes/stack.ts';
+import { compareLaterAnswers, type LaterAnswers, selectAnswers } from '../ask/later-answers.ts';
+import { isStarting } from '../ask/waiting.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
-import { findStoppingHold, findStoppingOperation } from '../reconcile/intended-stops.ts';
-import { updateHealth } from '../reconcile/update-health.ts';
-import { compareLaterAnswers, type LaterAnswers, selectAnswers } from './later-answers.ts';
-import { isStarting } from './waiting.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
+import { findStoppingHold, findStoppingOperation } from './intended-stops.ts';
+import { updateHealth } from './update-health.ts';
 
 /** How long a service without an `ask.wait` may be starting. A later good answer still ends the warning. */
 const START_WAIT_MS = 2 * 60_000;
@@ -58,7 +60,8 @@ export async function checkPages(
     const { answers, obstacles } = await askKnownPages(ctx, applied, check, options);
     const current = deps.state.stack.pageChecks.get(stack);
     if (current?.id !== check.id || !canCheckPages(deps, stack)) return null;
-    const bad = answers.filter(({ verdict }) => verdict === 'failed');
+    const isStillDown = current.failure !== undefined && !answers.some(isGoodAnswer);
+    const bad = answers.filter(({ verdict }) => verdict === 'failed' || (verdict === 'unproven' && isStillDown));
     if (bad.length === 0 && obstacles.size > 0)
       return `${stack} was not asked for a page: ${[...obstacles.values()].join('; ')}`;
     const failure = bad.length > 0 ? `after the ${check.after}, ${bad.map(describeAnswer).join('; ')}` : null;
@@ -81,7 +84,9 @@ async function askKnownPages(
   const { stack, resolved } = await loadDeployedSubject(ctx, applied, options.signal);
   const known = listWorkingPages(ctx.deps, applied.stack);
   const asksOnce = options.isBrief || check.failure !== undefined;
-  const services = listAskedServices(stack, desired, findPublicHosts(await resolved.project()))
+  // A restored version has no `ask`, and a correction in git must apply while the stack is held or rolled back.
+  const { ask = {} } = (await readCurrentFleet(ctx))?.fleet.stacks.get(applied.stack) ?? stack;
+  const services = listAskedServices({ ...stack, ask }, desired, findPublicHosts(await resolved.project()))
     .filter((service) => selectAnswers(known, service).length > 0)
     .map((service) => (asksOnce ? { ...service, waitMs: 0 } : service));
   return compareLaterAnswers({ ctx, desired }, services, {
@@ -107,7 +112,7 @@ async function storeVerdict(
   if (failure && !check.failure) {
     publishEvent(deps, { stack, level: 'warning', reason: 'PageFailed', message: failure, revision });
     const run = store.runs({ stack, outcome: 'succeeded' }).find(({ operation }) => operation === check.after);
-    if (run) store.putRun({ ...run, message: failure });
+    if (run) state.runResults.save({ ...run, message: failure });
   }
   if (!failure)
     publishEvent(deps, { stack, level: 'info', reason: 'PageRecovered', message: 'the page works again', revision });

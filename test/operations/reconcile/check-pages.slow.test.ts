@@ -8,8 +8,8 @@ import { never } from '../../sim/restore-world.ts';
 import { execute, planWork } from '../restore/partial-fixture.ts';
 
 /** A drill has seen the page work, and now it answers 500. */
-async function deployWithBrokenPage() {
-  const fleet = await SlowWorkFleet.deploy();
+async function deployWithBrokenPage(settings = '') {
+  const fleet = await SlowWorkFleet.deploy(settings);
   const { sim, world } = fleet;
   const page = { status: 200, location: null, html: '' };
   sim.world.serve = ({ name }) => (name.includes('-web-') ? { 80: () => page } : {});
@@ -36,6 +36,11 @@ it('reports a bad answer after a restore, undoes nothing, and clears it when the
   page.status = 200;
   await fleet.until(() => fleet.status.reason === 'Succeeded');
   expect(findAlert()).toMatchObject({ state: 'clear' });
+});
+
+it('asks a version from an archive for the page that git names', async () => {
+  const { world, archive } = (await deployWithBrokenPage('ask: { web: { paths: [/orders] } }')).fleet;
+  expect(await execute(world, await planWork(world, { archive }))).toContain('answered 500 for /orders');
 });
 
 it('ends a rollback before the answer, and lets the fix through', async () => {
