@@ -29,15 +29,27 @@ export interface PageRequest {
   readonly isTls: boolean;
   /** Whether the port is known to speak HTTP. Otherwise a port that shows no sign of HTTP is given up within seconds. */
   readonly isHttp: boolean;
+  /** The cookies that the same container has set during this visit. */
+  readonly cookie?: string;
   readonly timeoutMs: number;
 }
 
 /**
- * `html` is the start of an HTML page with status 200. It may hold users' data, so never keep it. `other` is a refused
+ * `html` is the start of a body with the status 200 or 403. It may hold users' data, so never keep it. `other` is a refused
  * or closed connection, or another protocol.
  */
 export type PageResponse =
-  { readonly status: number; readonly location: string | null; readonly html: string } | 'silent' | 'other';
+  | {
+      readonly status: number;
+      readonly location: string | null;
+      readonly html: string;
+      /** Set if the body has ended without a byte. `html` is also empty if the body is slow. */
+      readonly isEmpty?: true;
+      /** The `Set-Cookie` headers. */
+      readonly cookies?: readonly string[];
+    }
+  | 'silent'
+  | 'other';
 
 export interface ContainerRelay {
   /** Lists the TCP ports that listen beyond loopback, lowest first. It is empty on the host's network. */

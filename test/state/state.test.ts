@@ -70,6 +70,7 @@ const KEYS = {
     rehearsals: 'rehearsals/',
     answers: 'answers/',
     pageChecks: 'page-check/',
+    closedPorts: 'closed-ports/',
     drillRounds: 'drill-round/',
     lastDrills: 'last-drill/',
     lastPassedDrills: 'last-verified/',
@@ -237,6 +238,7 @@ describe('clearStack', () => {
       [
         'answers/',
         'page-check/',
+        'closed-ports/',
         'drill-round/',
         'reusable-payloads/',
         'installing/',
@@ -259,6 +261,7 @@ describe('clearStack', () => {
       [
         'answers/',
         'page-check/',
+        'closed-ports/',
         'drill-round/',
         'dump-proofs/',
         'fresh-extensions/',

@@ -1,4 +1,5 @@
 // Finds the stacks whose copies cannot be asked for a page. It sends the live stacks no request.
+import { OTHER_PROTOCOLS } from '../../core/ask/blind-spots.ts';
 import { isWorking } from '../../core/ask/compare.ts';
 import { listAskedServices } from '../../core/ask/settings.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
@@ -8,12 +9,6 @@ import { listHealthchecks } from '../../operations/ask/first-answers.ts';
 import { selectAnswers } from '../../operations/ask/later-answers.ts';
 import { withClient } from '../../operations/ask/service-client.ts';
 import { CONCURRENCY, type Run } from './survey-stacks.ts';
-
-/** FTP, SSH, mail, DNS, SMB, LDAP, MQTT, databases, AMQP, caches and Minecraft. Any other port may speak HTTP. */
-const OTHER_PROTOCOLS = [
-  21, 22, 25, 53, 110, 139, 143, 389, 445, 465, 587, 636, 993, 995, 1433, 1883, 2222, 3306, 5432, 5672, 6379, 8883,
-  11211, 25565, 27017,
-];
 
 /** Leaves out the stacks with a `test` hook, and those whose ports cannot be read. */
 export async function listUnaskedStacks(run: Run, names: readonly string[]): Promise<readonly UnaskedStack[]> {

@@ -1,5 +1,6 @@
 // Collects everything that is known about one stack.
 
+import type { BlindSpot } from '../../core/ask/blind-spots.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
@@ -7,6 +8,7 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import type { Rehearsal } from '../../core/status/rehearsal.ts';
 import { listServices, reportService, type ServiceReport } from '../../core/swarm/service-report.ts';
+import { readBlindSpot } from '../../operations/ask/known-answers.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
@@ -15,6 +17,7 @@ import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { findKeptLog, listOutermostRuns } from '../../state/live-runs.ts';
 import { getRequester } from '../../state/records/rollback.ts';
@@ -46,6 +49,8 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly lastRun: RunRecord | null;
   /** Absent if no update was rehearsed. Its commit need not be deployed, or even merged. */
   readonly lastRehearsal?: Rehearsal;
+  /** Present if the stack's copies gave no working answer, or never opened a port that the live stack has. */
+  readonly blindSpot?: BlindSpot;
   /** What a failing health check printed when the controller saw the outage begin, redacted. */
   readonly healthCheck?: string;
   /** Present while the stack is rolled back. A held rollback lasts until the stack is resumed. */
@@ -122,8 +127,17 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     lastRun,
     ...describeFailure(ctx, summary),
     ...(rehearsed && { lastRehearsal: rehearsed.result }),
+    ...(await describeBlindSpot(ctx, name)),
     ...live,
   };
+}
+
+async function describeBlindSpot(ctx: OperationContext, name: string): Promise<Pick<StackStatus, 'blindSpot'>> {
+  if (!readBlindSpot(ctx.deps.state, name)) return {};
+  // The status is also shown while the repository cannot be read.
+  const snapshot = await readCurrentFleet(ctx).catch(() => null);
+  const blindSpot = readBlindSpot(ctx.deps.state, name, snapshot?.fleet.stacks.get(name));
+  return blindSpot ? { blindSpot } : {};
 }
 
 function describeFailure(

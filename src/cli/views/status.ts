@@ -180,7 +180,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
   if (status.protection?.state === 'off') rows.push(['backups', 'off (`backup.schedule: never`)']);
-  for (const { message, help } of status.protection?.warnings ?? [])
+  for (const { message, help } of [status.protection?.warnings ?? [], status.blindSpot ?? []].flat())
     rows.push(['warning', io.paint('yellow', oneLine(`${message}; ${help}`))]);
   for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
   if (status.lastRehearsal) {

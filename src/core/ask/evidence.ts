@@ -13,6 +13,27 @@ export interface Answer {
   readonly isInstaller?: true;
   /** Set if the redirects lead in a circle. */
   readonly isLoop?: true;
+  /** Set if the redirects lead where a copy cannot follow, such as to HTTPS without a certificate. */
+  readonly isDeadEnd?: true;
+  /** Set if the page reports an error or has turned blank, although its status is 200. */
+  readonly isErrorPage?: true;
+  /** Set if a page with the status 403 offers to sign in. */
+  readonly isSignIn?: true;
+  /** The host name that was sent. Absent in the results of older versions. */
+  readonly host?: string;
+  /** The path that was asked for, if Windlass chose it because `/` proved nothing. */
+  readonly guessedPath?: string;
+  /** Describes a page with the status 200. Its words are from a fixed list, such as "error" and "setup". */
+  readonly page?: {
+    /** The size of the part that was read. */
+    readonly bytes: number;
+    /** The words in the title and the last path. Absent if the answer was kept for a comparison on other data. */
+    readonly titleWords?: readonly string[];
+    /** The words in the text, if the page is only a short notice. */
+    readonly noticeWords: readonly string[];
+  };
+  /** Counts those of the page's own scripts and styles that were asked for. */
+  readonly assets?: { readonly loaded: number; readonly missing: number };
 }
 
 /** The answers of one service to the same request, before and after an update. */
@@ -26,9 +47,9 @@ export interface ComparedAnswer {
   readonly after: Answer | null;
   /**
    * `same` and `changed` are good answers, and `changed` has another status, path or port than before. `new` is a good
-   * answer where there was none. `unproven` is a server error or an installer that is no worse than before, or a new
-   * circle of redirects, so it says nothing about the update. `failed` is a good answer that has turned into one of those, into silence, or
-   * into "not found" for a path that the stack names.
+   * answer where there was none. `unproven` says nothing about the update, as with two refusals or two server errors.
+   * `failed` is an answer that has turned into an error, a refusal, an installer or silence, or into "not found" for a
+   * path that the stack names.
    */
   readonly verdict: 'same' | 'changed' | 'new' | 'unproven' | 'failed';
 }
@@ -44,6 +65,9 @@ export interface Evidence {
 
 export const isGoodAnswer = ({ verdict }: ComparedAnswer): boolean => verdict !== 'unproven' && verdict !== 'failed';
 
+export const hasLostAssets = ({ assets: before }: Answer, { assets: after }: Answer): boolean =>
+  before !== undefined && after !== undefined && after.missing > before.missing && after.loaded < before.loaded;
+
 /** Such as "web:80 answered 200, as before". */
 export function describeAnswer({ service, path, before, after, verdict }: ComparedAnswer): string {
   const request = path === '/' ? '' : ` for ${path}`;
@@ -52,6 +76,9 @@ export function describeAnswer({ service, path, before, after, verdict }: Compar
     [
       answer.status,
       answer.isInstaller && 'with an installer',
+      answer.isErrorPage && (answer.page?.bytes === 0 ? 'with a blank page' : 'with an error page'),
+      answer === after && before && hasLostAssets(before, answer) && 'with missing scripts or styles',
+      answer.isDeadEnd && 'with a redirect that cannot be followed',
       answer.isLoop && 'in a circle of redirects',
       answer.path !== asked && `at ${answer.path}`,
     ]

@@ -1,25 +1,33 @@
 // Decides which services of a stack are asked for a page, and how.
+
 import type { ComposeProject, ComposeService } from '../compose/project.ts';
 import { listDatabases } from '../databases/declared.ts';
 import { parseDuration } from '../spec/duration.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import { readSetting } from '../state/service-fields.ts';
+import { type Candidates, isHostName, NO_CANDIDATES } from './candidates.ts';
 
 export interface AskedService {
   readonly name: string;
   readonly paths: readonly string[];
   /** The application's public name, or null if it is unknown. */
   readonly host: string | null;
+  /** Whether the stack sets `host`, so that no other name is tried. */
+  readonly isHostSet: boolean;
+  /** Whether the stack sets `paths`, so that no other path is tried. */
+  readonly arePathsSet: boolean;
+  /** Only a copy's services have candidates. */
+  readonly candidates: Candidates;
+  /** The candidates of the version before an update. */
+  readonly formerCandidates?: Candidates | undefined;
+  /** Whether users reach only other services of the stack, which may then serve this one's scripts and styles. */
+  readonly isBackend: boolean;
   /** The ports that the live stack publishes, or to which a proxy sends its requests. Only a copy's services have them. */
   readonly routedPorts: readonly number[];
   /** How long the service may take to answer. Null unless the stack sets it. */
   readonly waitMs: number | null;
 }
-
-/** Rejects wildcards, and also what only looks like an address, such as one with a port above 65535. */
-export const isHostName = (text: string): boolean =>
-  /^[a-z0-9_][a-z0-9_.-]{0,252}(?::\d{1,5})?$/i.test(text) && URL.canParse(`https://${text}`);
 
 /** `hosts` are the public names by service, which the stack's settings override. */
 export function listAskedServices(
@@ -32,17 +40,29 @@ export function listAskedServices(
   const databases = listDatabases(stack).flatMap(({ service }) => (settings.has(service) ? [] : service));
   // Services that share a network namespace have the same ports, so a request to one may reach the other.
   const spared = services.filter(({ name }) => settings.get(name) === false).map(findNamespaceOwner);
+  const candidates = new Map(Object.entries(sandbox?.candidates ?? {}));
+  const listRoutedPorts = (name: string): readonly number[] =>
+    [sandbox?.ports, sandbox?.proxiedPorts].flatMap((ports) =>
+      ports && Object.hasOwn(ports, name) ? ports[name]! : [],
+    );
+  const isReached = (name: string): boolean => hostByService.has(name) || listRoutedPorts(name).length > 0;
   return services
     .filter(({ name, oneShot, replicas }) => !oneShot && replicas > 0 && !databases.includes(name))
     .filter((service) => !spared.includes(findNamespaceOwner(service)))
     .map(({ name }) => {
       const setting = settings.get(name);
-      const { paths = ['/'], host, wait } = typeof setting === 'object' ? setting : {};
-      const waitMs = wait === undefined ? null : parseDuration(wait);
-      const routedPorts = [sandbox?.ports, sandbox?.proxiedPorts].flatMap((ports) =>
-        ports && Object.hasOwn(ports, name) ? ports[name]! : [],
-      );
-      return { name, paths, host: host ?? hostByService.get(name) ?? null, routedPorts, waitMs };
+      const { paths, host, wait } = typeof setting === 'object' ? setting : {};
+      return {
+        name,
+        paths: paths ?? ['/'],
+        host: host ?? hostByService.get(name) ?? null,
+        isHostSet: host !== undefined,
+        arePathsSet: paths !== undefined,
+        candidates: candidates.get(name) ?? NO_CANDIDATES,
+        isBackend: !isReached(name) && services.some((other) => isReached(other.name)),
+        routedPorts: listRoutedPorts(name),
+        waitMs: wait === undefined ? null : parseDuration(wait),
+      };
     });
 }
 

@@ -30,7 +30,11 @@ export function summarizeEvidence({ hasTests, healthchecks, answers }: Evidence)
     clauses.push(`${formatNameList(healthchecks, MAX_HEALTHCHECKS)} passed ${checks}`);
   }
   if (clauses.length === 0) clauses.push('the containers only kept running');
-  for (const answer of answers.filter(({ verdict }) => verdict === 'unproven'))
+  // That a service still has no page at `/` is no news once another of its paths has answered.
+  const isReplaced = ({ service, before, after }: ComparedAnswer): boolean =>
+    (!before || before.status === after?.status) &&
+    answers.some((one) => one.service === service && one.after?.guessedPath && isGoodAnswer(one));
+  for (const answer of answers.filter((one) => one.verdict === 'unproven' && !isReplaced(one)))
     clauses.push(`${describeAnswer(answer)}, which proves nothing`);
   return clauses.join('; ');
 }

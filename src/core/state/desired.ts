@@ -1,6 +1,7 @@
 // The desired state of a stack at one revision, resolved by Compose and hashed. It contains no secrets, so it can be
 // stored. The full Compose `Model` may contain secrets and is kept only in memory.
 
+import type { Candidates } from '../ask/candidates.ts';
 import type { MountSource } from '../render/mounts/mount-sources.ts';
 import type { DesiredSwarm, SwarmModel } from '../swarm/desired.ts';
 
@@ -204,6 +205,8 @@ export interface Sandbox {
   readonly proxiedPorts?: Readonly<Record<string, readonly number[]>>;
   /** By service, the name under which a reverse proxy serves the live stack. */
   readonly hosts?: Readonly<Record<string, string>>;
+  /** By service, the host names and path prefixes to try when it is asked for a page. */
+  readonly candidates?: Readonly<Record<string, Candidates>>;
   /** A mounted host file is replaced with a duplicate. This maps the path of each duplicate to the file's real path. */
   readonly copiedFiles?: Readonly<Record<string, string>>;
   /**

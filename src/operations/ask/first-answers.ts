@@ -1,12 +1,12 @@
 // Finds out how the services of an isolated copy answer, without knowing their ports or protocols.
-import { isServerError, type ServiceAnswer } from '../../core/ask/compare.ts';
+import { isServerError, isStarting, type ServiceAnswer } from '../../core/ask/compare.ts';
 import type { AskedService } from '../../core/ask/settings.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { type AskedStack, withClient } from './service-client.ts';
-import { isStarting, Patience } from './waiting.ts';
+import { Patience } from './waiting.ts';
 
 /** How long to wait for a port on which the live service listens. */
 const LISTEN_WAIT_MS = 2 * 60_000;
@@ -74,8 +74,8 @@ function askUntilStarted(
       const spoken = known.flatMap(({ service: name, answer }) =>
         waits && name === service.name && ports.includes(answer.port) ? answer : [],
       );
-      const answers = await patience.retry(() => client.ask(spoken, ports));
-      const errors = answers.map(({ answer }) => answer).filter(isServerError);
+      const answers = await patience.retry(() => client.askCopy('search', spoken, ports));
+      const errors = answers.map(({ answer }) => answer).filter((one) => isServerError(one) || one.isErrorPage);
       // A port that users reach may open long after another one, such as that for metrics.
       const isAwaited = (port: number): boolean => answers.length === 0 || service.routedPorts.includes(port);
       if (live && (answers.length === 0 || service.routedPorts.some((port) => !ports.includes(port))))

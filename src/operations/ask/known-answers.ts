@@ -1,7 +1,9 @@
 // Remembers how the copies of a stack have answered, so that a drill can tell a broken application from one that never
 // works in isolation.
 
-import { isWorking, type ServiceAnswer } from '../../core/ask/compare.ts';
+import { type BlindSpot, findBlindSpot, OTHER_PROTOCOLS } from '../../core/ask/blind-spots.ts';
+import { compareAnswers, isWorking, provesNothing, type ServiceAnswer } from '../../core/ask/compare.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { State } from '../../state/state.ts';
 import type { FirstAnswers } from './first-answers.ts';
 
@@ -11,14 +13,48 @@ import type { FirstAnswers } from './first-answers.ts';
  */
 export function rememberAnswers(state: State, stack: string, first: FirstAnswers): void {
   if (first.obstacles.size > 0) return;
-  state.stack.answers.put(stack, withKnownAnswers(first, state.stack.answers.get(stack) ?? []));
+  const answers = withKnownAnswers(first, state.stack.answers.get(stack) ?? []);
+  const useful = answers.filter(({ answer }) => !answer.guessedPath || isWorking(answer));
+  state.stack.answers.put(stack, useful.map(toLastingAnswer));
+  const closed = [...first.missingPorts].flatMap(([service, ports]) =>
+    ports.filter((port) => !OTHER_PROTOCOLS.includes(port)).map((port) => ({ service, port })),
+  );
+  if (closed.length > 0) state.stack.closedPorts.put(stack, closed);
+  else state.stack.closedPorts.delete(stack);
 }
+
+/** Corrects the record after a deploy that has changed the host name, or has closed or moved a page on purpose. */
+export function rememberMoves(state: State, stack: string, deployed: readonly ServiceAnswer[]): void {
+  const update = (known: ServiceAnswer): ServiceAnswer => {
+    const now = deployed.find((one) => isSameRequest(known, one));
+    if (!now) return known;
+    if (provesNothing(now.answer)) return now;
+    return now.answer.host ? { ...known, answer: { ...known.answer, host: now.answer.host } } : known;
+  };
+  const answers = state.stack.answers.get(stack);
+  if (answers) state.stack.answers.put(stack, answers.map(update));
+}
+
+/**
+ * A later copy has other data. A new word in its title may be the subject of the newest post, and a generated style may
+ * be among the files that the copy leaves out.
+ */
+function toLastingAnswer(known: ServiceAnswer): ServiceAnswer {
+  const { page, assets: _assets, ...answer } = known.answer;
+  if (!page) return { ...known, answer };
+  return { ...known, answer: { ...answer, page: { bytes: page.bytes, noticeWords: page.noticeWords } } };
+}
+
+/** `declared` is the stack in git, whose `ask` may have turned a service off since its last copy. */
+export const readBlindSpot = (state: State, stack: string, declared?: LoadedStack): BlindSpot | null =>
+  findBlindSpot(state.stack.answers.get(stack) ?? [], state.stack.closedPorts.get(stack) ?? [], declared?.ask);
 
 /** Puts the good answers of earlier copies in the place of the bad or missing ones in `first`. */
 export function withKnownAnswers(first: FirstAnswers, earlier: readonly ServiceAnswer[]): readonly ServiceAnswer[] {
   const isStillDue = (known: ServiceAnswer): boolean =>
-    first.answers.some((latest) => isSameRequest(known, latest) && !isWorking(latest.answer)) ||
-    isMissing(first, known);
+    first.answers.some(
+      (latest) => isSameRequest(known, latest) && compareAnswers([known], [latest]).answers[0]?.verdict === 'failed',
+    ) || isMissing(first, known);
   const kept = earlier.filter((known) => isWorking(known.answer) && isStillDue(known));
   const others = first.answers.filter((latest) => !kept.some((known) => isSameRequest(known, latest)));
   return [...kept, ...others];

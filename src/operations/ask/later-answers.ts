@@ -1,10 +1,18 @@
 // Asks a stack's services again, until they answer as well as they did before or their time is up.
-import { type Comparison, compareAnswers, type ServiceAnswer } from '../../core/ask/compare.ts';
+import {
+  type Comparison,
+  compareAnswers,
+  isRefusal,
+  isStarting,
+  isWorking,
+  type ServiceAnswer,
+} from '../../core/ask/compare.ts';
 import { type Answer, type ComparedAnswer, describeAnswer } from '../../core/ask/evidence.ts';
+import { LOCALHOST } from '../../core/ask/requests.ts';
 import type { AskedService } from '../../core/ask/settings.ts';
 import { Fault } from '../../core/fault.ts';
 import { type AskedStack, type ServiceClient, withClient } from './service-client.ts';
-import { isStarting, Patience } from './waiting.ts';
+import { Patience } from './waiting.ts';
 
 /** An error such as 500 rarely ends by itself, but may while the application's database is starting. */
 const ERROR_WAIT_MS = 60_000;
@@ -74,7 +82,14 @@ async function askUntilGood(
     const comparable = before.filter(({ answer }) => isAsked(answer));
     // The copy has shown that the update keeps these ports, so no other port can answer for them.
     const neededPorts = asked.map(({ port }) => port);
-    return compareAnswers(comparable, await client.ask(asked), neededPorts);
+    const { answers, lostPorts } = compareAnswers(comparable, await client.ask(asked), neededPorts);
+    // Another version may have another host name, and a request that failed on the copy need not work here.
+    const isExpected = ({ port, status, host }: Answer): boolean =>
+      (question.untried?.includes(service.name) && host !== LOCALHOST && [400, 421].includes(status)) ||
+      !known.some((one) => one.port === port && isWorking(one));
+    const excuse = (one: ComparedAnswer): ComparedAnswer =>
+      one.after && isRefusal(one.after) && isExpected(one.after) ? { ...one, verdict: 'unproven' } : one;
+    return { answers: answers.map(excuse), lostPorts };
   };
   const ask = (triesAllPorts: boolean): Promise<Comparison> =>
     patience.retry(async () => {
@@ -83,7 +98,8 @@ async function askUntilGood(
       const ports = (await client.listPorts()) ?? [];
       if (question.rerouted?.includes(service) && !service.routedPorts.some((port) => ports.includes(port)))
         return compareAnswers(before, []);
-      const answers = await client.ask(
+      const answers = await client.askCopy(
+        'compare',
         known.filter(({ port }) => ports.includes(port)),
         triesAllPorts ? ports : [],
       );
@@ -102,8 +118,13 @@ async function askUntilGood(
   return comparison.answers;
 }
 
-export const selectAnswers = (answers: readonly ServiceAnswer[], { name, paths }: AskedService): ServiceAnswer[] =>
-  answers.filter(({ service, path }) => service === name && paths.includes(path));
+export const selectAnswers = (
+  answers: readonly ServiceAnswer[],
+  { name, paths, arePathsSet }: AskedService,
+): ServiceAnswer[] =>
+  answers.filter(
+    ({ service, path, answer }) => service === name && (paths.includes(path) || (!arePathsSet && answer.guessedPath)),
+  );
 
 const hasFailed = ({ verdict }: ComparedAnswer): boolean => verdict === 'failed';
 

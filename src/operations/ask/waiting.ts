@@ -1,5 +1,4 @@
 // Paces the requests to a service that has yet to answer well.
-import type { Answer } from '../../core/ask/evidence.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 
@@ -8,9 +7,6 @@ const MAX_PAUSE_MS = 3_000;
 /** A shorter wait is not worth a line of output. */
 const QUIET_MS = 2_000;
 const ENGINE_TRIES = 3;
-
-/** An application that migrates answers 503, and the proxy in front of one that has yet to listen 502 or 504. */
-export const isStarting = ({ status }: Answer): boolean => status >= 502 && status <= 504;
 
 export class Patience {
   readonly #clock: Clock;

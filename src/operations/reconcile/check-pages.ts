@@ -1,7 +1,7 @@
 // Asks a live stack for its known working pages after a restore, a recovery or a rollback. A bad answer is only
 // reported, and the question takes no lock, so nothing waits for it.
 
-import { isWorking, type ServiceAnswer } from '../../core/ask/compare.ts';
+import { isStarting, isWorking, type ServiceAnswer } from '../../core/ask/compare.ts';
 import { describeAnswer, isGoodAnswer } from '../../core/ask/evidence.ts';
 import { findPublicHosts, listAskedServices } from '../../core/ask/settings.ts';
 import { getErrorMessage } from '../../core/fault.ts';
@@ -9,7 +9,6 @@ import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { PageCheck } from '../../state/scopes/stack.ts';
 import { compareLaterAnswers, type LaterAnswers, selectAnswers } from '../ask/later-answers.ts';
-import { isStarting } from '../ask/waiting.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';

@@ -66,7 +66,11 @@ export class AnswerWatch {
    * the requests, and theirs may be excused.
    */
   async compare(updated: EvaluatedStack, bystanders: readonly string[]): Promise<void> {
-    const services = listAskedServices(this.#planned.stack, updated.resolved.desired);
+    const services = listAskedServices(this.#planned.stack, updated.resolved.desired).map((service) => ({
+      ...service,
+      formerCandidates: (this.#oldServices.find(({ name }) => name === service.name) ?? this.#oldServices[0])
+        ?.candidates,
+    }));
     const last = services.filter(({ name }) => bystanders.includes(name));
     const first = services.filter((service) => !last.includes(service));
     for (const group of [first, last]) await this.#compareServices(updated, group);

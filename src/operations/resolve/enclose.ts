@@ -1,5 +1,6 @@
 // The resolve stage that puts the copy of a drill or rehearsal into its sandbox.
 
+import { findCandidates } from '../../core/ask/candidates.ts';
 import { findProxiedPorts, findPublicHosts } from '../../core/ask/settings.ts';
 import { parseProject } from '../../core/compose/project.ts';
 import { listPublishedPorts } from '../../core/opened-backup/ports.ts';
@@ -11,6 +12,7 @@ import { findBootTarget } from './boot-target.ts';
 import { getStandInDir, planJobFolders, planStandIns } from './host-stand-ins.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Resolution } from './resolution.ts';
+import { readSettingsFiles } from './settings-files.ts';
 
 /**
  * Returns the sandboxed model. The paths in `model` point into `scratch`, the temporary folder in which Compose has
@@ -49,6 +51,7 @@ export async function encloseModel(
     .map((volume) => ({ volume, mode: '0777', uid: 0, gid: 0 }));
   resolution.contextFields = { ...resolution.contextFields, owners: [...owners, ...opened] };
   const stagingTree = getTreeDir(stateDir, findBootTarget(deps, stack.name, variant));
+  const settingsFiles = await readSettingsFiles(resolution, project, scratch.tree);
   resolution.desiredFields = {
     ...resolution.desiredFields,
     sandbox: {
@@ -62,6 +65,7 @@ export async function encloseModel(
       jobFolders,
       ports: listPublishedPorts(project),
       proxiedPorts: findProxiedPorts(project),
+      candidates: findCandidates(project, settingsFiles, deps.redact),
       // The desired state is stored, so it must not hold a name that is a secret.
       hosts: Object.fromEntries(
         Object.entries(findPublicHosts(project)).filter(([, host]) => deps.redact(host) === host),

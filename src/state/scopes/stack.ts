@@ -1,5 +1,6 @@
 // The values that are stored per stack. The ID is the stack's name unless a comment gives another.
 
+import type { ClosedPort } from '../../core/ask/blind-spots.ts';
 import type { ServiceAnswer } from '../../core/ask/compare.ts';
 import type { Reloaded } from '../../core/diff/context.ts';
 import type { OpenPhase } from '../../core/hook/open-phase.ts';
@@ -200,6 +201,8 @@ export function defineStackScope(store: StateStore) {
     /** How the stack's copies have last answered. It is empty if no service spoke HTTP. */
     answers: define<readonly ServiceAnswer[]>('answers/', { clearOn: ['uninstall', 'purge'] }),
     pageChecks: define<PageCheck>('page-check/', { clearOn: ['uninstall', 'purge'] }),
+    /** The ports of the live stack that its last copy never opened. */
+    closedPorts: define<readonly ClosedPort[]>('closed-ports/', { clearOn: ['uninstall', 'purge'] }),
     /** Counts the drills that restored a sample of `backup.bulk`, and so selects the next sample. */
     drillRounds: define<number>('drill-round/', { clearOn: ['uninstall', 'purge'] }),
     lastDrills: define<LastDrill>('last-drill/'),

@@ -1,9 +1,11 @@
 // Tests the requests for a page against servers on loopback, and the reading of the kernel's socket tables.
+
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { connect, createServer } from 'node:net';
+import { gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { requestPage } from '../../../src/adapters/docker/helper/page-request.ts';
 import { parseListeningPorts } from '../../../src/adapters/docker/helper/socket-table.ts';
@@ -45,6 +47,14 @@ describe('a request', () => {
     expect(await ask(server)).toEqual({ status: 200, location: null, html: 'a' });
   });
 
+  it('carries cookies, and unpacks only the start of a compressed page', async () => {
+    const server = createHttpServer(({ headers }, response) => {
+      response.writeHead(200, { 'content-encoding': 'gzip', 'set-cookie': 'b=2' });
+      response.end(gzipSync(`${headers.cookie}`.padEnd(1_000_000)));
+    });
+    expect(await ask(server, { cookie: 'a=1' })).toMatchObject({ html: 'a=1'.padEnd(64 * 1024), cookies: ['b=2'] });
+  });
+
   it('accepts any certificate', async () => {
     const args = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout -'.split(' ');
     const pem = execFileSync('openssl', args, { stdio: 'pipe' });
@@ -56,6 +66,7 @@ describe('a request', () => {
   it.each([
     ['SSH-2.0-OpenSSH_9.2\r\n', 'other'],
     ['', 'other'],
+    ['HTTP/1.0 200 OK\n\n', { status: 200, location: null, html: '', isEmpty: true }],
     [`HTTP/1.1 200 OK\r\nX: ${'x'.repeat(100_000)}\r\n\r\n`, 'other'],
     ['HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: other\r\n\r\n', 'other'],
     ['HTTP/1.0 302 Found\nLocation: /in\n\n', { status: 302, location: '/in', html: '' }],

@@ -1,5 +1,8 @@
 // Tests on the simulator how rehearsals, gated updates and drills judge the answers of an application.
+
 import { describe, expect, it, vi } from 'vitest';
+import { getStack } from '../../../src/app/stacks/details.ts';
+import { checkBackups } from '../../../src/app/system/doctor/backup-check.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
@@ -19,6 +22,14 @@ const redirect =
   ({ url }) =>
     url.pathname === '/' ? { status: 302, location, html: '' } : then();
 const OK = { 80: page(200) };
+const routes = (pages) => ({ 80: ({ url }) => (pages[url.pathname] ?? page(404))() });
+const withScript = (script) => routes({ '/': page(200, '<script src="/a.js"></script>'), '/a.js': script });
+const toHttps = (secure) => ({
+  80: ({ url }) => ({ status: 308, location: `https://${url.host}${url.pathname}`, html: '' }),
+  443: ({ isTls }) => (isTls ? secure() : page(400)()),
+});
+const checkCookie = ({ cookie }) =>
+  cookie === 'a=1' ? page(200)() : { status: 302, location: '/', html: '', cookies: ['a=1; Path=/'] };
 
 /** Deploys version 2. `serve` gives the ports of `web`, by the container's version and age, and whether it is a copy. */
 async function deploy(serve, settings = '') {
@@ -52,6 +63,10 @@ const listVerdicts = ({ evidence }) => evidence.answers.map(({ verdict }) => ver
 describe('a rehearsal', () => {
   it.each([
     ['a server error', OK, { 80: page(500) }],
+    ['a refusal', OK, { 80: page(403) }],
+    ['a circle of redirects', OK, { 80: redirect('/', page(200)) }],
+    ['an error page', OK, { 80: page(200, '<title>Internal Error</title>') }],
+    ['a page whose script is HTML', withScript(page(200, 'run()')), withScript(page(200, '<!doctype html>'))],
     ['silence', OK, { 80: () => 'silent' }],
     ['no listener', OK, {}],
     ['an error behind a redirect', OK, { 80: redirect('/login', page(500)) }],
@@ -72,7 +87,16 @@ describe('a rehearsal', () => {
     ['the same answer', OK, OK, ['same']],
     ['a new sign-in page', OK, { 80: redirect('/login', page(401)) }, ['changed']],
     ['a sign-in at another site', OK, { 80: redirect('https://sso.example.com/setup', page(500)) }, ['changed']],
-    ['a circle of redirects', OK, { 80: redirect('/', page(200)) }, ['unproven']],
+    ['a check for cookies', OK, { 80: checkCookie }, ['same']],
+    ['a move to HTTPS', OK, toHttps(page(200)), ['same', 'new']],
+    ['a move to HTTPS without a certificate', OK, toHttps(() => 'other'), ['unproven', 'unproven']],
+    ['two refusals', { 80: page(400) }, { 80: page(400) }, ['unproven']],
+    [
+      'a moved health path',
+      routes({ '/health': page(200) }),
+      routes({ '/up': page(200) }),
+      ['unproven', 'unproven', 'new'],
+    ],
     ['another port', OK, { 8080: page(200) }, ['changed']],
     ['a closed metrics port', { ...OK, 9090: page(200) }, OK, ['same', 'changed']],
     ['a slow start', OK, (ageMs) => (ageMs > 3 * MINUTE_MS ? OK : {}), ['same']],
@@ -180,7 +204,7 @@ describe('a rehearsal', () => {
     const { fleet, result } = await rehearseChange(OK, {
       80: redirect('/in;id=private?key=private', page(200, 'private')),
     });
-    expect(result.evidence.answers[0].after).toEqual({ port: 80, status: 200, path: '/in' });
+    expect(result.evidence.answers[0].after).toMatchObject({ port: 80, status: 200, path: '/in' });
     expect(JSON.stringify([...fleet.sim.deps.store.values('')])).not.toContain('private"');
   });
 
@@ -316,6 +340,38 @@ describe('the live stack', () => {
   });
 });
 
+describe('an API that answers only under its host name', () => {
+  it.each([
+    ['passes with a new name', 'b.test', 'b.test', 200, ['https://a.test/health', 'https://b.test/health']],
+    ['is held if it refuses the name of its route', 'a.test', 'typo.test', 200, []],
+    ['is held if it fails beside a default site', 'a.test', 'a.test', 500, []],
+  ])('%s', async (_what, routed, allowed, status, liveRequests) => {
+    const fleet = await deploy(({ version }) => ({
+      80: ({ url }) => {
+        if (url.host === 'localhost') return page(200)();
+        if (url.host !== (version < 3 ? 'a.test' : allowed)) return page(400)();
+        return routes({ '/health': page(version < 3 ? 200 : status) })[80]({ url });
+      },
+    }));
+    const apply = (version, routed, allowed, settings) => {
+      fleet.sim.source.push({
+        'shop/stack.yaml': `${HEAD}${settings}\n`,
+        'shop/compose.yaml': compose(version).replace(
+          'environment: {',
+          `environment: { VIRTUAL_HOST: ${routed}, HOSTS: ${allowed},`,
+        ),
+      });
+      return fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+    };
+    await apply(2, 'a.test', 'a.test', '');
+    await apply(3, routed, allowed, `${GATE}\nask: { web: { wait: 1s } }`);
+    const { store, state } = fleet.sim.deps;
+    expect(store.attempt(stack)?.lastFault.code).toBe(liveRequests.length > 0 ? undefined : 'REHEARSAL_FAILED');
+    expect(listLiveRequests(fleet).flatMap(({ url }) => (url.endsWith('/') ? [] : url))).toEqual(liveRequests);
+    expect(state.stack.answers.get(stack).at(-1)).toMatchObject({ path: '/health', answer: { host: routed } });
+  });
+});
+
 describe('a new secret', () => {
   /** Leaves the newest archive one release behind, as each gated update does. The data holds the right password. */
   async function prepare() {
@@ -406,6 +462,27 @@ describe('a drill', () => {
     const { run } = await prepare({ 80: page(500) });
     await run();
     expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [{ verdict: 'unproven' }] } });
+  });
+
+  it.each([
+    ['a refused name', { 80: ({ url }) => page(url.host === 'app.example.com' ? 200 : 400)() }, null],
+    ['a missing page', routes({ '/login': page(200) }), null],
+    ['a port that stays closed', {}, OK],
+  ])('warns of %s, until the suggested setting cures it', async (_what, first, second) => {
+    const { fleet, ports, run } = await prepare(first);
+    const { sim, world } = fleet;
+    const { outcome, message } = await run();
+    const { blindSpot } = await sim.run(getStack(world.ctx, { stack }));
+    expect(outcome).toBe('verified');
+    expect(message).toContain(blindSpot.help);
+    expect(await sim.run(checkBackups(world.ctx))).toContainEqual(
+      expect.objectContaining({ check: 'answers', ok: true, help: blindSpot.help }),
+    );
+    sim.source.push({ 'shop/stack.yaml': `${HEAD}${blindSpot.help.split('`')[1]}\n` });
+    await sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+    ports.copy = second ?? first;
+    expect(listVerdicts(await run())).toEqual(['new']);
+    expect(await sim.run(getStack(world.ctx, { stack }))).not.toHaveProperty('blindSpot');
   });
 
   it('passes if the live service has closed its port too', async () => {

@@ -1,8 +1,10 @@
 // Asks a port for a page, over a relayed connection. The response is outside input, so its size and time are limited.
+
 import { type IncomingMessage, request } from 'node:http';
 import { isIP } from 'node:net';
-import { type Duplex, duplexPair } from 'node:stream';
+import { type Duplex, duplexPair, type Readable } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
+import { createBrotliDecompress, createUnzip } from 'node:zlib';
 import type { PageRequest, PageResponse } from '../../../ports/port-relay.ts';
 
 const PROBE_TIMEOUT_MS = 2_500;
@@ -24,7 +26,7 @@ export async function requestPage(connect: Connect, page: PageRequest, signal: A
 
 async function exchange(
   connect: Connect,
-  { url, isTls, timeoutMs }: PageRequest,
+  { url, isTls, timeoutMs, cookie }: PageRequest,
   method: 'GET' | 'OPTIONS',
   signal: AbortSignal,
 ): Promise<PageResponse> {
@@ -48,13 +50,21 @@ async function exchange(
     hasResponse = true;
     const { statusCode: status = 0, headers } = message;
     let html = '';
-    const toResponse = (): PageResponse => ({ status, location: headers.location ?? null, html });
-    message.on('error', () => {}).once('close', () => result.resolve(toResponse()));
-    if (status === 200 && /html/i.test(headers['content-type'] ?? '')) setLimit(BODY_TIMEOUT_MS, toResponse);
+    const body = decompress(message);
+    const toResponse = (): PageResponse => ({
+      status,
+      location: headers.location ?? null,
+      html,
+      ...(html === '' && body.readableEnded && { isEmpty: true }),
+      ...(headers['set-cookie'] && { cookies: headers['set-cookie'] }),
+    });
+    message.on('error', () => {});
+    body.on('error', () => {}).once('close', () => result.resolve(toResponse()));
+    if (status === 200 || status === 403) setLimit(BODY_TIMEOUT_MS, toResponse);
     else result.resolve(toResponse());
-    message.setEncoding('latin1').on('data', (text: string) => {
+    body.setEncoding('latin1').on('data', (text: string) => {
       html = (html + text).slice(0, MAX_BYTES);
-      if (html.length === MAX_BYTES) result.resolve(toResponse());
+      if (html.length === MAX_BYTES) body.destroy();
     });
   };
   try {
@@ -67,6 +77,8 @@ async function exchange(
         Accept: 'text/html,*/*',
         'Accept-Language': 'en',
         'X-Forwarded-Proto': url.protocol.slice(0, -1),
+        'Accept-Encoding': 'identity',
+        ...(cookie && { Cookie: cookie }),
         Connection: 'close',
         // Some servers hand `OPTIONS *` to the application, but their parser rejects this header.
         ...(method === 'OPTIONS' && { 'Content-Length': 'none' }),
@@ -90,4 +102,11 @@ async function exchange(
     for (const stream of [socket, near, far]) stream.destroy();
     clearTimeout(timer);
   }
+}
+
+/** Some servers have their pages only in compressed form, whatever the request accepts. */
+function decompress(message: IncomingMessage): Readable {
+  const encoding = message.headers['content-encoding'];
+  if (encoding === 'br') return message.pipe(createBrotliDecompress());
+  return encoding === 'gzip' || encoding === 'deflate' ? message.pipe(createUnzip()) : message;
 }

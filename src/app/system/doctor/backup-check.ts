@@ -3,6 +3,7 @@
 import { plural } from '../../../core/plural.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { groupWarnings } from '../../../core/status/group-warnings.ts';
+import { readBlindSpot } from '../../../operations/ask/known-answers.ts';
 import { listUndeclaredDatabases } from '../../../operations/backup/backup-needs.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { getProtection } from '../../../operations/protection/protection.ts';
@@ -33,6 +34,11 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
     results.push({ check: CHECK, ok: true, says: `the data of ${plural(count, 'stack')} is backed up`, help: '' });
   // A stack without backups has opted out of them, or is already told to run `protect`.
   const backedUp = protections.filter(({ state }) => state !== 'off' && state !== 'never');
+  for (const stack of names) {
+    const spot = readBlindSpot(deps.state, stack, snapshot?.fleet.stacks.get(stack));
+    if (!spot) continue;
+    results.push({ check: 'answers', ok: true, warning: true, says: `${stack}: ${spot.message}`, help: spot.help });
+  }
   return [...results, ...backedUp.flatMap(({ stack }) => checkDatabases(ctx, snapshot?.fleet.stacks.get(stack)))];
 }
 

@@ -180,14 +180,14 @@ const Ask = mapOf(
               minItems: 1,
               maxItems: 10,
               uniqueItems: true,
-              description: 'a list of the paths to ask for; default: /',
+              description: 'a list of the paths to ask for; default: /, and a health path if / proves nothing',
             }),
           ),
           host: Type.Optional(
             Type.String({
               pattern: '^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}(?::[0-9]{1,5})?$',
               description:
-                'a host name such as blog.example.com, with an optional port; default: the one in the Traefik, Caddy or `VIRTUAL_HOST` settings of the service',
+                'a host name such as blog.example.com, with an optional port; default: the first name in the labels, variables and mounted files of the stack that gets a working answer',
             }),
           ),
           wait: Type.Optional({

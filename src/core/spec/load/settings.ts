@@ -1,7 +1,7 @@
 // Resolves and checks the settings that app stacks and plain Compose stacks share.
 
 import { createHash } from 'node:crypto';
-import { isHostName } from '../../ask/settings.ts';
+import { isHostName } from '../../ask/candidates.ts';
 import { type DeployWindow, isFreeze, selectWindows, validateWindow } from '../../status/deploy-window.ts';
 import type { Schedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';

@@ -1,5 +1,6 @@
 // Asks the live stack before and after an update that has a gate. It is asked only on the ports that spoke HTTP in the
 // rehearsal's copy, because other servers log or ban such a client.
+
 import { isServerError, listSide } from '../../../core/ask/compare.ts';
 import { type ComparedAnswer, describeAnswer } from '../../../core/ask/evidence.ts';
 import { findPublicHosts, listAskedServices } from '../../../core/ask/settings.ts';
@@ -8,6 +9,7 @@ import type { Desired } from '../../../core/state/desired.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { describeObstacles, findLiveStack } from '../../ask/first-answers.ts';
+import { rememberMoves } from '../../ask/known-answers.ts';
 import { compareLaterAnswers, findAnswerFault, selectAnswers } from '../../ask/later-answers.ts';
 import { withClient } from '../../ask/service-client.ts';
 import { withServiceLog } from '../../ask/service-log.ts';
@@ -45,7 +47,7 @@ export async function askBeforeUpdate(
     const ofOldCopy = [...listSide(rehearsed, 'before'), ...assumed];
     const asking = (await listServices(evaluated, evaluated.applied.desired)).map((service) => {
       const ports = selectAnswers(ofOldCopy, service).map(({ answer }) => answer);
-      return withClient(live, service, signal, (client) => client.ask(ports, [], OLD_PAGE_TIMEOUT_MS)).catch(
+      return withClient(live, service, signal, (client) => client.ask(ports, OLD_PAGE_TIMEOUT_MS)).catch(
         (error: unknown) => {
           if (!(error instanceof Fault) || signal.aborted) throw error;
           note(`warning: service ${service.name} was not asked for a page: ${run.deps.redact(error.message)}`);
@@ -106,6 +108,7 @@ export function askAfterUpdate(run: DeployRun, getTimeout: (stack: string) => nu
         storeFailure(run, payload.stack, later.answers);
         throw await withServiceLog(live, evaluated.stack, fault, ctx.signal);
       }
+      rememberMoves(run.deps.state, payload.stack, listSide(later.answers, 'after'));
       for (const gap of describeObstacles(later)) note(`warning: ${gap}`);
       for (const answer of later.answers) note(describeAnswer(answer));
       ctx.cache.set(askedKey.at(payload.stack), true);

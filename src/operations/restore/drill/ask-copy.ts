@@ -5,7 +5,7 @@ import { listAskedServices } from '../../../core/ask/settings.ts';
 import type { Fault } from '../../../core/fault.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { describeObstacles, findLiveStack, readFirstAnswers } from '../../ask/first-answers.ts';
-import { isMissing, rememberAnswers } from '../../ask/known-answers.ts';
+import { isMissing, readBlindSpot, rememberAnswers } from '../../ask/known-answers.ts';
 import { compareLaterAnswers, findAnswerFault, selectAnswers } from '../../ask/later-answers.ts';
 import { withServiceLog } from '../../ask/service-log.ts';
 import type { OperationContext } from '../../context.ts';
@@ -14,7 +14,7 @@ import type { CopyOptions } from './copies.ts';
 
 export interface DrilledAnswers {
   readonly answers: readonly ComparedAnswer[];
-  /** Describes the services that could not be asked. */
+  /** Describes the services that could not be asked, or whose answers show nothing. */
   readonly gaps: readonly string[];
   readonly fault: Fault | null;
 }
@@ -59,9 +59,10 @@ export async function askRestoredCopy(
   ];
   const fault = findAnswerFault(answers);
   if (!fault) rememberAnswers(state, stack, { ...first, answers: listSide(answers, 'after') });
+  const blindSpot = readBlindSpot(state, stack, declared);
   return {
     answers,
-    gaps: describeObstacles(first),
+    gaps: [...describeObstacles(first), ...(blindSpot ? [blindSpot.message, blindSpot.help] : [])],
     fault: fault && (await withServiceLog(copy, restored.stack, fault, signal)),
   };
 }
