@@ -63,7 +63,7 @@ it('passes a new password prompt', async () => {
 
 it('passes a move below a prefix, which leaves 404 at the root', async () => {
   const wiki = { entrypoint: ['docker-entrypoint.sh', 'path-prefix=/notes'] };
-  expectAnswer(await stack.expectPassed({ wiki }), { verdict: 'changed', after: { status: 404 } });
+  expectAnswer(await stack.expectPassed({ wiki }), { verdict: 'unproven', after: { status: 404 } });
   await expectServing(`/notes${NOTE}`);
 });
 
