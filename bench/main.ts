@@ -14,6 +14,7 @@ import { benchDatabases } from './databases.ts';
 import { benchDeploy } from './deploy.ts';
 import { benchFlood } from './flood.ts';
 import { type AnyRow, formatRow } from './format.ts';
+import { benchGate } from './gate.ts';
 import { benchHeal } from './heal.ts';
 import { benchLibrary, benchLibraryOverSsh, benchSmallFiles } from './large-library.ts';
 import { benchMemory } from './memory.ts';
@@ -74,6 +75,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   'small-files': () => benchSmallFiles(),
   restore: () => benchRestore(),
   rehearse: () => benchRehearse(),
+  gate: () => benchGate(),
   ask: () => benchAsk(),
   databases: () => benchDatabases(),
   'tracked-files': () => benchTrackedFiles(),
@@ -84,6 +86,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
 const SET_UP: Record<string, readonly [string, ...string[]]> = {
   dashboard: [process.execPath, 'scripts/setup/test-tools.ts', '--browser'],
   'restic-replica': ['scripts/restic'],
+  gate: ['scripts/restic'],
   traffic: ['scripts/restic'],
   library: ['scripts/restic'],
   'library-ssh': ['scripts/restic'],

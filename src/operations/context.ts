@@ -3,6 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
+import type { Health } from '../core/status/health.ts';
 import type { Rehearsal } from '../core/status/rehearsal.ts';
 import type { NodePorts } from '../ports/node.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
@@ -46,6 +47,11 @@ export type RehearseUpdate = (
   },
 ) => Promise<Rehearsal>;
 
+/** Lets the deploys that only prepare a rehearsal's copy end before the settle time. */
+export interface Readiness {
+  isReady(copy: EvaluatedStack, health: Health, signal: AbortSignal): Promise<boolean>;
+}
+
 /** What the contexts of all nodes have in common. */
 interface SharedServices {
   readonly reader: FleetReader;
@@ -53,6 +59,7 @@ interface SharedServices {
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
   rehearseUpdate?: RehearseUpdate | undefined;
+  readiness?: Readiness | undefined;
   /** For a context that `withPorts` has made, the original context, whose ports were not replaced. */
   readonly unrouted?: OperationContext;
 }
@@ -106,6 +113,15 @@ export class OperationContext {
 
   set rehearseUpdate(rehearseUpdate: RehearseUpdate | undefined) {
     this.#shared.rehearseUpdate = rehearseUpdate;
+  }
+
+  /** Set only in the context of a rehearsal's temporary stacks. */
+  get readiness(): Readiness | undefined {
+    return this.#shared.readiness;
+  }
+
+  set readiness(readiness: Readiness | undefined) {
+    this.#shared.readiness = readiness;
   }
 
   /** The names of all configured nodes. */

@@ -24,6 +24,7 @@ import type { Variant } from './variant.ts';
 /** These keys give no access to the host, but they expose a container or take a name that the live stack has. */
 const EXPOSING_KEYS = ['ports', 'container_name', 'labels', 'label_file', 'logging', 'external_links', 'mac_address'];
 const FIXED_ADDRESS = 'has the fixed address';
+const SHARED_NETWORK = 'is shared with other stacks';
 const HOOK_KEYS = ['pre_start', 'post_start', 'pre_stop'];
 const MEMORY_KEYS = ['mem_limit', 'mem_reservation', 'memswap_limit', 'oom_kill_disable'];
 /**
@@ -64,6 +65,9 @@ export interface StandIns {
 /** Whether an entry of `omitted` is only about an address. The service is still reached by its name. */
 export const isFixedAddress = (omitted: string): boolean =>
   omitted.replace(/^service \S+ /, '').startsWith(FIXED_ADDRESS);
+
+/** Whether an entry of `omitted` is about a network on which the live stack meets other stacks. */
+export const isSharedNetwork = (omitted: string): boolean => omitted.endsWith(SHARED_NETWORK);
 
 export interface SandboxInput extends Pick<Variant, 'private' | 'rehearsal' | 'imitation' | 'generation' | 'only'> {
   readonly standIns?: StandIns;
@@ -271,7 +275,7 @@ class ProjectSandbox {
       if (providers.some((provider) => String(name).startsWith(`${provider}_`))) return { name, external: true };
       const shared = this.#findShared('networks', key);
       if (shared) return shared;
-      if (external) this.#omitted.add(`network ${key} is shared with other stacks`);
+      if (external) this.#omitted.add(`network ${key} ${SHARED_NETWORK}`);
       const own = { name: `${this.#boundary.project}_${key}`, internal: true };
       return isSwarm ? own : { ...own, enable_ipv6: false, ...HOSTLESS_BRIDGE };
     });

@@ -14,7 +14,7 @@ const LISTEN_WAIT_MS = 2 * 60_000;
 const STARTING_WAIT_MS = 30_000;
 const ERROR_WAIT_MS = 10_000;
 /** From here on, Linux chooses the ports, so they differ between the live service and its copy. */
-const FIRST_RANDOM_PORT = 32_768;
+export const FIRST_RANDOM_PORT = 32_768;
 
 export interface FirstAnswers {
   readonly answers: readonly ServiceAnswer[];

@@ -1,5 +1,5 @@
 // Compares the answers of a rehearsal's copy before and after the update.
-import type { ServiceAnswer } from '../../core/ask/compare.ts';
+import { isServerError, isWorking, type ServiceAnswer } from '../../core/ask/compare.ts';
 import type { ComparedAnswer } from '../../core/ask/evidence.ts';
 import { findRenames } from '../../core/ask/renames.ts';
 import { type AskedService, listAskedServices } from '../../core/ask/settings.ts';
@@ -32,8 +32,8 @@ export class AnswerWatch {
     this.#options = options;
   }
 
-  /** `hasStarted` is false if the version before the update did not come up. */
-  async askBefore(ctx: OperationContext, desired: Desired, hasStarted: boolean): Promise<void> {
+  /** `hasStarted` is false if the version before the update did not come up. It has skipped `owedMs` of settling. */
+  async askBefore(ctx: OperationContext, desired: Desired, hasStarted: boolean, owedMs: number): Promise<void> {
     const { name, stack, health } = this.#planned;
     const { signal, note } = this.#options;
     const known = ctx.deps.state.stack.answers.get(name) ?? [];
@@ -46,10 +46,32 @@ export class AnswerWatch {
     };
     this.#known = known;
     this.#oldServices = listAskedServices(stack, desired);
-    this.#before = await readFirstAnswers({ ctx: this.#isolated, desired }, this.#oldServices, question);
+    const read = (waits: boolean): Promise<FirstAnswers> =>
+      readFirstAnswers({ ctx: this.#isolated, desired }, this.#oldServices, { ...question, waits });
+    // An application may listen before it has loaded, and its early errors would excuse those of the update.
+    const early = owedMs > 0 ? await read(false) : null;
+    const isLoaded = early !== null && this.#isLoaded(early, desired);
+    if (early && !isLoaded) await ctx.deps.clock.sleep(owedMs, signal);
+    this.#before = isLoaded ? early : await read(question.waits);
     this.#hasStarted = hasStarted;
     this.gaps.push(...describeObstacles(this.#before));
     if (hasStarted) rememberAnswers(ctx.deps.state, name, this.#before);
+  }
+
+  /** Whether the answers are so good that waiting could not improve them. */
+  #isLoaded({ answers, missingPorts, obstacles }: FirstAnswers, { services }: Desired): boolean {
+    const working = answers.filter(({ answer }) => isWorking(answer));
+    const expected = [...answers, ...this.#known];
+    const isSettled = ({ name }: AskedService): boolean => {
+      if (obstacles.has(name) || missingPorts.get(name)?.length) return false;
+      if (expected.some(({ service }) => service === name)) return working.some(({ service }) => service === name);
+      return working.length > 0 || services.some((service) => service.name === name && service.hasHealthcheck);
+    };
+    const isLost = ({ service, path, answer }: ServiceAnswer): boolean =>
+      isWorking(answer) &&
+      !working.some((one) => one.service === service && one.path === path && one.answer.port === answer.port);
+    const hasError = answers.some(({ answer }) => isServerError(answer));
+    return !hasError && !this.#known.some(isLost) && this.#oldServices.every(isSettled);
   }
 
   /** Compares the update with the good answers of earlier copies, wherever the old version gave none on this one. */

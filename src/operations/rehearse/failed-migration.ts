@@ -5,12 +5,9 @@ import { flattenActions, type HookAction } from '../../core/hook/action.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import { withDependencies } from '../../core/render/only-services.ts';
 import { isFixedAddress } from '../../core/render/sandbox.ts';
+import { NO_WAY_OUT } from '../../core/status/missed-hosts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listJobEscapes } from './gaps.ts';
-
-/** What the common resolvers and network libraries print if there is no way out of a network. */
-const NO_WAY_OUT =
-  /network is unreachable|no route to host|bad address '|(?:not|unable to) resolve host|failure (?:in name resolution|resolving)|name or service not known|name does not resolve|could not translate host name|no such host|server misbehaving|getaddrinfo|UnknownHostException|\b(?:ENETUNREACH|EHOSTUNREACH|EAI_AGAIN|ENOTFOUND)\b/i;
 
 export interface FailedMigration {
   /** Describes what the isolation has taken from the migration, and from the services that it depends on. */

@@ -1,9 +1,11 @@
 // Tries a stack's update on a copy of its latest archive, and records the result.
 
 import { asFault, Fault } from '../../core/fault.ts';
+import { isCircumstance } from '../../core/status/circumstance.ts';
 import {
   DEFAULT_REHEARSAL_LIMITS,
   describeTimeLimit,
+  hasUpdateFailed,
   type Rehearsal,
   summarizeRehearsal,
 } from '../../core/status/rehearsal.ts';
@@ -69,23 +71,38 @@ async function runRehearsal(
   const timeoutMs = options.timeoutMs ?? limits.timeoutMs;
   await removeCopies(ctx, options.note);
   run.start({ operation: 'rehearsal', trigger, revision: subject.revision, digest: '', hooks: [] });
-  const deadline = new AbortController();
-  const timeout = new Fault('REHEARSAL_INCONCLUSIVE', describeTimeLimit(timeoutMs));
-  const timer = clock.sleep(timeoutMs, deadline.signal, true).then(
-    () => deadline.abort(timeout),
-    () => {},
-  );
-  const trial = new Trial(ctx, subject, run, limits, {
-    ...options,
-    signal: AbortSignal.any([signal, deadline.signal]),
-  });
-  try {
-    const error = await trial.run().then(
+  const runTrial = async (isCareful: boolean) => {
+    const deadline = new AbortController();
+    const timeout = new Fault('REHEARSAL_INCONCLUSIVE', describeTimeLimit(timeoutMs));
+    const timer = clock.sleep(timeoutMs, deadline.signal, true).then(
+      () => deadline.abort(timeout),
+      () => {},
+    );
+    const trial = new Trial(ctx, subject, run, limits, {
+      ...options,
+      signal: AbortSignal.any([signal, deadline.signal]),
+    });
+    const error = await trial.run(isCareful).then(
       () => null,
       (error: unknown) => (deadline.signal.aborted ? timeout : error),
     );
+    deadline.abort();
+    await timer;
     if (signal.aborted || isLeaseLost(error)) throw asFault(signal.aborted ? signal.reason : error, 'CANCELLED');
-    const { result, key } = await trial.conclude(error);
+    const isInterrupted = error instanceof Fault && isCircumstance(error.code);
+    return { ...(await trial.conclude(error)), isInterrupted, isDoubtful: trial.needsCarefulRun(error) };
+  };
+  try {
+    let verdict = await runTrial(false);
+    if (verdict.isDoubtful) {
+      options.note?.('the copy has failed; trying a new one, with the full settle time for each version');
+      await removeCopies(ctx, options.note);
+      run.update({ hooks: [] });
+      const careful = await runTrial(true);
+      // A repeat that could not run to its end does not clear the update.
+      if (!hasUpdateFailed(verdict.result) || !careful.isInterrupted) verdict = careful;
+    }
+    const { result, key } = verdict;
     storeRehearsal(ctx.deps, { result, key, ...(subject.basis !== undefined && { basis: subject.basis }) });
     recordResult(ctx.deps, run, result);
     return result;
@@ -93,8 +110,6 @@ async function runRehearsal(
     if (signal.aborted) runUnfenced(() => run.finish('cancelled', asFault(error, 'CANCELLED').message));
     throw error;
   } finally {
-    deadline.abort();
-    await timer;
     await removeCopies(ctx, options.note);
   }
 }

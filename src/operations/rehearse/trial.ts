@@ -10,6 +10,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { withDependencies } from '../../core/render/only-services.ts';
+import { isSharedNetwork } from '../../core/render/sandbox.ts';
 import { formatSize } from '../../core/size.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { isCircumstance } from '../../core/status/circumstance.ts';
@@ -40,16 +41,18 @@ import {
   testCopy,
   toCopyName,
 } from '../restore/drill/copies.ts';
-import { findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
+import { findNeighbours, ignoreUnresolved, type Neighbour } from '../restore/drill/neighbours.ts';
 import { acceptBrokenCopy, type CopyPurpose, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
 import { AnswerWatch } from './answer-watch.ts';
 import type { CopyContexts } from './copy-commit.ts';
+import { findMissedHosts } from './cut-off.ts';
 import { mayHoldFailedUpdate, type ReloadedVersion, reloadDeployedVersion } from './deployed-version.ts';
 import { describeLeftOut, type FailedMigration, failsByItself, findFailedMigration } from './failed-migration.ts';
 import { describeAbsence, explainIsolation, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
 import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
 import { describePurpose, hasPendingChange, type RehearsalSubject } from './plan-update.ts';
+import { ReadinessWatch } from './readiness.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 import { TableWatch } from './table-watch.ts';
 import { type CopyUpdate, followVolumes, planCopyUpdate, updateCopy } from './update-copy.ts';
@@ -76,12 +79,14 @@ export class Trial {
   readonly #options: CopyOptions;
   readonly #copy: string;
   readonly #tables = new TableWatch();
+  readonly #readiness: ReadinessWatch;
   #answers: AnswerWatch | null = null;
   /** Null until the update has come up and passed its `test` hooks. */
   #evidence: Evidence | null = null;
   #step = 'plan';
   #archive = '';
   #planned: EvaluatedStack | null = null;
+  #deployed: ReloadedVersion | null = null;
   #members: readonly Member[] = [];
   #update: CopyUpdate | null = null;
   #gaps: readonly string[] = [];
@@ -96,6 +101,8 @@ export class Trial {
    * not pass.
    */
   readonly #clients: string[] = [];
+  /** Says why the neighbours that the copy should have met are not there. */
+  readonly #absences: string[] = [];
   #data: 'present' | 'absent' | 'never' = 'present';
   /** Why the version before the update does not come up in the copy. */
   #earlierFault: Fault | null = null;
@@ -125,16 +132,27 @@ export class Trial {
     this.#limits = limits;
     this.#options = options;
     this.#copy = toCopyName(ctx, subject.stack);
+    this.#readiness = new ReadinessWatch(ctx);
   }
 
-  /** Throws whatever ends the rehearsal early. */
-  async run(): Promise<void> {
+  /**
+   * Whether the error of `run` may come from a stage that was cut short. The version before the update may have been
+   * about to fail too, or not have finished its own migration.
+   */
+  needsCarefulRun(error: unknown): boolean {
+    if (error === null || !this.#readiness.hasCutShort) return false;
+    return !STEPS_WITHOUT_DATA.includes(this.#step) && !isCircumstance(toFault(error).code);
+  }
+
+  /** Throws whatever ends the rehearsal early. With `isCareful`, every stage waits out the settle time. */
+  async run(isCareful: boolean): Promise<void> {
     const ctx = this.#ctx;
     const { stack } = this.#subject;
     const { signal, note } = this.#options;
     const { id } = this.#run.record;
     const planned = await this.#subject.plan(signal);
     this.#planned = planned;
+    if (isCareful) this.#readiness.end();
 
     this.#step = 'archive';
     const neighbours = await findNeighbours(ctx, stack, signal, planned);
@@ -166,19 +184,22 @@ export class Trial {
 
     this.#step = 'catch-up';
     const deployed = await reloadDeployedVersion(ctx, planned, signal);
+    this.#deployed = deployed;
     const hasComeUp = copies.fault === null || ctx.deps.state.stack.answers.get(stack) !== null;
     await this.#catchUp(contexts, member, planned, deployed, purpose);
     // A new secret or a failed release can break the old version on the copy. Earlier copies are then the measure.
     const usesEarlierCopies = hasComeUp && (deployed?.hasNewValues || mayHoldFailedUpdate(ctx.deps, member.manifest));
 
     this.#step = 'isolate';
+    this.#readiness.end();
     const { store } = ctx.deps;
     this.#skippedOneShots = store.applied(this.#copy)!.failedOneShots ?? [];
     const before = listOmittedAccess(await loadDeployedSubject(isolated, store.applied(this.#copy)!, signal));
     if (planned.applied) followVolumes(ctx, this.#copy, planned.applied.desired, planned.resolved.desired);
     const evaluated = await planCopyUpdate(contexts, member, planned, planned.images.pins, signal);
     const omitted = listOmittedAccess(evaluated);
-    this.#newAccess = omitted.filter((access) => !before.includes(access));
+    // Joining a network excuses nothing by itself. The failure must show that a host on it was missed.
+    this.#newAccess = omitted.filter((access) => !before.includes(access) && !isSharedNetwork(access));
     const isUpdate = evaluated.diff.changes.length > 0;
     this.#gaps = [...(isUpdate ? [] : ['the archive already has this version, so nothing is updated']), ...this.#gaps];
     const unrepeated = this.#skippedOneShots.filter((name) => evaluated.failedOneShots?.includes(name));
@@ -213,7 +234,8 @@ export class Trial {
     // A first request may write to the database, so it comes before the count.
     const answers = new AnswerWatch(isolated, planned, this.#options);
     this.#answers = answers;
-    await answers.askBefore(ctx, store.applied(this.#copy)!.desired, this.#earlierFault === null);
+    const owedMs = this.#readiness.hasCutShort ? ctx.deps.settings.settleMs : 0;
+    await answers.askBefore(ctx, store.applied(this.#copy)!.desired, this.#earlierFault === null, owedMs);
     if (usesEarlierCopies) answers.preferEarlierCopies();
     await this.#tables.countBefore(isolated, store.applied(this.#copy)!.desired, databases, signal);
 
@@ -262,6 +284,7 @@ export class Trial {
       const absence = describeAbsence(neighbour, copies.failures.get(neighbour.stack));
       if (neighbour.use === 'needed') this.#missing.push(absence);
       else this.#taken = [...this.#taken, absence];
+      if (neighbour.use === 'reachable') this.#absences.push(absence);
     }
     const shared = copies.evaluated.resolved.desired.volumes.filter(({ external }) => external);
     const { volumes: liveNames = {} } = copies.evaluated.resolved.desired.sandbox?.liveNames ?? {};
@@ -300,7 +323,9 @@ export class Trial {
     const source = new ArchiveSource(deps, requireArchiveTools(deps).archives.store, (oid, maxBytes) =>
       hostBlobs.has(oid) ? Promise.resolve(hostBlobs.get(oid)!) : revisions.blob(oid, maxBytes),
     );
-    return { live: { ...deps, source }, isolated: createIsolatedContext(this.#ctx, { vault, source }), hostBlobs };
+    const isolated = createIsolatedContext(this.#ctx, { vault, source });
+    isolated.readiness = this.#readiness;
+    return { live: { ...deps, source }, isolated, hostBlobs };
   }
 
   /** Updates the copy from the archived version to the deployed one, because the real update will start from there. */
@@ -422,7 +447,7 @@ export class Trial {
       return undecided(
         `the copy needs more than ${formatSize(this.#limits.memoryBytes)} of memory; raise \`rehearsals.memory\` in windlass.yaml`,
       );
-    const excuse = this.#findExcuse(fault);
+    const excuse = this.#findExcuse(fault) ?? (await this.#explainCutOff(fault));
     if (lack && !STEPS_WITHOUT_DATA.includes(this.#step))
       return undecided(`${fault.message}, but ${lack}`, excuse === null ? 'REHEARSAL_FAILED' : fault.code);
     return excuse === null ? { outcome: 'failed', code: fault.code, message: fault.message } : undecided(excuse);
@@ -456,6 +481,17 @@ export class Trial {
     if (newAccess.length > 0)
       return `the update may need what no copy gets: ${fault.message}. ${explainIsolation(newAccess)}`;
     return null;
+  }
+
+  /** Returns null unless the update has failed for lack of a host that the live stack would find. */
+  async #explainCutOff(fault: Fault): Promise<string | null> {
+    const [planned, deployed] = [this.#planned, this.#deployed];
+    if (!planned || !deployed || STEPS_WITHOUT_DATA.includes(this.#step)) return null;
+    const copies = this.#members.map(({ stack }) => toCopyName(this.#ctx, stack));
+    const hosts = await findMissedHosts(this.#ctx, { planned, deployed, copies }, fault).catch(ignoreUnresolved);
+    if (!hosts?.length) return null;
+    const cause = `the update needs ${hosts.join(', ')}, which the isolated copy cannot reach: ${fault.message}`;
+    return [cause, ...this.#absences].join('; ');
   }
 
   async #hasHitMemoryLimit(): Promise<boolean> {

@@ -21,11 +21,13 @@ import { createWaitReporter } from '../report-waiting.ts';
  * The converge step ends by observing the stack. Up to this age, that observation serves as the first health sample.
  */
 const MAX_FIRST_SAMPLE_AGE_MS = 250;
+const MIN_READY_POLL_MS = 200;
 
 export const settledKey = planKey<Health>('settled');
 
 export function settle(run: DeployRun, getTimeout: (stack: string) => number): Step<DeployTarget> {
   const { clock, settings } = run.deps;
+  const { readiness } = run.ctx;
   return {
     name: 'settle',
     title: 'wait until stable',
@@ -40,7 +42,9 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         evaluated.applied?.desired.digest === evaluated.resolved.desired.digest;
       // A restore changes the data, so a definition that has settled before may still crash.
       const isRestoring = run.deps.store.attempt(payload.stack)?.operation === 'restore';
-      return { satisfied: hasSettled || (inSync && !isRestoring && evaluated.health.state === 'healthy') };
+      // The version that a rehearsal's copy runs may never have settled there.
+      const isProven = !isRestoring && !readiness;
+      return { satisfied: hasSettled || (inSync && isProven && evaluated.health.state === 'healthy') };
     },
     async execute(ctx, { payload }) {
       run.scheduler.releaseWorker(payload.stack);
@@ -52,7 +56,8 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       const { brokenServices = [] } = findUnfinishedRestore(run.deps, payload.stack) ?? {};
       const timeoutMs =
         getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
-      let deadline = clock.nowMs() + timeoutMs;
+      const startedAtMs = clock.nowMs();
+      let deadline = startedAtMs + timeoutMs;
       let progress = 0;
       ctx.note('waiting until the services are stable');
       const reportWaiting = createWaitReporter(run.deps, payload.stack, (line) => ctx.note(line));
@@ -81,16 +86,22 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         if (health.state === 'healthy') {
           healthySinceMs ??= now;
           samples++;
-          if (now - healthySinceMs >= settings.settleMs && samples >= settings.settleSamples) {
-            ctx.cache.set(settledKey.at(payload.stack), health);
-            return;
-          }
         } else {
           healthySinceMs = null;
           samples = 0;
         }
+        const remainingMs = (healthySinceMs ?? Infinity) + settings.settleMs - now;
+        const hasSettled = remainingMs <= 0 && samples >= settings.settleSamples;
+        if (hasSettled || (await readiness?.isReady(evaluated, health, signal))) {
+          ctx.cache.set(settledKey.at(payload.stack), health);
+          return;
+        }
         if (now >= deadline) throw await createHealthFault(run, evaluated, health.problems);
-        await clock.sleep(Math.min(intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
+        // The live update waits for its rehearsal, so a copy is sampled more often, and right at the end of its time.
+        const pauseMs = readiness
+          ? Math.max(MIN_READY_POLL_MS, Math.min(Math.floor((now - startedAtMs) / 8), remainingMs))
+          : intervalMs;
+        await clock.sleep(Math.min(pauseMs, intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
           ctx.signal.throwIfAborted();
         });
       }

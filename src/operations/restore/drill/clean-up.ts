@@ -1,6 +1,6 @@
 // Removes what drills, rehearsals and opened backups have created, also after a crash.
 
-import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import { isSameReference } from '../../../core/images/pins.ts';
 import type { ObservedImage } from '../../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
@@ -20,6 +20,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { closeRun } from '../../guards/interrupted-runs.ts';
 import { withGate } from '../../guards/with-stack-run.ts';
 import { findKeepTag } from '../../images/keep-images.ts';
+import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { toFirstBootName } from '../first-boot.ts';
@@ -121,6 +122,7 @@ async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, si
   for (const name of names) {
     const runtime = onSwarm.includes(name) ? ctx.node.runtime('swarm') : ctx.runtimeFor(name);
     state.clearStack(name, 'reset');
+    if (!onSwarm.includes(name)) await killContainers(ctx, name, signal);
     await runtime.remove({ project: getProjectName(name) }, signal);
   }
   for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
@@ -134,6 +136,14 @@ async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, si
   for (const run of store.runs({ stack: record.stack, outcome: 'running' }))
     if (run.id === record.id) closeRun(ctx.deps, run);
   state.archive.activeDrills.delete(record.id);
+}
+
+/** The data of a temporary stack is thrown away, so its services need no grace period. */
+async function killContainers(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
+  const running = (await observeProjectContainers(ctx, getProjectName(name))).filter(
+    ({ state }) => state === 'running',
+  );
+  await Promise.all(running.map(({ id }) => ctx.deps.engine.kill(id, 'SIGKILL', signal).catch(ignoreFault)));
 }
 
 /**

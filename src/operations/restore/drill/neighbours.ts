@@ -1,4 +1,5 @@
-// Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, and the databases that it names.
+// Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, the databases that it names, and
+// those that an update names for the first time.
 import { join } from 'node:path';
 import { listDatabases } from '../../../core/databases/declared.ts';
 import { getContainerName } from '../../../core/diff/containers.ts';
@@ -6,6 +7,7 @@ import { ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { Desired, DesiredService } from '../../../core/state/desired.ts';
+import { readSettingNames, type SettingNames } from '../../../core/status/missed-hosts.ts';
 import { listCurrentLeases } from '../../../state/lease-scope.ts';
 import { backup } from '../../backup/backup.ts';
 import type { OperationContext } from '../../context.ts';
@@ -18,8 +20,6 @@ import { getTreeDir } from '../../stack-paths.ts';
 const MAX_SCANNED_FILES = 50;
 const MAX_SCANNED_BYTES = 256 * 1024;
 const DATABASE = /postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i;
-/** Matches a host name in a URL, before a port, or as the value of a setting such as `DB_HOST`. */
-const HOST = /(?:\/\/|@|(?:host(?:name)?|server|addr(?:ess)?|url)=)([\w.-]+)(?![\w.-]|:\/\/)|(?<![\w.-])([\w.-]+):\d/gi;
 
 export interface Neighbour {
   readonly stack: string;
@@ -35,7 +35,7 @@ export interface Neighbour {
   readonly services: readonly string[];
 }
 
-type Version = Pick<HookSubject, 'stack' | 'resolved'>;
+export type Version = Pick<HookSubject, 'stack' | 'resolved'>;
 
 /**
  * Lists the stack's neighbours, and theirs in turn. Each comes after the stacks that it needs. Without `update`, the
@@ -57,14 +57,38 @@ export async function findNeighbours(
     const direct = version
       ? await listDirectNeighbours(ctx, version, declared, fleet)
       : declared.map((other): Neighbour => ({ stack: other, use: 'reachable', isDeclared: true, services: [] }));
-    for (const neighbour of direct) {
+    const added = given ? await listAddedStacks(ctx, name, direct, fleet, signal) : [];
+    for (const listed of direct) {
+      const isAdded = added.includes(listed.stack);
+      const neighbour: Neighbour = isAdded ? { ...listed, use: 'reachable' } : listed;
       if (neighbour.stack === stack || (name !== stack && neighbour.use === 'apart')) continue;
-      if (neighbour.use === 'needed' && !visited.has(neighbour.stack)) await visit(neighbour.stack);
+      if ((isAdded || neighbour.use === 'needed') && !visited.has(neighbour.stack)) await visit(neighbour.stack);
       if (neighbour.use === 'needed' || !found.has(neighbour.stack)) found.set(neighbour.stack, neighbour);
     }
   };
   await visit(stack, update);
   return [...found.values()];
+}
+
+/**
+ * Lists the stacks that would stay apart, but in which the update names a service that the deployed version does not.
+ * Copying every named stack would restore the whole fleet for each update of its proxy.
+ */
+async function listAddedStacks(
+  ctx: OperationContext,
+  stack: string,
+  ofUpdate: readonly Neighbour[],
+  fleet: ReadonlyMap<string, LoadedStack>,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const apart = ofUpdate.filter(({ use, services }) => use === 'apart' && services.length > 0);
+  const deployed = apart.length > 0 && (await loadVersion(ctx, stack, signal));
+  if (!deployed) return [];
+  const known = await listDirectNeighbours(ctx, deployed, [], fleet);
+  return apart.flatMap(({ stack, services }) => {
+    const named = known.find((other) => other.stack === stack)?.services ?? [];
+    return services.every((service) => named.includes(service)) ? [] : stack;
+  });
 }
 
 export const ignoreUnresolved = (error: unknown): null => (error instanceof InvalidStack ? null : ignoreFault(error));
@@ -94,9 +118,7 @@ async function listDirectNeighbours(
   });
   if (candidates.length === 0) return [];
 
-  const texts = await listSettings(ctx, version);
-  const words = new Set(texts.flatMap((text) => text.match(/[\w.-]+/g) ?? []));
-  const hosts = new Set(texts.flatMap((text) => [...text.matchAll(HOST)].map(([, a, b]) => a ?? b)));
+  const { words, hosts } = await loadSettingNames(ctx, version);
   const ownNames = new Set(desired.services.flatMap((service) => listHostNames(desired, service)));
   return candidates.flatMap(({ other, theirs, reached, isDeclared }): Neighbour | [] => {
     // On a proxy's shared network, any common word is the name of some stack's service. So unless `dependsOn` names the
@@ -119,14 +141,17 @@ async function listDirectNeighbours(
   });
 }
 
-const listHostNames = (desired: Desired, service: DesiredService): readonly string[] => [
+export const listHostNames = (desired: Desired, service: DesiredService): readonly string[] => [
   service.name,
   desired.swarm ? `${desired.project}_${service.name}` : getContainerName(desired, service, 1),
   ...service.networks.flatMap(({ aliases }) => aliases),
 ];
 
-/** Returns the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. */
-async function listSettings({ deps }: OperationContext, { stack, resolved }: Version): Promise<readonly string[]> {
+/** Reads the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. */
+export async function loadSettingNames(
+  { deps }: OperationContext,
+  { stack, resolved }: Version,
+): Promise<SettingNames> {
   const { services } = await resolved.project();
   const tree = getTreeDir(deps.settings.stateDir, stack.name);
   const mounted = resolved.desired.services.flatMap(({ mounts }) => mounts.map(({ source }) => source));
@@ -136,14 +161,14 @@ async function listSettings({ deps }: OperationContext, { stack, resolved }: Ver
   const contents = await Promise.all(
     files.map(({ oid }) => deps.source.blob(oid, MAX_SCANNED_BYTES).catch(ignoreFault)),
   );
-  return [
+  return readSettingNames([
     ...Object.values(services).flatMap(({ environment = {}, command, entrypoint, healthcheck }) => [
       ...Object.entries(environment).map(([name, value]) => `${name}=${value}`),
       ...[command, entrypoint, healthcheck?.test].flatMap((words) => words ?? []),
     ]),
     JSON.stringify(stack.jobs),
     ...contents.map((bytes) => Buffer.from(bytes ?? []).toString()),
-  ];
+  ]);
 }
 
 /**

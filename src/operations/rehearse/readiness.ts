@@ -1,0 +1,117 @@
+// Lets the stages before a rehearsal's update go on once their services are seen to be ready. Those stages run versions
+// that have already settled on the live stack, so only the update has to wait out the settle time.
+import { listDatabases } from '../../core/databases/declared.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { ignoreFault } from '../../core/fault.ts';
+import type { Health } from '../../core/status/health.ts';
+import { FIRST_RANDOM_PORT, findLiveStack } from '../ask/first-answers.ts';
+import type { AskedStack } from '../ask/service-client.ts';
+import type { OperationContext, Readiness } from '../context.ts';
+import { findServer } from '../databases/find-server.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { listRunningContainers } from '../runtime/running-containers.ts';
+
+/** Looking for readiness starts helper containers, which would take about as long as this settle time. */
+const SHORT_SETTLE_MS = 2_000;
+/** A failure repeats the stages that were cut short. If they took longer than this, that would outweigh the gain. */
+const MAX_REPEATED_MS = 2 * 60_000;
+const PROBE_TIMEOUT_MS = 10_000;
+
+export class ReadinessWatch implements Readiness {
+  /** Set once a stage has ended before its settle time. */
+  hasCutShort = false;
+  readonly #ctx: OperationContext;
+  #untilMs: number;
+  /** By `STACK SERVICE`, the ports on which the live service listens. */
+  readonly #livePorts = new Map<string, readonly number[]>();
+  /** The container starts that were seen to be ready, so that each is probed only until then. */
+  readonly #ready = new Set<string>();
+
+  constructor(ctx: OperationContext) {
+    const { clock, settings } = ctx.deps;
+    this.#ctx = ctx;
+    this.#untilMs = settings.settleMs > SHORT_SETTLE_MS ? clock.nowMs() + MAX_REPEATED_MS : -Infinity;
+  }
+
+  /** Makes all further deploys wait out the settle time. */
+  end(): void {
+    this.#untilMs = -Infinity;
+  }
+
+  async isReady(copy: EvaluatedStack, { problems, roles }: Health, stop: AbortSignal): Promise<boolean> {
+    if (this.#ctx.deps.clock.nowMs() >= this.#untilMs) return false;
+    const { desired } = copy.resolved;
+    const containers = desired.swarm ? [] : listProjectContainers(copy.index, desired.project);
+    const starting = containers.filter(({ state, health }) => state === 'running' && health === 'starting');
+    if (problems.some(({ containerId }) => !starting.some(({ id }) => id === containerId))) return false;
+    const signal = AbortSignal.any([stop, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+    const running = desired.services.filter(({ name, replicas }) => replicas > 0 && roles[name] !== 'completed');
+    const probes = running.map(async ({ name, hasHealthcheck, oneShot }): Promise<boolean> => {
+      if (oneShot) return false;
+      if (desired.swarm) return hasHealthcheck || this.#isServing(copy, name, signal);
+      for (const { id, health, detail } of containers.filter(({ service }) => service === name)) {
+        const start = `${id} ${detail?.startedAt}`;
+        if (health === 'healthy' || this.#ready.has(start)) continue;
+        const probe =
+          health === 'none' ? this.#isServing(copy, name, signal) : this.#passesHealthcheck(copy, name, id, signal);
+        if (!(await probe)) return false;
+        this.#ready.add(start);
+      }
+      return true;
+    });
+    const results = await Promise.all(
+      probes.map((probe) => probe.catch((error: unknown) => (signal.aborted ? null : ignoreFault(error)))),
+    );
+    const isReady = results.every(Boolean);
+    // The servers that only take a dump are judged by its replay, which proves more than the settle time.
+    const replayed = this.#findVariant(copy)?.only?.unchecked ?? [];
+    this.hasCutShort ||= isReady && running.some(({ name }) => !replayed.includes(name));
+    return isReady;
+  }
+
+  #findVariant({ snapshot }: EvaluatedStack) {
+    return this.#ctx.deps.state.archive.syntheticCommits.get(snapshot.revision.commit);
+  }
+
+  /** Runs the Compose file's healthcheck at once, because the engine first waits for its interval, by default 30 s. */
+  async #passesHealthcheck(copy: EvaluatedStack, service: string, id: string, signal: AbortSignal): Promise<boolean> {
+    const [kind, ...words] = (await copy.resolved.project()).services[service]?.healthcheck?.test ?? [];
+    if (kind !== 'CMD' && kind !== 'CMD-SHELL') return false;
+    const command = kind === 'CMD' ? words : ['/bin/sh', '-c', ...words];
+    const { exitCode } = await this.#ctx.deps.engine.exec(id, { command, signal, onLine: () => {} });
+    // A database also passes many healthchecks while its image is still initializing it.
+    return exitCode === 0 && ((await this.#acceptsQueries(copy, service, signal)) ?? true);
+  }
+
+  /** Returns null unless the service is a declared database. Throws if its server refuses the query. */
+  async #acceptsQueries(copy: EvaluatedStack, name: string, signal: AbortSignal): Promise<boolean | null> {
+    const database = listDatabases(copy.stack).find(({ service }) => service === name);
+    if (!database) return null;
+    const server = await findServer(this.#ctx, copy.resolved.desired, database, signal);
+    await server?.waitUntilReady(0);
+    return server !== null;
+  }
+
+  /** Whether the service is a database that takes queries, or listens on all the ports on which the live one does. */
+  async #isServing(copy: EvaluatedStack, service: string, signal: AbortSignal): Promise<boolean> {
+    const acceptsQueries = await this.#acceptsQueries(copy, service, signal);
+    if (acceptsQueries !== null) return acceptsQueries;
+    const original = this.#findVariant(copy)?.imitation?.original;
+    const live = original && findLiveStack(this.#ctx, original);
+    if (!live) return false;
+    const key = `${original} ${service}`;
+    const expected = this.#livePorts.get(key) ?? (await listFixedPorts(live, service, signal));
+    this.#livePorts.set(key, expected);
+    if (expected.length === 0) return false;
+    const open = await listFixedPorts({ ctx: this.#ctx, desired: copy.resolved.desired }, service, signal);
+    return expected.every((port) => open.includes(port));
+  }
+}
+
+async function listFixedPorts({ ctx, desired }: AskedStack, service: string, signal: AbortSignal): Promise<number[]> {
+  const [container] = await listRunningContainers(ctx, desired, service, signal);
+  if (!container) return [];
+  const relay = await (await container.findContext(`runs service ${service}`)).deps.relay.open(container.id, signal);
+  const ports = await relay.listPorts().finally(() => relay.close());
+  return ports.filter((port) => port < FIRST_RANDOM_PORT);
+}

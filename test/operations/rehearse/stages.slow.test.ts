@@ -1,0 +1,139 @@
+// Tests on the simulator how long a rehearsal waits, and how it judges an update that needs another host.
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { stringify } from 'yaml';
+import { findComplaint } from '../../../src/core/status/missed-hosts.ts';
+import { createBackupAction } from '../../../src/operations/backup/backup.ts';
+import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
+import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
+import { never, RestoreWorld } from '../../sim/restore-world.ts';
+
+const image = 'windlass-test/busybox:1';
+const SETTLE_MS = 10_000;
+const answer = (status) => ({ 80: () => ({ status, location: null, html: '' }) });
+const run = (script) => ({ command: ['sh', '-c', script] });
+
+/** Archives version 1 and deploys version 2, so that a rehearsal has to catch up. */
+async function deployShop(common = {}) {
+  const world = new RestoreWorld();
+  onTestFinished(() => world.dispose());
+  const { sim, ctx } = world;
+  const declare = (services, networks = {}) => stringify({ services, networks, volumes: { data: {} } });
+  const push = (version, change = {}) => {
+    const app = { image, working_dir: `/${version}`, volumes: ['data:/data'], ...common, ...change };
+    const networks = app.networks && { shared: { name: 'stats_default', external: true } };
+    return sim.source.push({ 'shop/compose.yaml': declare({ app }, networks) });
+  };
+  const backUp = (stack) => sim.run(createBackupAction(ctx)(stack, never));
+  sim.source.push({ 'stats/compose.yaml': declare({ stats: { image, volumes: ['data:/data'] } }) });
+  push(1);
+  await sim.apply();
+  world.data.set('shop_data', 'rows');
+  await backUp('shop');
+  push(2);
+  await sim.apply();
+  sim.deps.settings.settleMs = SETTLE_MS;
+  const tryUpdate = (change = {}, { version = 3, note = (_line) => {} } = {}) => {
+    const subject = createSubject(ctx, 'shop', push(version, change));
+    return sim.run(rehearse(ctx, subject, { signal: never, trigger: 'test', turn: 'wait', note }));
+  };
+  return { sim, ctx, backUp, tryUpdate };
+}
+
+describe('the stages before the update', () => {
+  it('wait out the settle time only if nothing shows that they are ready', async () => {
+    const { sim, tryUpdate } = await deployShop();
+    expect((await tryUpdate()).durationMs).toBeGreaterThanOrEqual(3 * SETTLE_MS);
+    sim.world.serve = () => answer(200);
+    const result = await tryUpdate();
+    expect(result.outcome).toBe('passed');
+    expect(result.updateMs).toBeGreaterThanOrEqual(SETTLE_MS);
+    expect(result.durationMs).toBeLessThan(1.5 * SETTLE_MS);
+  });
+
+  it('do not wait for the interval of a healthcheck', async () => {
+    const { sim, tryUpdate } = await deployShop({ healthcheck: { test: ['CMD', 'true'] } });
+    sim.world.engine.behaviours.set('shop-drill/app', { kind: 'serve', readyMs: 30_000 });
+    const { outcome, durationMs, updateMs } = await tryUpdate();
+    expect(outcome).toBe('passed');
+    expect(updateMs).toBeGreaterThanOrEqual(30_000 + SETTLE_MS);
+    expect(durationMs - updateMs).toBeLessThan(SETTLE_MS / 2);
+  });
+
+  it('blame a crash after 8 s on the update, unless the version before it does the same', async () => {
+    const { sim, tryUpdate, backUp } = await deployShop();
+    sim.world.serve = () => answer(200);
+    expect(await tryUpdate(run('sleep 8; exit 1'))).toMatchObject({ outcome: 'failed', code: 'SERVICE_CRASHED' });
+    sim.world.engine.behaviours.set('shop-drill/app', { kind: 'exit', code: 1, afterMs: 8_000 });
+    expect(await tryUpdate()).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
+    await backUp('shop');
+    expect(await tryUpdate({}, { version: 2 })).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
+  });
+
+  it('do not let the errors of a version that is still loading excuse the update', async () => {
+    const { sim, tryUpdate } = await deployShop();
+    sim.world.serve = ({ spec, startedAtMs }) =>
+      answer(JSON.stringify(spec).includes('BROKEN') || sim.clock.nowMs() - startedAtMs < 15_000 ? 500 : 200);
+    expect(await tryUpdate({ environment: { BROKEN: '1' } })).toMatchObject({ outcome: 'failed', step: 'ask' });
+  });
+});
+
+describe('an update that needs another host', () => {
+  const needing = (url) => ({ networks: ['shared'], environment: { UPSTREAM: url } });
+
+  it('meets a copy of the stack that it newly names, and is judged with it', async () => {
+    const { sim, tryUpdate, backUp } = await deployShop();
+    await backUp('stats');
+    const networks = [];
+    const note = (line) =>
+      line === 'running the test hooks' &&
+      networks.push(
+        ...sim.world.container('shop-drill-app-1').networks.map(({ id }) => sim.world.engine.networks.get(id).name),
+      );
+    expect((await tryUpdate(needing('http://stats/'), { note })).outcome).toBe('passed');
+    expect(networks).toEqual(['stats-drill_default']);
+    const wrongPort = { ...needing('http://stats:81/'), ...run('echo cannot connect to stats; exit 1') };
+    expect((await tryUpdate(wrongPort)).outcome).toBe('failed');
+  });
+
+  it('is inconclusive only if it fails on a host that exists', async () => {
+    const { sim, ctx, tryUpdate } = await deployShop();
+    sim.deps.settings.settleMs = 0;
+    const lookup = vi.fn(async (name) => (name === 'api.example.org' ? ['192.0.2.1'] : []));
+    ctx.deps.net = { ...ctx.deps.net, lookup };
+    for (const [url, output, outcome, change] of [
+      ['http://stats/', 'kein Weg zu stats', 'inconclusive'],
+      ['http://statz/', 'cannot resolve host statz', 'failed'],
+      ['http://stats/ http://statz/', 'cannot resolve host stats', 'failed'],
+      ['https://api.example.org', 'Temporary failure in name resolution', 'inconclusive'],
+      ['https://apo.example.org', 'no such host apo.example.org', 'failed'],
+      ['https://api.example.org', 'no such host api.example.org\nduplicate key', 'failed'],
+      ['', 'no such host models.vendor.org', 'failed'],
+      ['', 'no such host models.vendor.org', 'inconclusive', { image: 'windlass-test/busybox:2' }],
+      ['', 'java.net.UnknownHostException: postgres', 'failed', { image: 'windlass-test/busybox:2' }],
+    ]) {
+      vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* () {
+        yield* output.split('\n').map((text) => ({ stream: 'stderr', text }));
+      });
+      const result = await tryUpdate({ ...needing(url), ...run('exit 1'), ...change });
+      expect(result.outcome, `${url}: ${output}`).toBe(outcome);
+    }
+    expect(lookup.mock.calls.flat()).not.toContain('models.vendor.org');
+  });
+
+  it.each([
+    [true, 'nginx: [emerg] host not found in upstream "api" in /etc/nginx/nginx.conf:9'],
+    [true, 'Error: getaddrinfo EAI_AGAIN api\n    at lookup (node:dns:120) {\n}\n\nNode.js v22.1.0'],
+    [true, 'panic: lookup api: server misbehaving\n\ngoroutine 1 [running]:\nmain.main()\n\t/main.go:9\nexit status 2'],
+    [true, 'could not fetch http://api/keys\nGiving up.'],
+    [false, 'unknown option --url=http://api/'],
+    [false, 'warning: cannot reach api'],
+    [false, 'cannot reach api\nbad schema version, exiting'],
+  ])('counts as a complaint about a host (%s): %j', (isComplaint, log) => {
+    expect(findComplaint(log.split('\n'), false, ['api']) !== null).toBe(isComplaint);
+  });
+
+  it('needs a service that still runs to repeat its complaint', () => {
+    expect(findComplaint(['1 cannot reach api'], true, ['api'])).toBeNull();
+    expect(findComplaint(['1 cannot reach api', '2 cannot reach api'], true, ['api'])).not.toBeNull();
+  });
+});
