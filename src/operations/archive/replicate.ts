@@ -2,7 +2,7 @@
 
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
-import type { Replica } from '../../ports/archive-backend.ts';
+import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
@@ -16,6 +16,7 @@ import { repairNewDamage } from './health/check-stores.ts';
 import { confirmRepair, isDamage, PER_ARCHIVE_ERRORS, repairMainStore } from './repair-archives.ts';
 import { updateSkippedCopies } from './replica-retention.ts';
 import { canBeCopied, isDamagedInMainStore, shouldReplicate } from './replica-status.ts';
+import { getMainStore } from './store-presence.ts';
 import { clearDamage, verifyAndRecord } from './verification-records.ts';
 
 /** No archive of a batch is off-site before the snapshots of all are, so a batch stays small. */
@@ -37,18 +38,49 @@ export interface ReplicateOptions extends TransferListeners {
   readonly ids?: readonly string[];
 }
 
+/** One replication to one replica, and what it has done so far. */
+interface Replication extends ReplicateOptions {
+  readonly deps: Dependencies;
+  readonly archives: ArchiveBackend;
+  readonly replica: Replica;
+  readonly replicaIds: Set<string>;
+  readonly sum: Record<keyof ArchiveCopyResult, number>;
+  readonly copied: string[];
+  readonly failures: ReplicationResult['failures'][number][];
+}
+
 /** Copies the missing archives, newest first. Progress is stored after each one, so it survives a later error. */
 export async function replicate(
   deps: Dependencies,
   replica: Replica,
   options: ReplicateOptions,
 ): Promise<ReplicationResult> {
-  const { archives, state, clock } = deps;
+  const { archives, state } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
-  const { signal, note = () => {} } = options;
-  const from = archives.own ?? archives.store;
+  const { listed, copies, replicaIds } = await compareStores(deps, archives, replica);
+  const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
+  const run: Replication = { ...options, deps, archives, replica, replicaIds, sum, copied: [], failures: [] };
+  if (options.ids) {
+    for (const id of options.ids) if (isWorthTrying(run, id)) await ensureCopy(run, id);
+  } else {
+    const skipped = await updateSkippedCopies(deps, archives, replica, { main: listed, copies });
+    const wanted = listed.filter((entry) => shouldReplicate(state, entry, skipped) || isCopyDamaged(run, entry.id));
+    for (const entry of listed) await repairFromReplica(run, entry);
+    await copyWanted(run, wanted);
+  }
+  // Listing the replica reads the new manifests into the cache, so that the next backup does not pay for this backlog.
+  if (run.copied.length > 1) await replica.store.list();
+  return { replica: replica.name, ...sum, archives: run.copied, failures: run.failures };
+}
+
+/** Lists both stores, and updates the records of what the replica has. */
+async function compareStores(
+  { state, clock }: Dependencies,
+  archives: ArchiveBackend,
+  replica: Replica,
+): Promise<Record<'listed' | 'copies', readonly ArchiveStoreEntry[]> & Pick<Replication, 'replicaIds'>> {
   const startedAtMs = clock.nowMs();
-  const listed = await from.list();
+  const listed = await getMainStore(archives).list();
   const copies = await replica.store.list();
   const replicaIds = new Set(copies.flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])));
   await replica.encryption?.shareKeys();
@@ -64,93 +96,108 @@ export async function replicate(
   for (const id of listKnownCopies(state, replica.name))
     if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
   forgetEndedRemovals(state, archives.replicas?.map(({ name }) => name) ?? [], mainListing);
-  const isCopyDamaged = (id: string): boolean => findDamage(state, id, replica.name) !== null;
+  return { listed, copies, replicaIds };
+}
+
+const isCopyDamaged = ({ deps, replica }: Replication, id: string): boolean =>
+  findDamage(deps.state, id, replica.name) !== null;
+
+async function repairFromReplica(run: Replication, entry: ArchiveStoreEntry): Promise<void> {
+  const { deps, replica, replicaIds, signal } = run;
+  if (!replicaIds.has(entry.id) || !isDamagedInMainStore(deps.state, entry) || isCopyDamaged(run, entry.id)) return;
+  const fault = await repairMainStore(deps, replica, entry.id, signal);
+  if (fault) run.failures.push({ id: entry.id, code: fault.code, message: deps.redact(fault.message) });
+  else run.note?.(`${replica.name}: archive ${entry.id.slice(0, 12)}: repaired in the main store`);
+}
+
+async function copyWanted(run: Replication, wanted: readonly ArchiveStoreEntry[]): Promise<void> {
+  const isIntact = (id: string): boolean => !isCopyDamaged(run, id) && findDamage(run.deps.state, id) === null;
+  const batches = planBatches(wanted.filter(({ id }) => !run.replicaIds.has(id) && isIntact(id)));
+  const onCopied = (id: string, result: ArchiveCopyResult): void => countCopy(run, id, result);
+  for (const { id } of wanted) {
+    if (!isWorthTrying(run, id)) continue;
+    const batch = batches.get(id);
+    // The rest of a failed batch is copied one by one, which shows the archive that is at fault.
+    if (batch)
+      await transfer(run, false, (copy) => copyArchives(batch.stack, batch.ids, copy, onCopied)).catch(toArchiveFault);
+    await ensureCopy(run, id);
+  }
+}
+
+/** An archive that was asked for by its ID is tried despite known damage. Throws if the run is cancelled. */
+function isWorthTrying(run: Replication, id: string): boolean {
+  run.signal.throwIfAborted();
+  if (run.failures.some((failure) => failure.id === id)) return false;
+  if (run.ids) return true;
+  // Give up on an archive that is damaged in both stores, because each retry would download it again.
+  if (isCopyDamaged(run, id) && findDamage(run.deps.state, id) !== null) {
+    run.failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
+    return false;
+  }
+  // If the check of the main store has reported that this archive lacks data, copying it could only fail.
+  return run.replicaIds.has(id) || canBeCopied(run.deps.state, id);
+}
+
+/** Copies or repairs the archive if that is needed, and records that the replica has it. */
+async function ensureCopy(run: Replication, id: string): Promise<void> {
+  const { deps, replica, signal } = run;
+  const repair = run.ids !== undefined || isCopyDamaged(run, id);
+  if (!run.replicaIds.has(id) || repair)
+    try {
+      const result = await transfer(run, repair, (copy) => copyArchive(id, copy));
+      if (isCopyDamaged(run, id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
+      countCopy(run, id, result);
+    } catch (error) {
+      return await recordFailure(run, id, toArchiveFault(error));
+    }
+  if (repair && isCopyDamaged(run, id)) clearDamage(deps.state, id, replica.name);
+  if (!isCopyDamaged(run, id)) recordCopy(run, id);
+}
+
+function transfer<T>(run: Replication, repair: boolean, work: (copy: CopyOptions) => Promise<T>): Promise<T> {
+  const { deps, archives, replica, signal } = run;
   // restic snapshots share data without sharing a digest, so damage in one archive can affect any other. If the replica
   // has a damaged archive, each newly copied snapshot is therefore read back.
+  const hasDamage = (): boolean => [...run.replicaIds].some((id) => isCopyDamaged(run, id));
   const copySnapshots: SnapshotCopier = async (blobs, { repair }) =>
-    (await replica.copySnapshots?.(blobs, { signal, repair: repair || [...replicaIds].some(isCopyDamaged) })) ?? null;
-  const skipped = options.ids
-    ? new Set<string>()
-    : await updateSkippedCopies(deps, archives, replica, { main: listed, copies });
-  const wanted =
-    options.ids ??
-    listed.filter((entry) => shouldReplicate(state, entry, skipped) || isCopyDamaged(entry.id)).map(({ id }) => id);
-  const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
-  const copied: string[] = [];
-  const failures: { id: string; code: string; message: string }[] = [];
-  const check = (bytes: Uint8Array, signature: string): string => archives.check(bytes, signature);
-  const sleep = (ms: number, sleepSignal: AbortSignal) => clock.sleep(ms, sleepSignal);
-  for (const entry of options.ids ? [] : listed)
-    if (replicaIds.has(entry.id) && isDamagedInMainStore(state, entry) && !isCopyDamaged(entry.id)) {
-      const fault = await repairMainStore(deps, replica, entry.id, signal);
-      if (fault) failures.push({ id: entry.id, code: fault.code, message: deps.redact(fault.message) });
-      else note(`${replica.name}: archive ${entry.id.slice(0, 12)}: repaired in the main store`);
-    }
-  const transfer = <T>(repair: boolean, work: (copy: CopyOptions) => Promise<T>): Promise<T> =>
-    withTransferMeter(clock, options, (report) =>
-      work({
-        from,
-        to: replica.store,
-        copySnapshots,
-        check,
-        sleep,
-        signal,
-        repair,
-        report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
-      }),
-    );
-  const recordCopy = (id: string): void => {
-    const copyId = toCopyId(replica.name, id);
-    if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
-  };
-  const onCopied = (id: string, result: ArchiveCopyResult): void => {
-    replicaIds.add(id);
-    recordCopy(id);
-    sum.blobs += result.blobs;
-    sum.sizeBytes += result.sizeBytes;
-    sum.manifests += result.manifests;
-    if (result.manifests + result.blobs > 0) copied.push(id);
-    note(`${replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
-  };
-  const backlog = new Set(
-    wanted.filter((id) => !replicaIds.has(id) && !isCopyDamaged(id) && findDamage(state, id) === null),
+    (await replica.copySnapshots?.(blobs, { signal, repair: repair || hasDamage() })) ?? null;
+  return withTransferMeter(deps.clock, run, (report) =>
+    work({
+      from: getMainStore(archives),
+      to: replica.store,
+      copySnapshots,
+      check: (bytes, signature) => archives.check(bytes, signature),
+      sleep: (ms, sleepSignal) => deps.clock.sleep(ms, sleepSignal),
+      signal,
+      repair,
+      report: (activity, ...bytes) => report(`${replica.name}: ${activity}`, ...bytes),
+    }),
   );
-  const batches = planBatches(options.ids ? [] : listed.filter(({ id }) => backlog.has(id)));
-  for (const id of wanted) {
-    signal.throwIfAborted();
-    if (failures.some((failure) => failure.id === id)) continue;
-    // Give up on an archive that is damaged in both stores, because each retry would download it again.
-    if (options.ids === undefined && isCopyDamaged(id) && findDamage(state, id) !== null) {
-      failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
-      continue;
-    }
-    // The check of the main store has reported that this archive lacks data, so copying it could only fail.
-    if (options.ids === undefined && !replicaIds.has(id) && !canBeCopied(state, id)) continue;
-    const batch = batches.get(id);
-    if (batch)
-      await transfer(false, (copy) => copyArchives(batch.stack, batch.ids, copy, onCopied)).catch(ignoreArchiveError);
-    const repair = options.ids !== undefined || isCopyDamaged(id);
-    if (!replicaIds.has(id) || repair)
-      try {
-        const result = await transfer(repair, (copy) => copyArchive(id, copy));
-        if (isCopyDamaged(id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
-        onCopied(id, result);
-      } catch (error) {
-        const fault = asFault(error, 'ARCHIVE_FAILED');
-        if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
-        // The archive was removed from the primary store after it was listed.
-        if (fault.code === 'ARCHIVE_MISSING' && options.ids === undefined && !(await isStillListed(from, id))) continue;
-        if (isDamage(fault) && findDamage(state, id) === null)
-          await verifyAndRecord(deps, from, id, signal).catch(ignoreFault);
-        failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
-        continue;
-      }
-    if (repair && isCopyDamaged(id)) clearDamage(state, id, replica.name);
-    if (!isCopyDamaged(id)) recordCopy(id);
-  }
-  // Listing the replica reads the new manifests into the cache, so that the next backup does not pay for this backlog.
-  if (copied.length > 1) await replica.store.list();
-  return { replica: replica.name, ...sum, archives: copied, failures };
+}
+
+function recordCopy({ deps: { state, clock }, replica }: Replication, id: string): void {
+  const copyId = toCopyId(replica.name, id);
+  if (state.archive.replicaCopies.get(copyId) === null) state.archive.replicaCopies.put(copyId, clock.nowMs());
+}
+
+function countCopy(run: Replication, id: string, result: ArchiveCopyResult): void {
+  run.replicaIds.add(id);
+  recordCopy(run, id);
+  run.sum.blobs += result.blobs;
+  run.sum.sizeBytes += result.sizeBytes;
+  run.sum.manifests += result.manifests;
+  if (result.manifests + result.blobs > 0) run.copied.push(id);
+  run.note?.(`${run.replica.name}: archive ${id.slice(0, 12)}: ${result.blobs} blobs copied`);
+}
+
+async function recordFailure(run: Replication, id: string, fault: Fault): Promise<void> {
+  const { deps, signal } = run;
+  const main = getMainStore(run.archives);
+  // The archive was removed from the main store after it was listed.
+  if (fault.code === 'ARCHIVE_MISSING' && !run.ids && !(await isStillListed(main, id))) return;
+  if (isDamage(fault) && findDamage(deps.state, id) === null)
+    await verifyAndRecord(deps, main, id, signal).catch(ignoreFault);
+  run.failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
 }
 
 interface Batch {
@@ -173,10 +220,11 @@ function planBatches(backlog: readonly ArchiveStoreEntry[]): ReadonlyMap<string,
   return batches;
 }
 
-/** The rest of a failed batch is copied one by one, which shows the archive that is at fault. */
-function ignoreArchiveError(error: unknown): void {
+/** Rethrows an error that concerns more than one archive, and so ends the run. */
+function toArchiveFault(error: unknown): Fault {
   const fault = asFault(error, 'ARCHIVE_FAILED');
   if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
+  return fault;
 }
 
 const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>
