@@ -1,6 +1,7 @@
 // Starts the run of a hook phase, and resumes runs that a crash interrupted.
 
 import type { HookAction } from '../core/hook/action.ts';
+import { findUnknownName } from '../core/hook/chart.ts';
 import { compileHookChart } from '../core/hook/compile.ts';
 import { listKeptStopped } from '../core/hook/kept-stopped.ts';
 import { isPrePhase } from '../core/hook/phase.ts';
@@ -8,7 +9,6 @@ import { type HookRun, type HookState, runKey } from '../core/hook/run-state.ts'
 import type { HookJournal } from '../ports/hooks.ts';
 import { ActionRunner } from './action-runner.ts';
 import { runMachine } from './machine.ts';
-import { ACTORS } from './registry.ts';
 import { restoreReplicaCounts } from './restore-replicas.ts';
 import { type HookResult, toHookResult } from './result.ts';
 import { type HookDeps, HookSession } from './session.ts';
@@ -59,7 +59,7 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
     run,
     revision: input.revision,
     actions,
-    chart: compileHookChart({ stack: run.stack, phase: run.phase, actions, actors: ACTORS }),
+    chart: compileHookChart({ stack: run.stack, phase: run.phase, actions }),
     snapshot: null,
     startedAtMs: deps.clock.nowMs(),
     resumes: 0,
@@ -101,6 +101,12 @@ export interface StopDecision {
   readonly message: string;
 }
 
+function checkStoredChart({ chart }: HookState): StopDecision | null {
+  const name = findUnknownName(chart);
+  if (name === undefined) return null;
+  return { ending: 'failed', message: `cannot resume the hook, because this version does not know \`${name}\`` };
+}
+
 /**
  * Resumes an interrupted run: stops leftover work, restores replica counts, then continues after the last recorded
  * action. A finished run returns its stored result, except that a failed restore is retried.
@@ -126,7 +132,7 @@ function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {
     if (!isRestored) return session.end('restoreFailed');
     const { ending } = session.state;
     if (ending) return session.end(ending);
-    const decision = (await options.decide?.(session.state)) ?? null;
+    const decision = checkStoredChart(state) ?? (await options.decide?.(session.state));
     if (decision) {
       const hasKeptStopped = Object.keys(listKeptStopped(session.state)).length > 0;
       session.update({ ending: decision.ending });

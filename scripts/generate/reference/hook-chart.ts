@@ -1,6 +1,5 @@
 // Draws the statechart on the page about hooks, from the hooks of the bundled Keycloak app.
 import { join } from 'node:path';
-import { ACTION_KINDS } from '../../../src/core/hook/action.ts';
 import { compileHookChart } from '../../../src/core/hook/compile.ts';
 import { renderMermaid } from '../../../src/core/hook/mermaid.ts';
 import { renderHooks } from '../../../src/core/render/hooks.ts';
@@ -17,7 +16,7 @@ function drawKeycloakChart(): string {
   const stack = fleet.stacks.get('sso');
   const actions = stack ? renderHooks(stack, fleet.stacks, 'post_update').actions : [];
   if (actions.length === 0) throw new Error('the app keycloak is invalid or has no post_update hook to draw');
-  return renderMermaid(compileHookChart({ stack: 'sso', phase: 'post_update', actions, actors: ACTION_KINDS }));
+  return renderMermaid(compileHookChart({ stack: 'sso', phase: 'post_update', actions }));
 }
 
 /** Replaces the page's Mermaid block. The rest of the page is not generated. */

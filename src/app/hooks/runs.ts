@@ -1,7 +1,6 @@
 // Lists a stack's running and past hook phases, and describes one as its statechart with the progress of each state.
 
 import { Fault } from '../../core/fault.ts';
-import { ACTION_KINDS } from '../../core/hook/action.ts';
 import type { Statechart } from '../../core/hook/chart.ts';
 import { compileHookChart, toStateName } from '../../core/hook/compile.ts';
 import { type ActionOutline, flattenOutline } from '../../core/hook/outline.ts';
@@ -14,9 +13,6 @@ import { readHookLogs, toHookRecord } from '../../operations/hooks/run-history.t
 import { isLocked } from '../../state/leases.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
-
-/** How many entries of the history are searched for hook phases. */
-const MAX_RUNS = 200;
 
 export interface HookRunSummary {
   /** `PHASE-STARTEDATMS`. It stays the same when the run ends. */
@@ -84,7 +80,7 @@ function findRuns({ deps }: OperationContext, stack: string): readonly FoundRun[
   };
   for (const state of deps.state.hookJournal.all())
     if (state.run.stack === stack) add(toHookRecord(state), state.run.operation, state.revision, state);
-  for (const { hooks = [], operation, revision } of deps.store.runs({ stack, limit: MAX_RUNS }))
+  for (const { hooks = [], operation, revision } of deps.store.runs({ stack }))
     for (const record of hooks.toReversed()) add(record, operation, revision, null);
   return [...found.values()].sort((a, b) => b.summary.startedAtMs - a.summary.startedAtMs);
 }
@@ -119,7 +115,7 @@ export async function getHookRun(
   const { summary, record, journal } = found;
   const phase = record.phase as HookPhase;
   const outline = record.outline ?? outlineOldRecord(record);
-  const chart = journal?.chart ?? compileHookChart({ stack, phase, actions: outline, actors: ACTION_KINDS });
+  const chart = journal?.chart ?? compileHookChart({ stack, phase, actions: outline });
   const isLatest = runs.find((other) => other.record.phase === phase && !runsHooksOnCopy(other.summary)) === found;
   const logs = isLatest ? readHookLogs(ctx, stack, phase) : [];
   const actions = flattenOutline(outline).map(({ id, name }, index): HookActionProgress => {

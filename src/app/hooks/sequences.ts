@@ -1,6 +1,6 @@
 // Describes a stack's hooks at the newest commit, without using the engine or the vault.
 
-import { ACTION_KINDS, type HookAction } from '../../core/hook/action.ts';
+import type { HookAction } from '../../core/hook/action.ts';
 import { compileHookChart } from '../../core/hook/compile.ts';
 import type { Safeguards } from '../../core/hook/safeguards.ts';
 import { mapStrings } from '../../core/json.ts';
@@ -58,5 +58,5 @@ export async function getHookChart(
 ): Promise<ReturnType<typeof compileHookChart> | null> {
   const [sequence] = await listHookSequences(ctx, input);
   if (!sequence || sequence.actions.length === 0) return null;
-  return compileHookChart({ stack: input.stack, phase: input.phase, actions: sequence.actions, actors: ACTION_KINDS });
+  return compileHookChart({ stack: input.stack, phase: input.phase, actions: sequence.actions });
 }

@@ -1,44 +1,29 @@
 // Compiles hook actions into a statechart with one state per action. Every exit goes through the state `restoring`,
 // which scales services back to their original replica counts.
-import {
-  type ChartNames,
-  type ChartState,
-  type ChartTransition,
-  ENDINGS,
-  type Ending,
-  type Statechart,
-} from './chart.ts';
+import { ENDINGS, type Ending, type HookChart, type HookTransition } from './chart.ts';
 import { type ActionOutline, flattenOutline } from './outline.ts';
 import type { HookPhase } from './phase.ts';
-
-/** The guards and actions that the interpreter must implement. */
-export const CHART_GUARDS = ['outcome', 'stopped', 'branch', 'restoreFailed', 'ending'] as const;
-export const CHART_ACTIONS = ['setEnding', 'setStop'] as const;
-const RESTORE_ACTOR = 'restore';
 
 export interface CompileInput {
   readonly stack: string;
   readonly phase: HookPhase;
   readonly actions: readonly ActionOutline[];
-  /** Names of the registered actions. */
-  readonly actors: readonly string[];
 }
 
 export const toStateName = (id: string): string => `a${id.replaceAll('/', '_')}`;
 
-/** Throws if an action's kind is not registered. */
-export function compileHookChart(input: CompileInput): Statechart {
-  const states: Record<string, ChartState> = {};
+export function compileHookChart(input: CompileInput): HookChart {
+  const states: Record<string, HookChart['states'][string]> = {};
   addActionStates(states, input.actions, enterRestoring('succeeded'));
   states['restoring'] = {
     description: 'restore the original replica counts',
     invoke: {
-      src: RESTORE_ACTOR,
+      src: 'restore',
       id: 'restoring',
       input: {},
       onDone: [
         { target: 'restoreFailed', guard: { type: 'restoreFailed' } },
-        ...ENDINGS.map((ending) => ({ target: ending, guard: { type: 'ending', params: { is: ending } } })),
+        ...ENDINGS.map((ending) => ({ target: ending, guard: { type: 'ending', params: { is: ending } } }) as const),
       ],
       onError: [{ target: 'restoreFailed' }],
     },
@@ -46,7 +31,7 @@ export function compileHookChart(input: CompileInput): Statechart {
   for (const ending of ENDINGS) states[ending] = { description: ending, type: 'final' };
   states['restoreFailed'] = { description: 'a replica count could not be restored', type: 'final' };
   const [first] = input.actions;
-  const chart: Statechart = {
+  const chart: HookChart = {
     id: `${input.stack}:${input.phase}`,
     description: `${input.phase} of ${input.stack}`,
     initial: first ? toStateName(first.id) : 'restoring',
@@ -59,28 +44,27 @@ export function compileHookChart(input: CompileInput): Statechart {
   };
   const stateNames = new Set(flattenOutline(input.actions).map((action) => toStateName(action.id)));
   if (stateNames.size !== flattenOutline(input.actions).length) throw new Error('two hook actions have the same ID');
-  checkChart(chart, { actors: [...input.actors, RESTORE_ACTOR], guards: CHART_GUARDS, actions: CHART_ACTIONS });
   return chart;
 }
 
 /** Builds the transition into `restoring`, which records how the sequence ended. */
-function enterRestoring(ending: Ending): ChartTransition {
+function enterRestoring(ending: Ending): HookTransition {
   return { target: 'restoring', actions: [{ type: 'setEnding', params: { as: ending } }] };
 }
 
-const exitOnOutcome = (outcome: string, ending: Ending): ChartTransition => ({
+const exitOnOutcome = (outcome: string, ending: Ending): HookTransition => ({
   ...enterRestoring(ending),
   guard: { type: 'outcome', params: { is: outcome } },
 });
 
 function addActionStates(
-  states: Record<string, ChartState>,
+  states: Record<string, HookChart['states'][string]>,
   actions: readonly ActionOutline[],
-  after: ChartTransition,
+  after: HookTransition,
 ): void {
   actions.forEach((action, index) => {
     const following = actions[index + 1];
-    const next: ChartTransition = following ? { target: toStateName(following.id) } : after;
+    const next: HookTransition = following ? { target: toStateName(following.id) } : after;
     states[toStateName(action.id)] = {
       description: `${action.id} ${action.name}`,
       invoke: {
@@ -107,11 +91,11 @@ function addActionStates(
   });
 }
 
-function exitOnStop(as: 'cancelled' | 'superseded'): ChartTransition {
+function exitOnStop(as: 'cancelled' | 'superseded'): HookTransition {
   return { ...enterRestoring(as), guard: { type: 'stopped', params: { as } } };
 }
 
-function buildBranchTransitions(action: ActionOutline, next: ChartTransition): readonly ChartTransition[] {
+function buildBranchTransitions(action: ActionOutline, next: HookTransition): readonly HookTransition[] {
   if (action.kind !== 'if') return [];
   return (['yes', 'no'] as const).map((branch) => {
     const [first] = action[branch] ?? [];
@@ -120,27 +104,4 @@ function buildBranchTransitions(action: ActionOutline, next: ChartTransition): r
       guard: { type: 'branch', params: { is: branch } },
     };
   });
-}
-
-/** Throws on the first unknown target, actor, guard or action, because XState would not report all of them. */
-export function checkChart(chart: Statechart, names: ChartNames): void {
-  const states = new Set(Object.keys(chart.states));
-  const throwUnknown = (kind: string, name: string, location: string): never => {
-    throw new Error(`unknown ${kind} ${name} at ${location} of ${chart.id}`);
-  };
-  const check = (transitions: readonly ChartTransition[], location: string): void => {
-    for (const { target, guard, actions } of transitions) {
-      if (target !== undefined && !states.has(target)) throwUnknown('state', target, location);
-      if (guard && !names.guards.includes(guard.type)) throwUnknown('guard', guard.type, location);
-      for (const { type } of actions ?? []) if (!names.actions.includes(type)) throwUnknown('action', type, location);
-    }
-  };
-  if (!states.has(chart.initial)) throwUnknown('state', chart.initial, 'the start');
-  for (const [event, transitions] of Object.entries(chart.on)) check(transitions, event);
-  for (const [name, state] of Object.entries(chart.states)) {
-    if (!state.invoke) continue;
-    if (!names.actors.includes(state.invoke.src)) throwUnknown('actor', state.invoke.src, name);
-    check(state.invoke.onDone, name);
-    check(state.invoke.onError, name);
-  }
 }

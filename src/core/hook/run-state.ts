@@ -1,7 +1,7 @@
 // Defines the stored state of a hook run, which lets it resume after a crash. It contains no secret values.
 import { createHash } from 'node:crypto';
 import type { HookAction } from './action.ts';
-import type { Ending, HookOutcome, Statechart } from './chart.ts';
+import type { Ending, HookChart, HookOutcome } from './chart.ts';
 import type { HookPhase } from './phase.ts';
 
 /** Identifies a run. A different attempt, digest or operation is a different run. */
@@ -105,7 +105,7 @@ export interface HookState {
   readonly revision: string;
   readonly actions: readonly HookAction[];
   /** The statechart is stored so that a resumed run follows its original sequence even if git has changed. */
-  readonly chart: Statechart;
+  readonly chart: HookChart;
   /** XState's persisted snapshot, or null before the machine starts. */
   readonly snapshot: unknown;
   readonly startedAtMs: number;

@@ -1,19 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { ACTION_KINDS } from '../../../src/core/hook/action.ts';
-import type { Statechart } from '../../../src/core/hook/chart.ts';
-import { CHART_ACTIONS, CHART_GUARDS, checkChart, compileHookChart } from '../../../src/core/hook/compile.ts';
+import { findUnknownName, type HookChart } from '../../../src/core/hook/chart.ts';
+import { compileHookChart } from '../../../src/core/hook/compile.ts';
 import { renderMermaid } from '../../../src/core/hook/mermaid.ts';
 import { planActions } from '../../../src/core/hook/plan-actions.ts';
 import type { Action } from '../../../src/core/spec/kinds/hooks.ts';
 
-const compileActions = (list: Action[], actors: readonly string[] = ACTION_KINDS): Statechart =>
+const compileActions = (list: Action[]): HookChart =>
   compileHookChart({
     stack: 'sso',
     phase: 'post_install',
     actions: planActions({ phase: 'post_install', lists: [list], jobs: new Map() }),
-    actors,
   });
-const targets = (chart: Statechart, state: string) => [
+const targets = (chart: HookChart, state: string) => [
   ...new Set(chart.states[state]?.invoke?.onDone.map((transition) => transition.target)),
 ];
 
@@ -63,27 +61,17 @@ describe('a compiled sequence', () => {
 
   it('starts in `restoring` if it has no actions', () => expect(compileActions([]).initial).toBe('restoring'));
 
-  it('rejects an unregistered action, which XState would silently ignore', () =>
-    expect(() => compileActions(list, ['sleep', 'if', 'halt'])).toThrow('unknown actor scale at a3'));
+  it('refers only to known names', () => expect(findUnknownName(compileActions(list))).toBeUndefined());
 
-  it.each<[string, (chart: Statechart) => unknown]>([
-    ['unknown actor nobody', (chart) => ({ ...chart.states['a1']?.invoke, src: 'nobody' })],
-    ['unknown state nowhere', (chart) => ({ ...chart.states['a1']?.invoke, onDone: [{ target: 'nowhere' }] })],
-    ['unknown guard maybe', (chart) => ({ ...chart.states['a1']?.invoke, onDone: [{ guard: { type: 'maybe' } }] })],
-    [
-      'unknown action shout',
-      (chart) => ({ ...chart.states['a1']?.invoke, onError: [{ actions: [{ type: 'shout' }] }] }),
-    ],
-  ])('is refused with an %s', (message, buildInvoke) => {
+  it.each<[string, (chart: HookChart) => unknown]>([
+    ['nobody', (chart) => ({ ...chart.states['a1']?.invoke, src: 'nobody' })],
+    ['nowhere', (chart) => ({ ...chart.states['a1']?.invoke, onDone: [{ target: 'nowhere' }] })],
+    ['maybe', (chart) => ({ ...chart.states['a1']?.invoke, onDone: [{ guard: { type: 'maybe' } }] })],
+    ['shout', (chart) => ({ ...chart.states['a1']?.invoke, onError: [{ actions: [{ type: 'shout' }] }] })],
+  ])('is refused if it is stored with the unknown name %s', (name, buildInvoke) => {
     const chart = compileActions(list);
     const broken = { ...chart, states: { ...chart.states, a1: { description: '', invoke: buildInvoke(chart) } } };
-    expect(() =>
-      checkChart(broken as Statechart, {
-        actors: [...ACTION_KINDS, 'restore'],
-        guards: CHART_GUARDS,
-        actions: CHART_ACTIONS,
-      }),
-    ).toThrow(message);
+    expect(findUnknownName(broken as HookChart)).toBe(name);
   });
 
   it('is drawn as a Mermaid diagram', () => {
