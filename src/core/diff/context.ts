@@ -53,6 +53,11 @@ export const formatMissingExternal = (kind: 'network' | 'volume', name: string):
 
 export type AddChange = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }) => void;
 
+export function addChangesTo(changes: Change[]): AddChange {
+  const blank = { service: '', id: null, detail: '', fields: [], argument: '', aliases: [] };
+  return (repair, cause, rest) => void changes.push({ repair, cause, ...blank, ...rest });
+}
+
 export interface NetworkDiff {
   /** The networks that Compose must recreate. Attached services are recreated too, or they would lose their aliases. */
   readonly changed: ReadonlySet<string>;

@@ -1,12 +1,13 @@
 // Compares a stack's desired, observed and applied state. Plan, deploy, heal and verify all use this one pure
 // comparison, so the diff is empty after a successful apply.
+
 import { createHash } from 'node:crypto';
 import { formatUnset } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { sortParentsFirst } from '../state/start-order.ts';
-import type { Cause, Change, Repair, Situation, StackDiff } from './change.ts';
+import type { Change, Situation, StackDiff } from './change.ts';
 import { identifyContainer, listProjectContainers } from './containers.ts';
-import type { DiffInput, ServiceContext } from './context.ts';
+import { addChangesTo, type DiffInput, type ServiceContext } from './context.ts';
 import { findEditedMounts } from './mounts.ts';
 import { diffNetworks, listExternalUsers } from './networks.ts';
 import { findObservedImage } from './observed-index.ts';
@@ -29,19 +30,7 @@ export function diffStack(input: DiffInput): StackDiff {
   const containers = listProjectContainers(index, desired.project);
   const changes: Change[] = [];
   const warnings: string[] = [];
-  const add = (repair: Repair, cause: Cause, rest: Partial<Change> & { name: string }): void => {
-    changes.push({
-      repair,
-      cause,
-      service: '',
-      id: null,
-      detail: '',
-      fields: [],
-      argument: '',
-      aliases: [],
-      ...rest,
-    });
-  };
+  const add = addChangesTo(changes);
 
   if (!isManagedProject(input)) {
     const foreign = containers.find((container) => container.workingDir !== desired.projectDir);

@@ -52,53 +52,33 @@ export function parseRawJson(text: string): RawValue {
       if (code === 0x22) return text.slice(start, offset);
     }
   };
+  /** Reads from an opening bracket to its closing one. */
+  const readList = <Item>(closing: string, readItem: () => Item): Item[] => {
+    const items: Item[] = [];
+    offset += 1;
+    skipSpace();
+    while (text[offset] !== closing) {
+      if (items.length > 0) expect(',');
+      items.push(readItem());
+      skipSpace();
+    }
+    offset += 1;
+    return items;
+  };
+  const readEntry = (level: number): RawEntry => {
+    skipSpace();
+    const rawKey = readString();
+    skipSpace();
+    expect(':');
+    const value = readValue(level);
+    return { key: decodeKey(rawKey, fail), rawKey, value };
+  };
   const readValue = (level: number): RawValue => {
     if (level > MAX_DEPTH) return fail();
     skipSpace();
     const first = text[offset];
-    if (first === '{') {
-      offset += 1;
-      const entries: RawEntry[] = [];
-      skipSpace();
-      if (text[offset] === '}') {
-        offset += 1;
-        return { kind: 'object', entries };
-      }
-      for (;;) {
-        skipSpace();
-        const rawKey = readString();
-        skipSpace();
-        expect(':');
-        const value = readValue(level + 1);
-        entries.push({ key: decodeKey(rawKey, fail), rawKey, value });
-        skipSpace();
-        if (text[offset] === ',') {
-          offset += 1;
-          continue;
-        }
-        expect('}');
-        return { kind: 'object', entries };
-      }
-    }
-    if (first === '[') {
-      offset += 1;
-      const items: RawValue[] = [];
-      skipSpace();
-      if (text[offset] === ']') {
-        offset += 1;
-        return { kind: 'array', items };
-      }
-      for (;;) {
-        items.push(readValue(level + 1));
-        skipSpace();
-        if (text[offset] === ',') {
-          offset += 1;
-          continue;
-        }
-        expect(']');
-        return { kind: 'array', items };
-      }
-    }
+    if (first === '{') return { kind: 'object', entries: readList('}', () => readEntry(level + 1)) };
+    if (first === '[') return { kind: 'array', items: readList(']', () => readValue(level + 1)) };
     if (first === '"') return { kind: 'scalar', raw: readString() };
     return { kind: 'scalar', raw: readMatch(/true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y) };
   };

@@ -3,6 +3,7 @@
 import { FAULTS, type FaultCode } from '../fault.ts';
 import type { Condition, ConditionType, Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
+import { WAITING_REASONS } from './status-events.ts';
 
 export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'sinceMs'> {
   /** The condition that reports the problem. */
@@ -13,14 +14,6 @@ export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'si
   readonly isRetrying: boolean;
 }
 
-const WAITING: ReadonlySet<Reason> = new Set([
-  'Suspended',
-  'Stopped',
-  'Held',
-  'OutsideWindow',
-  'WaitingForJob',
-  'WaitingForBackup',
-]);
 const IN_PROGRESS: ReadonlySet<Reason> = new Set(['Progressing', 'BackingUp', 'Superseded', 'Unknown']);
 
 /** The help for reasons that no error code explains. `STACK` stands for the stack's ID. */
@@ -67,7 +60,7 @@ export function findProblem(
   const unready = ready && ready.status !== 'True' && !IN_PROGRESS.has(ready.reason) ? ready : undefined;
   const unhealthy = find('Healthy', 'False');
   // A service that is down matters more than a change that waits.
-  const isWaiting = !unready || WAITING.has(unready.reason) || unready.reason === 'DependencyNotReady';
+  const isWaiting = !unready || WAITING_REASONS.has(unready.reason) || unready.reason === 'DependencyNotReady';
   const cause =
     (isWaiting && unhealthy?.reason !== 'Stopped' ? unhealthy : undefined) ??
     unready ??
@@ -78,7 +71,7 @@ export function findProblem(
   const isWarning = (type !== 'Ready' && type !== 'Healthy') || reason === 'DependencyNotReady';
   return {
     condition: type,
-    level: WAITING.has(reason) ? 'info' : isWarning ? 'warning' : 'error',
+    level: WAITING_REASONS.has(reason) ? 'info' : isWarning ? 'warning' : 'error',
     reason,
     message,
     sinceMs,

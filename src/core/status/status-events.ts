@@ -10,31 +10,18 @@ export interface StatusEvent {
   readonly message: string;
 }
 
+const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
+export const WAITING_REASONS = new Set<Reason>([...HOLD_REASONS, 'OutsideWindow', 'WaitingForJob', 'WaitingForBackup']);
+/** The benign reasons that produce an event when they first apply. */
+const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set([...WAITING_REASONS, 'DependencyNotReady']);
 /** The reasons for which a stack is not ready although nothing has failed. */
-const BENIGN_REASONS: ReadonlySet<Reason> = new Set<Reason>([
-  'Suspended',
-  'Stopped',
-  'Held',
-  'OutsideWindow',
-  'WaitingForJob',
-  'WaitingForBackup',
-  'DependencyNotReady',
+const BENIGN_REASONS: ReadonlySet<Reason> = new Set([
+  ...ANNOUNCED_REASONS,
   'Progressing',
   'Superseded',
   'BackingUp',
   'DriftDetected',
 ]);
-/** The benign reasons that produce an event when they first apply. */
-const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set<Reason>([
-  'Suspended',
-  'Stopped',
-  'Held',
-  'OutsideWindow',
-  'WaitingForJob',
-  'WaitingForBackup',
-  'DependencyNotReady',
-]);
-const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
 
 export function isFailure(ready: Pick<Condition, 'status' | 'reason'> | undefined): boolean {
   return ready?.status === 'False' && !BENIGN_REASONS.has(ready.reason);

@@ -2,7 +2,7 @@
 // decision, and never drift.
 
 import type { Cause, Change, FieldChange, StackDiff } from '../diff/change.ts';
-import type { AddChange, DiffInput } from '../diff/context.ts';
+import { type AddChange, addChangesTo, type DiffInput } from '../diff/context.ts';
 import { classifyDiff, listInputWarnings } from '../diff/diff.ts';
 import { digestParts } from '../render/content-digests.ts';
 import { fitToApi } from './api-fields.ts';
@@ -32,18 +32,7 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
   const services = listStackServices(swarm, desired.project);
   const changes: Change[] = [];
   const warnings: string[] = [];
-  const add: AddChange = (repair, cause, rest) =>
-    void changes.push({
-      repair,
-      cause,
-      service: '',
-      id: null,
-      detail: '',
-      fields: [],
-      argument: '',
-      aliases: [],
-      ...rest,
-    });
+  const add = addChangesTo(changes);
 
   const isOwn = ({ Spec }: SwarmService): boolean => Spec.Labels?.[OWNER_LABEL] === desired.projectDir;
   if (!applied && !input.attempted && !services.every(isOwn)) {
