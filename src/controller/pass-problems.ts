@@ -98,9 +98,9 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
   const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
   // A deploy that failed because it needed a database upgrade no longer counts once that upgrade has succeeded.
   const isUpgraded = (sinceMs: number): boolean =>
-    listLiveRuns(deps.store, { stack, outcome: 'succeeded', limit: 10 }).some(
-      (later) => later.operation === 'upgrade' && later.startedAtMs > sinceMs,
-    );
+    deps.store
+      .runs({ stack, operations: ['upgrade'], outcome: 'succeeded' })
+      .some((later) => later.startedAtMs > sinceMs);
   if (run && run.startedAtMs >= startedAtMs && !isUpgraded(run.startedAtMs))
     return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
   return isPending ? { stack, kind: 'pending', reason, message } : null;

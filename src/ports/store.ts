@@ -8,6 +8,17 @@ import type { Written } from './files.ts';
 /** A `disk` write is fsynced before it returns. A `soon` write survives a process crash, but maybe not a power loss. */
 export type Durability = 'disk' | 'soon';
 
+export interface RunFilter {
+  readonly stack?: string | undefined;
+  readonly operations?: readonly string[];
+  readonly exceptOperations?: readonly string[];
+  readonly outcome?: RunRecord['outcome'];
+  /** Includes the runs of `job` and `exec`, which say nothing about the stack itself. */
+  readonly withJobs?: boolean;
+  /** Counts only the runs that match. By default, all of them are returned. */
+  readonly limit?: number;
+}
+
 /** Records the start or end of one step for one target of a plan. */
 export interface JournalEntry {
   readonly run: string;
@@ -69,16 +80,8 @@ export interface Store {
     readonly limit?: number;
   }): readonly StackEvent[];
   putRun(run: RunRecord): void;
-  /** Lists runs. Without `stack` and `outcome`, it omits those of temporary stacks, such as a drill's. */
-  runs(filter: {
-    readonly stack?: string;
-    readonly limit?: number;
-    readonly outcome?: RunRecord['outcome'];
-    /**
-     * Includes the runs of `job` and `exec`, which say nothing about the stack itself. It has no effect with `outcome`.
-     */
-    readonly withJobs?: boolean;
-  }): readonly RunRecord[];
+  /** Returns the newest first. Without `stack` and `outcome`, it omits those of temporary stacks, such as a drill's. */
+  runs(filter: RunFilter): readonly RunRecord[];
 
   /** A power loss may drop the last entries. Recovery never reads them: a deploy's intent is its `Attempt`. */
   journal(entry: JournalEntry): void;

@@ -9,7 +9,6 @@ import type { State } from './state.ts';
 
 /** The ID in `highestOrderMs` for what this controller has made itself. The other IDs name stores. */
 const OWN = 'own';
-const MAX_SEARCHED_RUNS = 10_000;
 
 const toStoreId = (replica: string | undefined): string => (replica === undefined ? 'main' : `replica:${replica}`);
 
@@ -61,8 +60,7 @@ export function recordFormerOrder({
   const found: Record<string, number> = {};
   let latestStartMs = 0;
   let highestMs = 0;
-  for (const run of store.runs({ outcome: 'succeeded', limit: MAX_SEARCHED_RUNS }).toReversed()) {
-    if (run.operation !== 'backup') continue;
+  for (const run of store.runs({ outcome: 'succeeded', operations: ['backup'] }).toReversed()) {
     if (isInFuture(latestStartMs, run.endedAtMs)) found[run.message] = ++highestMs;
     latestStartMs = Math.max(latestStartMs, run.startedAtMs);
     highestMs = Math.max(highestMs, run.endedAtMs);

@@ -43,7 +43,8 @@ export const dumpStore = (database: Database, omitted: readonly string[]): Datab
     {
       ...Object.fromEntries(DOCUMENT_TABLES.map((table) => [table, ''])),
       events: '',
-      runs: `ORDER BY seq DESC LIMIT ${MAX_RUNS}`,
+      // Backups are left out first, because those of a large fleet would leave no room for its deploys.
+      runs: `ORDER BY body ->> 'operation' = 'backup', seq DESC LIMIT ${MAX_RUNS}`,
       named_values: `WHERE ${IS_UNLISTED}`,
     },
     JSON.stringify(omitted),

@@ -5,13 +5,14 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
-import type { Durability, JournalEntry, Lease, StateStore } from '../../ports/store.ts';
-import { openDatabase, type Row } from './database.ts';
+import type { Durability, JournalEntry, Lease, RunFilter, StateStore } from '../../ports/store.ts';
+import { openDatabase, type Query, type Row } from './database.ts';
 import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
 
 export interface StoreLimits {
   readonly events: number;
+  /** A stack keeps this many backups, this many drills, and this many of its other runs. */
   readonly runsPerStack: number;
   /** How many recent runs of a stack keep their journal. Running and interrupted runs keep theirs regardless. */
   readonly journalsPerStack: number;
@@ -36,6 +37,16 @@ const SCHEDULED_RUNS = 5;
 function toSeries({ stack, operation, job, trigger, outcome }: RunRecord): { key: string; limit?: number } {
   if (operation !== 'job' && operation !== 'exec') return { key: stack };
   return trigger === 'schedule' ? { key: `${stack}/${job}/${outcome}`, limit: SCHEDULED_RUNS } : { key: `${stack}/` };
+}
+
+/** Within a stack's series, backups and drills are counted apart from the other runs, so that they push out no deploy. */
+const toQuota = (operation: string): string => `CASE ${operation} WHEN 'backup' THEN 1 WHEN 'drill' THEN 2 ELSE 0 END`;
+
+/** Selects the series of a filter by an index. `?1` is the stack, and `?2` the outcome. */
+function selectSeries({ stack, outcome, withJobs }: RunFilter): string {
+  if (stack !== undefined) return withJobs ? "stack = ?1 OR (stack >= ?1 || '/' AND stack < ?1 || '0')" : 'stack = ?1';
+  const ofFleet = outcome === undefined ? "body ->> 'isCopy' IS NULL" : 'outcome = ?2';
+  return withJobs ? ofFleet : `${ofFleet} AND instr(stack, '/') = 0`;
 }
 
 /** No character sorts after this one. */
@@ -86,29 +97,22 @@ export function openStore(input: StoreInput): StateStore {
     `INSERT INTO runs (id, stack, outcome, body) VALUES (?, ?, ?, ?)
      ON CONFLICT (id) DO UPDATE SET stack = excluded.stack, outcome = excluded.outcome, body = excluded.body`,
   );
-  const selectRuns = {
-    all: database.prepare(
-      "SELECT body FROM runs WHERE body ->> 'isCopy' IS NULL AND (? OR instr(stack, '/') = 0) ORDER BY seq DESC LIMIT ?",
-    ),
-    withJobs: database.prepare(
-      "SELECT body FROM runs WHERE stack = ?1 OR (stack >= ?1 || '/' AND stack < ?1 || '0') ORDER BY seq DESC LIMIT ?2",
-    ),
-    stack: database.prepare('SELECT body FROM runs WHERE stack = ? ORDER BY seq DESC LIMIT ?'),
-    outcome: database.prepare(
-      "SELECT body FROM runs WHERE outcome = ? AND instr(stack, '/') = 0 ORDER BY seq DESC LIMIT ?",
-    ),
-    // The `+` stops SQLite from using the index on `outcome`, through which it would read the running runs of the whole
-    // fleet.
-    both: database.prepare('SELECT body FROM runs WHERE stack = ? AND +outcome = ? ORDER BY seq DESC LIMIT ?'),
-  };
-  /** The seq of the nth newest run of a stack. */
-  const nthRun = 'SELECT seq FROM runs WHERE stack = ?1 ORDER BY seq DESC LIMIT 1 OFFSET ?2 - 1';
-  const oldRuns = `SELECT id FROM runs WHERE stack = ?1 AND outcome <> 'running' AND seq < (${nthRun})`;
-  const trimJournalOfOldRuns = database.prepare(`DELETE FROM journal WHERE run IN (${oldRuns})`);
+  const runQueries = new Map<string, Query>();
+  const prepareRunQuery = (series: string): Query =>
+    database.prepare(
+      `SELECT body FROM runs WHERE (${series}) AND (?2 IS NULL OR outcome = ?2)
+       AND (?3 IS NULL OR body ->> 'operation' IN (SELECT value FROM json_each(?3)))
+       AND (?4 IS NULL OR body ->> 'operation' NOT IN (SELECT value FROM json_each(?4))) ORDER BY seq DESC LIMIT ?5`,
+    );
   const trimJournalOfDoneRuns = database.prepare(
-    `DELETE FROM journal WHERE run IN (${oldRuns} AND outcome <> 'interrupted')`,
+    `DELETE FROM journal WHERE run IN (SELECT id FROM runs WHERE stack = ?1 AND outcome NOT IN ('running', 'interrupted')
+     AND seq <= (SELECT seq FROM runs WHERE stack = ?1 ORDER BY seq DESC LIMIT 1 OFFSET ?2))`,
   );
-  const trimRuns = database.prepare(`DELETE FROM runs WHERE id IN (${oldRuns})`);
+  const trimRuns = database.prepare(
+    `DELETE FROM runs WHERE outcome <> 'running' AND seq IN (SELECT seq FROM runs WHERE stack = ?1
+     AND ${toQuota("body ->> 'operation'")} = ${toQuota('?2')} ORDER BY seq DESC LIMIT -1 OFFSET ?3) RETURNING id`,
+  );
+  const deleteJournal = database.prepare('DELETE FROM journal WHERE run = ?');
 
   const insertJournal = database.prepare(
     'INSERT INTO journal (run, phase, target, step, event, outcome, at_ms) VALUES (?, ?, ?, ?, ?, ?, ?)',
@@ -217,20 +221,15 @@ export function openStore(input: StoreInput): StateStore {
         upsertRun.run(run.id, key, run.outcome, body);
         if (run.outcome === 'running') return;
         trimJournalOfDoneRuns.run(key, limits.journalsPerStack);
-        trimJournalOfOldRuns.run(key, limit);
-        trimRuns.run(key, limit);
+        for (const { id } of trimRuns.all(key, run.operation, limit)) deleteJournal.run(String(id));
       });
     },
-    /** Returns the newest run first. */
-    runs({ stack, outcome, withJobs = false, limit = DEFAULT_PAGE }) {
-      const rows =
-        stack !== undefined && outcome !== undefined
-          ? selectRuns.both.all(stack, outcome, limit)
-          : stack !== undefined
-            ? selectRuns[withJobs ? 'withJobs' : 'stack'].all(stack, limit)
-            : outcome !== undefined
-              ? selectRuns.outcome.all(outcome, limit)
-              : selectRuns.all.all(Number(withJobs), limit);
+    runs(filter) {
+      const { stack = null, outcome = null, operations, exceptOperations, limit = -1 } = filter;
+      const series = selectSeries(filter);
+      if (!runQueries.has(series)) runQueries.set(series, prepareRunQuery(series));
+      const lists = [operations, exceptOperations].map((list) => (list ? JSON.stringify(list) : null));
+      const rows = runQueries.get(series)!.all(stack, outcome, ...lists, limit);
       return rows.map((row) => JSON.parse(String(row['body'])) as RunRecord);
     },
     deleteStack(stack, values) {

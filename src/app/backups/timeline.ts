@@ -10,7 +10,7 @@ import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { type ArchiveSummary, listArchives } from './list.ts';
 
-/** The history also holds deploys, and only this many of its newest runs are searched. */
+/** Only this many of the newest backups and drills are searched. */
 const MAX_SEARCHED_RUNS = 1_000;
 /** The most archives, and the most runs, of one timeline. */
 const MAX_ENTRIES = { oneStack: 500, allStacks: 30 };
@@ -66,7 +66,7 @@ export async function listTimelines(
   });
   const archives = Map.groupBy(listed, (archive) => (archive.kind === 'archive' ? archive.stack : archive.wasOf));
   if (only !== undefined && !archives.has(only) && fault === null) await requireStack(ctx, only);
-  const history = store.runs({ ...(only === undefined ? {} : { stack: only }), limit: MAX_SEARCHED_RUNS });
+  const history = store.runs({ stack: only, operations: ['backup', 'drill'], limit: MAX_SEARCHED_RUNS });
   const runs = Map.groupBy(history, ({ stack }) => stack);
   const deployed = new Set(
     store.allApplied().flatMap((applied) => (isTemporaryStack(state, applied) ? [] : applied.stack)),

@@ -7,14 +7,13 @@ import { isFailure } from '../../core/status/status-events.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
-import { listOutermostRuns } from '../../state/live-runs.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { findController } from '../system/controller-link.ts';
 import { followSteps } from '../system/deploy-steps.ts';
 
 const POLL_MS = 100;
-const MAX_SEARCHED_RUNS = 20;
 /** How long the controller may take to store the status after a run. */
 const STATUS_DELAY_MS = 5_000;
 
@@ -72,10 +71,8 @@ export async function awaitRollbackSince(
 function judgeRollback({ deps }: OperationContext, stack: string, to: string, askedAtMs: number): RollbackEnd | null {
   const { store, state } = deps;
   const subject = `the rollback to ${shortenRevision(to)}`;
-  const [latest] = listOutermostRuns(store, stack);
-  const run = store
-    .runs({ stack, limit: MAX_SEARCHED_RUNS })
-    .find(({ operation, revision }) => revision === to && ['rollback', 'deploy', 'heal'].includes(operation));
+  const [latest] = listChangingRuns(store, { stack, limit: 1 });
+  const run = store.runs({ stack, operations: ['rollback', 'deploy', 'heal'] }).find(({ revision }) => revision === to);
   if (run?.outcome === 'running') return null;
   const ended = run && run.endedAtMs > askedAtMs ? run : undefined;
   const ready = findCondition(store.conditions(stack), 'Ready');

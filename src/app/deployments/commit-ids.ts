@@ -5,7 +5,6 @@ import { listDeployedVersions } from '../../operations/deploy/version-history.ts
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
 
-const MAX_SEARCHED_RUNS = 1_000;
 /**
  * The most deployed revisions for which the stack's last change is looked up. Each costs a search of the git history.
  */
@@ -30,9 +29,7 @@ export async function findDeployedRevision(
   prefix: string,
 ): Promise<string | undefined> {
   const { store, state } = ctx.deps;
-  const deploys = store
-    .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
-    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback');
+  const deploys = store.runs({ stack, outcome: 'succeeded', operations: ['deploy', 'rollback'] });
   const deployed = [
     store.applied(stack),
     state.stack.previous.get(stack),
@@ -57,9 +54,7 @@ export async function completeCommitId(
 ): Promise<string> {
   const { store, source } = ctx.deps;
   if (prefix.length >= tip.length) return prefix;
-  // Frequent backups push the deploys out of the run history, but not out of the list of versions.
-  const runs = store.runs({ stack, limit: MAX_SEARCHED_RUNS });
-  const known = [...listDeployedVersions(ctx.deps, stack), ...runs].map(({ revision }) => revision);
+  const known = [...listDeployedVersions(ctx.deps, stack), ...store.runs({ stack })].map(({ revision }) => revision);
   const commit =
     selectMatch(known, prefix) ?? selectMatch(await source.commitsSince(tip, null, MAX_SEARCHED_COMMITS), prefix);
   if (commit) return commit;

@@ -20,7 +20,7 @@ export interface RunSummary extends RunRecord {
 
 /** Returns the newest runs first. An unknown stack is an error, not an empty history. */
 export async function listRuns(ctx: OperationContext, { stack, limit }: HistoryInput): Promise<readonly RunSummary[]> {
-  const runs = ctx.deps.store.runs({ ...(stack === undefined ? {} : { stack }), limit, withJobs: true });
+  const runs = ctx.deps.store.runs({ stack, limit, withJobs: true });
   if (runs.length === 0 && stack !== undefined) await requireStack(ctx, stack);
   // The stored runs must be shown even if git cannot be read.
   const fleet = runs.length === 0 ? undefined : (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;

@@ -9,7 +9,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { listUndeployedFindings } from '../../operations/images/available-updates.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { listLiveRuns } from '../../state/live-runs.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
 import { findController } from '../system/controller-link.ts';
 import { AwaitedRevision, type Relation } from './awaited-revision.ts';
 import { withLiveState } from './status.ts';
@@ -36,7 +36,7 @@ export interface WaitResult {
   readonly cause?: string;
 }
 
-const MAX_SEARCHED_RUNS = 20;
+const MAX_COMPARED_DEPLOYS = 20;
 
 export class WaitJudge {
   readonly #ctx: OperationContext;
@@ -73,7 +73,7 @@ export class WaitJudge {
     if (awaitsImage || checkImages) this.#awaitingImages.add(stack);
     const rejected = this.#awaitingImages.has(stack) ? images.find(({ isRejected }) => isRejected) : undefined;
     if (rejected) {
-      const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
+      const [run] = listChangingRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
       const reason = run && run.endedAtMs >= rejected.foundAtMs ? `: ${run.message}` : '';
       return {
         stack,
@@ -104,8 +104,14 @@ export class WaitJudge {
   /** Finds a successful deploy of the awaited commit, which still counts if a later commit has replaced it since. */
   async #findPastSuccess(stack: string, ready: Condition): Promise<Condition | null> {
     if ((await this.#relate(stack, ready)) !== 'replaced') return null;
-    for (const run of listLiveRuns(this.#ctx.deps.store, { stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })) {
-      if (run.operation !== 'deploy' || (await this.#relate(stack, run)) !== 'same') continue;
+    const { store } = this.#ctx.deps;
+    for (const run of store.runs({
+      operations: ['deploy'],
+      stack,
+      outcome: 'succeeded',
+      limit: MAX_COMPARED_DEPLOYS,
+    })) {
+      if ((await this.#relate(stack, run)) !== 'same') continue;
       const message = `deployed, and since superseded by commit ${shortenRevision(ready.revision)}`;
       return { ...ready, status: 'True', reason: 'Succeeded', message, revision: run.revision, sinceMs: run.endedAtMs };
     }
@@ -160,7 +166,7 @@ export class WaitJudge {
     const askedAtMs = state.controller.pendingRetries.get(stack);
     if (askedAtMs === null || askedAtMs < (findController(this.#ctx)?.sinceMs ?? Number.POSITIVE_INFINITY))
       return false;
-    const [failed] = listLiveRuns(store, { stack, outcome: 'failed', limit: 1 });
+    const [failed] = listChangingRuns(store, { stack, outcome: 'failed', limit: 1 });
     return failed?.operation !== 'deploy' || failed.startedAtMs <= askedAtMs;
   }
 }

@@ -7,7 +7,7 @@ import { shortenRevision } from '../../core/status/format-condition.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { findLastChange, formatImageChanges, listImageChanges } from '../../operations/source/last-change.ts';
-import { listOutermostRuns } from '../../state/live-runs.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
 import type { ControllerScope } from '../scope.ts';
 
 const COMMIT_TIMEOUT_MS = 5_000;
@@ -56,7 +56,5 @@ function findHealthCheck(deps: Dependencies, { stack, topic, reason, status }: D
   if (topic === 'health') return readHealthRecord(deps, stack).outage?.healthCheck;
   if (topic !== 'deploy' || !['Unhealthy', 'RolledBack', 'RollbackFailed'].includes(reason)) return undefined;
   // A rollback or a retry may have followed the run that failed.
-  return listOutermostRuns(deps.store, stack)
-    .slice(0, 2)
-    .find(({ outcome }) => outcome === 'failed')?.healthCheck;
+  return listChangingRuns(deps.store, { stack, limit: 2 }).find(({ outcome }) => outcome === 'failed')?.healthCheck;
 }

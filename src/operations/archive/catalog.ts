@@ -41,9 +41,6 @@ import { listReplicaStatuses } from './replica-status.ts';
 import { requireReplica } from './replicate.ts';
 import { clearDamage, clearVerification, verifyAndRecord } from './verification-records.ts';
 
-/** How many history entries are searched to find the stack of an unreadable archive. */
-const MAX_RUNS = 10_000;
-
 interface PruneFacts {
   readonly entries: readonly ArchiveStoreEntry[];
   readonly pins: ReadonlyMap<string, string>;
@@ -153,7 +150,7 @@ export class ArchiveCatalog {
       for (const [stack, { archive }] of repository.entries()) known.set(archive, stack);
     for (const entry of entries)
       if (entry.kind === 'group') for (const { archive, stack } of entry.members) known.set(archive, stack);
-    const findInHistory = indexBackupRuns(store.runs({ outcome: 'succeeded', limit: MAX_RUNS }));
+    const findInHistory = indexBackupRuns(store.runs({ outcome: 'succeeded', operations: ['backup'] }));
     return (id) => known.get(id) ?? findInHistory(id);
   }
 

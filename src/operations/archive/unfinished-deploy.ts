@@ -11,13 +11,10 @@ import { findDeployedVersion, toDeployedVersion } from '../deploy/version-histor
 
 type Store = Pick<Dependencies, 'store'>;
 
-const MAX_SEARCHED_RUNS = 1_000;
-
 /** Lists the runs that have changed the stack's version or begun to, newest first. */
 const listDeploys = ({ store }: Store, stack: string): readonly RunRecord[] =>
   store
-    .runs({ stack, limit: MAX_SEARCHED_RUNS })
-    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback' || operation === 'restore')
+    .runs({ stack, operations: ['deploy', 'rollback', 'restore'] })
     .filter(({ hasChangedNothing }) => !hasChangedNothing);
 
 /** Describes the deploy that may have changed the stack's data and has not succeeded, for the manifest of a backup. */

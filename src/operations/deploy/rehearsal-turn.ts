@@ -38,7 +38,7 @@ export async function withRehearsalTurn(
   const planned: EvaluatedStack = stacks.get(stack)!;
   const subject = { stack, ignoresJobs: overtakesJobs(deps, planned) };
   const remedy = findRemedy(deps, planned);
-  const run = deps.store.runs({ stack, outcome: 'running' }).find(({ operation }) => operation === 'deploy');
+  const [run] = deps.store.runs({ stack, operations: ['deploy'], outcome: 'running' });
   const start = { slot: 'rehearsal-step', stack, kind: 'rehearsal', trigger: 'deploy', run: run?.id } as const;
   const flags = { isCancellable: true, isInTheWay: true, isPartOfDeploy: true };
   try {

@@ -16,8 +16,6 @@ import type { Dependencies } from '../dependencies.ts';
 import { deleteRollback, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
-const MAX_SEARCHED_RUNS = 200;
-
 export const toDeployedVersion = ({ revision, desired, images, roles }: Applied): DeployedVersion => ({
   revision,
   digest: desired.digest,
@@ -131,9 +129,7 @@ async function listAncestors(
 
 /** Lists the successful runs that may have changed the version, newest first. */
 const listDeploys = ({ store }: Dependencies, stack: string): readonly RunRecord[] =>
-  store
-    .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
-    .filter(({ operation }) => operation === 'deploy' || operation === 'rollback' || operation === 'restore');
+  store.runs({ stack, outcome: 'succeeded', operations: ['deploy', 'rollback', 'restore'] });
 
 /**
  * Builds the list for a stack that an earlier release of Windlass deployed. Those releases stored only the previous

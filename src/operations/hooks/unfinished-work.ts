@@ -34,7 +34,7 @@ export function findUnrestoredReplicas(
   for (const stack of listQuiescedStacks(ctx)) {
     if (isLocked(deps, stack)) continue;
     const quiescedBy = getQuiesceCause(ctx, stack);
-    const run = deps.store.runs({ stack }).find(({ operation }) => operation === quiescedBy);
+    const [run] = deps.store.runs({ stack, operations: [quiescedBy], limit: 1 });
     const message = `a ${quiescedBy} was interrupted, and the services that it quiesced have not been resumed`;
     unrestored.set(stack, {
       fault: new Fault('RESTORE_FAILED', message),

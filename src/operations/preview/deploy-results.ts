@@ -6,7 +6,7 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Condition, Reason } from '../../core/status/condition.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { listInventory } from '../../state/inventory.ts';
-import { listLiveRuns } from '../../state/live-runs.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { digestInputs } from '../reconcile/stack-versions.ts';
@@ -179,7 +179,7 @@ async function findPastResult(input: SectionInput, name: string, commit: string)
   const { ctx } = input;
   const runs: RunRecord[] = [];
   // The change may have been deployed together with later commits for other stacks.
-  for (const run of listLiveRuns(ctx.deps.store, { stack: name, limit: MAX_RUNS }).toReversed()) {
+  for (const run of listChangingRuns(ctx.deps.store, { stack: name, limit: MAX_RUNS }).toReversed()) {
     if (!(await contains(input, run.revision, commit))) continue;
     if ((await ctx.versions.compare(name, commit, run.revision)) !== 'same') break;
     runs.unshift(run);

@@ -9,7 +9,6 @@ import type { Dependencies } from '../dependencies.ts';
 
 /** How long a running controller may take to copy an archive. */
 const GRACE_MS = 60 * 60_000;
-const MAX_SEARCHED_RUNS = 200;
 
 export function listLaggingReplicas(
   deps: Dependencies,
@@ -43,11 +42,8 @@ function findFirstUncopiedMs(
   const completeAtMs = state.archive.replicatedAtMs.get(replica) ?? 0;
   const copied = new Set(listKnownCopies(state, replica).map(formatBackupRunMessage));
   const backups = store
-    .runs({ stack, outcome: 'succeeded', limit: MAX_SEARCHED_RUNS })
-    .filter(
-      ({ operation, endedAtMs }) =>
-        operation === 'backup' && endedAtMs > completeAtMs && !isInFuture(endedAtMs, clock.nowMs()),
-    );
+    .runs({ stack, outcome: 'succeeded', operations: ['backup'] })
+    .filter(({ endedAtMs }) => endedAtMs > completeAtMs && !isInFuture(endedAtMs, clock.nowMs()));
   const newestCopy = backups.findIndex(({ message }) => copied.has(message));
   return (newestCopy < 0 ? backups : backups.slice(0, newestCopy)).at(-1)?.endedAtMs;
 }

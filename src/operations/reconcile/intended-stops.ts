@@ -38,7 +38,7 @@ export function findStoppingOperation(deps: Dependencies, stack: string): Health
   if (!isLocked(deps, stack)) return null;
   const [quiesced] = state.stack.quiesced.get(stack) ?? [];
   if (quiesced) return quiesced.by ? describe('a restart') : { ...describe('a backup'), reason: 'BackingUp' };
-  const isUninstalling = store.runs({ stack, outcome: 'running' }).some(({ operation }) => operation === 'uninstall');
+  const isUninstalling = store.runs({ stack, outcome: 'running', operations: ['uninstall'] }).length > 0;
   return isUninstalling ? describe('an uninstall') : null;
 }
 

@@ -9,8 +9,6 @@ import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 
-const MAX_SEARCHED_RUNS = 1_000;
-
 export interface ReloadedVersion extends HookSubject {
   /** Whether a secret or host file has changed since the deploy. */
   readonly hasNewValues: boolean;
@@ -35,7 +33,7 @@ export async function reloadDeployedVersion(
 /** Whether the archive may hold the migration of a failed release, or the values of an update that the gate has held. */
 export function mayHoldFailedUpdate(deps: Dependencies, manifest: Manifest): boolean {
   const lastDeploy = deps.store
-    .runs({ stack: manifest.stack, limit: MAX_SEARCHED_RUNS })
-    .find(({ operation, startedAtMs }) => operation === 'deploy' && startedAtMs < manifest.madeAtMs);
+    .runs({ stack: manifest.stack, operations: ['deploy'] })
+    .find(({ startedAtMs }) => startedAtMs < manifest.madeAtMs);
   return lastDeploy?.outcome === 'failed' || followsFailedRelease(deps, manifest);
 }

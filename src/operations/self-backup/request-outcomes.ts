@@ -5,8 +5,8 @@ import { parseRequestTrigger } from '../../core/request/run-trigger.ts';
 import { parseRequestSuccess } from '../../state/codecs/request-event.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** A backup has at most this many runs, and this many events. */
-const MAX_HISTORY = 10_000;
+/** A backup has at most this many events. */
+const MAX_EVENTS = 10_000;
 const REQUEST_OPERATIONS: readonly string[] = ['restore', 'recover', 'purge', 'upgrade', 'clone', 'move'];
 
 export function listOutcomes({ trust }: Dependencies): readonly RequestSnapshot[] {
@@ -26,11 +26,11 @@ export function inheritOutcomes(deps: Dependencies, saved: readonly RequestSnaps
 
 /** The backups of earlier releases have no outcomes. Events have more detail, and runs often go further back. */
 function* findSuccessesInHistory({ store, state }: Dependencies): Generator<RequestSnapshot> {
-  for (const event of store.events({ limit: MAX_HISTORY })) {
+  for (const event of store.events({ limit: MAX_EVENTS })) {
     const success = parseRequestSuccess(event);
     if (success) yield createSuccess(success.id, success.detail, event.atMs);
   }
-  const byRequest = Map.groupBy(store.runs({ limit: MAX_HISTORY }), ({ trigger }) => parseRequestTrigger(trigger));
+  const byRequest = Map.groupBy(store.runs({}), ({ trigger }) => parseRequestTrigger(trigger));
   for (const [id, runs] of byRequest) {
     if (id === null || state.request.intents.get(id) !== null) continue;
     const own = runs.find(({ operation }) => REQUEST_OPERATIONS.includes(operation));

@@ -13,7 +13,6 @@ import type { Dependencies } from '../dependencies.ts';
 const MAX_SEARCHED_COMMITS = 100;
 const MAX_REMEMBERED = 5_000;
 const MAX_STORED_COMPARISONS = 300;
-const MAX_SEARCHED_RUNS = 200;
 /** A change to this file can affect any stack, because it holds the fleet's defaults and variables. */
 const FLEET_FILE = 'fleet.yaml';
 
@@ -142,7 +141,7 @@ async function searchHistory(
 function findReplacedRevision({ store, state }: Dependencies, stack: string, revision: string): string | undefined {
   const inputs = state.stack.resolveMetadata.get(stack);
   if (inputs?.secrets.length !== 0 || inputs.hostFiles?.length !== 0) return undefined;
-  const deploys = store.runs({ stack, limit: MAX_SEARCHED_RUNS }).filter(({ operation }) => operation === 'deploy');
+  const deploys = store.runs({ stack, operations: ['deploy'] });
   const index = deploys.findLastIndex((run) => run.revision === revision);
   const [deploy, earlier] = [deploys[index], deploys[index + 1]];
   return deploy && earlier?.digest !== deploy.digest ? earlier?.revision : undefined;

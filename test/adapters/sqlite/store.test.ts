@@ -244,6 +244,19 @@ describe('events and history', () => {
     expect(store.runs({ stack: 'other' })).toHaveLength(1);
   });
 
+  it('backups and drills neither evict nor hide other runs', () => {
+    const store = open({ limits: { runsPerStack: 2 } });
+    const ids = (filter: Parameters<StateStore['runs']>[0]) => store.runs(filter).map(({ id }) => id);
+    store.putRun(run('failed', { operation: 'deploy', outcome: 'failed' }));
+    store.putRun(run('back', { operation: 'rollback' }));
+    for (const operation of ['drill', 'backup'])
+      for (const index of [1, 2, 3]) store.putRun(run(`${operation}${index}`, { operation }));
+    expect(ids({ stack: 'shop' })).toEqual(['backup3', 'backup2', 'drill3', 'drill2', 'back', 'failed']);
+    expect(ids({ stack: 'shop', operations: ['deploy'], limit: 1 })).toEqual(['failed']);
+    expect(ids({ operations: ['deploy', 'rollback'], outcome: 'succeeded' })).toEqual(['back']);
+    expect(ids({ exceptOperations: ['backup', 'drill'], limit: 1 })).toEqual(['back']);
+  });
+
   it('orphaned journal entries are trimmed', () => {
     const store = open({ limits: { orphanedEntries: 5 } });
     store.putRun(run('known', { outcome: 'running' }));

@@ -1,7 +1,10 @@
 // Which of the images that Windlass pulled are removed, and what `doctor` says about the others.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
+import { findDeployedRevision } from '../../../src/app/deployments/commit-ids.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
+import { getStack } from '../../../src/app/stacks/details.ts';
+import { listRuns } from '../../../src/app/stacks/history.ts';
 import { checkSpace } from '../../../src/app/system/doctor/space-checks.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
@@ -63,6 +66,31 @@ it('keeps the deployed and the previous image, so that a rollback needs no regis
   await recordRollback(world.ctx, 'shop', undefined);
   await apply();
   expect(world.sim.world.containersOf('shop')[0]?.spec.imageId).toBe(previous);
+});
+
+it('has the same status, deploys, images and rollback after 10,000 backups', async () => {
+  const { ctx, sim } = world;
+  configure({ removesPulledImages: false });
+  await deploy(1, 2, 3, 4);
+  const listDeploys = async () =>
+    (await listRuns(ctx, { stack: 'shop', limit: 500 })).filter(({ operation }) => operation === 'deploy');
+  const deploys = await listDeploys();
+  const status = await getStack(ctx, { stack: 'shop' });
+  expect(deploys).toHaveLength(4);
+
+  const backup = { ...status.lastRun!, operation: 'backup', trigger: 'schedule', changes: [] };
+  for (let index = 0; index < 10_000; index++) sim.deps.store.putRun({ ...backup, id: `backup-${index}` });
+
+  expect(await listDeploys()).toEqual(deploys);
+  expect(await getStack(ctx, { stack: 'shop' })).toEqual({ ...status, lastRun: { ...backup, id: 'backup-9999' } });
+  const { revision } = deploys.at(-1)!;
+  expect(await findDeployedRevision(ctx, 'shop', revision.slice(0, 12))).toBe(revision);
+  configure({ removesPulledImages: true });
+  await collect();
+  expect(listVersions()).toEqual([3, 4]);
+  await recordRollback(ctx, 'shop', undefined);
+  await apply();
+  expect(sim.world.containersOf('shop')[0]?.spec.imageId).toBe(findId('far/web:3'));
 });
 
 it('removes nothing without the setting, and catches up once it is on', async () => {
