@@ -34,8 +34,8 @@ export interface Replica {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
-  /** Absent in a simulation. */
-  readonly health?: StoreHealth;
+  /** Null in a simulation. */
+  readonly health: StoreHealth | null;
   /** Absent in a simulation. */
   readonly losses?: StoreLosses;
   /** How many archives of each stack it keeps. Without it, nothing prunes the replica by itself. */
@@ -53,8 +53,8 @@ export interface ArchiveBackend {
   readonly isRemote?: boolean;
   /** Null if the main store is remote and not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
-  /** The health of the main store. Absent in a simulation. */
-  readonly health?: StoreHealth;
+  /** The health of the main store. Null in a simulation. */
+  readonly health: StoreHealth | null;
   /** Absent in a simulation. */
   readonly losses?: StoreLosses;
   /** The main store's local directory. Absent for a remote store. */

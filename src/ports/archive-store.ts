@@ -100,8 +100,8 @@ export interface ArchiveStore {
   hasBlob(digest: string, sizeBytes?: number): Promise<boolean>;
   /** Throws ARCHIVE_MISSING before the first chunk, or ARCHIVE_DAMAGED after the last if the digest does not match. */
   readBlob(digest: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Reads the payloads of the format `restic`, which `readBlob` cannot. Absent if the store has no repositories. */
-  readonly trees?: TreeReader | undefined;
+  /** Reads the payloads of the format `restic`, which `readBlob` cannot. */
+  readonly trees: TreeReader;
   readonly repositories?: NodeRepositories | undefined;
   /** Ends the protection of blobs that no manifest of this writer will reference. */
   release(digests: readonly string[]): Promise<void>;

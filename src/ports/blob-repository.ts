@@ -83,24 +83,21 @@ export interface TreeReader {
 
 export type SnapshotSource = Pick<TreeReader, 'withTree'>;
 
+export interface SnapshotCopyOptions {
+  readonly source: SnapshotSource;
+  readonly stack: string;
+  /** Whether to read the copied snapshots back, and refill those that are damaged. */
+  readonly repair: boolean;
+  readonly signal: AbortSignal;
+  readonly onBytes?: OnBytes | undefined;
+}
+
 /** Writes to the repositories inside a store, of which each node has its own. They are created on first use. */
 export interface NodeRepositories extends Pick<BlobRepository, 'read'> {
   /** Several backups may write at once. Throws like `BlobRepository.open`. */
   open(stack: string, signal: AbortSignal): Promise<BlobWriter>;
-  /**
-   * Copies snapshots from another store, and sends only the data that this store lacks. With `repair`, it reads the
-   * copies back and replaces what is damaged.
-   */
-  copyFrom(
-    payloads: readonly NodePayload[],
-    options: {
-      readonly source: SnapshotSource;
-      readonly stack: string;
-      readonly repair: boolean;
-      readonly signal: AbortSignal;
-      readonly onBytes?: OnBytes | undefined;
-    },
-  ): Promise<CopiedSnapshots>;
+  /** Copies snapshots from another store, and sends only the data that this store lacks. */
+  copyFrom(payloads: readonly NodePayload[], options: SnapshotCopyOptions): Promise<CopiedSnapshots>;
 }
 
 export interface BlobWriter {
@@ -114,9 +111,9 @@ export interface BlobWriter {
   ): Promise<RepositoryPutResult>;
   /**
    * Opens the repository of one machine, for a restic that walks folders there. `node` is a `ResticLocation.node`.
-   * Absent if `archives.restic` is on a server, which only restic itself can reach.
+   * Null if `archives.restic` is on a server, which only restic itself can reach.
    */
-  readonly openNode?: (node: string, signal: AbortSignal) => Promise<NodeWriter>;
+  readonly openNode: ((node: string, signal: AbortSignal) => Promise<NodeWriter>) | null;
   /** Lets prunes run again. Call it only after the manifest that references the new blobs is stored. */
   close(): void | Promise<void>;
 }
@@ -155,7 +152,8 @@ export interface BlobRepository {
 export interface SnapshotReader extends Pick<BlobRepository, 'contains' | 'read' | 'markUnreferenced' | 'collect'> {
   /** Whether this repository may have the snapshot. */
   mayHold(location: ResticLocation): boolean;
-  readonly trees?: TreeReader;
+  /** Null if the repository holds only tars and dumps. */
+  readonly trees: TreeReader | null;
   markReferenced(locations: readonly ResticLocation[], stack: string): Promise<void>;
   /** Tells cheaply that the repository does not exist, as in most stores. False if there is no cheap way to tell. */
   isAbsent(): Promise<boolean>;

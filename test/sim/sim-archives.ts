@@ -145,6 +145,7 @@ export class SimArchives {
           signal,
           check: (bytes, signature) => void check(bytes, signature, extraKeys),
         }),
+      health: null,
       recipients: [],
     };
   }

@@ -2,6 +2,7 @@
 // come first, so an import checks signatures before it reads a blob, and accepts only blobs that a manifest references.
 // An imported archive is listed only after every digest has been verified. The restic snapshots of volumes and folders
 // come last, as a restic repository of their own.
+
 import {
   type BlobRef,
   listManifestBlobs,
@@ -16,6 +17,7 @@ import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, StoredManifest } from '../../ports/archive-store.ts';
 import type { CopiedSnapshots, OnBytes } from '../../ports/blob-repository.ts';
 import { exportSnapshots, type FileExtent, openExportedSnapshots } from '../restic/in-store/portable-repository.ts';
+import { refuseSnapshots } from './first-tree-reader.ts';
 import { MAX_SIGNATURE_BYTES } from './store-rules.ts';
 import { type EnvelopeFile, hostileArchiveFault, readEnvelope, writeEnvelope } from './tar-envelope.ts';
 import { untilAborted } from './until-aborted.ts';
@@ -82,7 +84,6 @@ async function* listExportFiles(
   for (const { digest, sizeBytes } of [...blobs.values()].sort((a, b) => (a.digest < b.digest ? -1 : 1)))
     yield { name: `blobs/${digest}`, sizeBytes, content: store.readBlob(digest, signal) };
   if (trees.length === 0) return;
-  if (!store.trees) throw noRepositoriesFault();
   for await (const { path, bytes } of exportSnapshots(store.trees, trees, signal))
     yield { name: `restic/${path}`, sizeBytes: bytes.length, content: toStream(bytes) };
 }
@@ -100,8 +101,6 @@ function listPlainBlobs(parsed: ParsedArchive | ParsedGroup): readonly BlobRef[]
   const trees = new Set(listTrees(parsed).map(({ blob }) => blob.digest));
   return listManifestBlobs(parsed).filter(({ digest }) => !trees.has(digest));
 }
-
-const noRepositoriesFault = (): Fault => new Fault('REPOSITORY_REFUSED', 'this store cannot hold restic snapshots');
 
 function* manifestFiles(name: string, { bytes, signature }: StoredManifest): Generator<EnvelopeFile> {
   const text = Buffer.from(signature, 'utf8');
@@ -191,7 +190,7 @@ async function importTrees(
 ): Promise<CopiedSnapshots | null> {
   const trees = listTrees(parsed);
   if (parsed.kind === 'group' || trees.length === 0) return null;
-  if (!repositories || !readRange) throw noRepositoriesFault();
+  if (!repositories || !readRange) refuseSnapshots();
   const source = await openExportedSnapshots(extents, readRange, trees, signal);
   return await repositories.copyFrom(trees, { source, stack: parsed.manifest.stack, repair: true, signal, onBytes });
 }

@@ -3,10 +3,23 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import type { TreeReader } from '../../ports/blob-repository.ts';
 
-export function combineTreeReaders(given: readonly (TreeReader | undefined)[]): TreeReader | undefined {
-  const readers = given.filter((reader) => reader !== undefined);
-  const [first] = readers;
-  if (first === undefined || readers.length === 1) return first;
+export function refuseSnapshots(): never {
+  throw new Fault('REPOSITORY_REFUSED', 'this store cannot hold restic snapshots');
+}
+
+/** The reader of a store without restic repositories. */
+export const NO_TREES: TreeReader = {
+  locate: async () => null,
+  list: refuseSnapshots,
+  withTree: refuseSnapshots,
+  scan: refuseSnapshots,
+  verify: refuseSnapshots,
+};
+
+export function combineTreeReaders(given: readonly TreeReader[]): TreeReader {
+  const readers = given.filter((reader) => reader !== NO_TREES);
+  const [first = NO_TREES] = readers;
+  if (readers.length <= 1) return first;
 
   /**
    * Finds the first store that has the snapshot. An unreachable store might have it, so that store's error is thrown

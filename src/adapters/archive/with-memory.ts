@@ -197,6 +197,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
     removeMany,
     collect,
     verify,
+    trees: store.trees,
     freeBytes: () => store.freeBytes(),
     close: () => store.close(),
   };

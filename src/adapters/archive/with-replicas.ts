@@ -52,7 +52,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
       else
         try {
           const tree = payloads.find(({ format, blob }) => format === 'restic' && blob.digest === problem.digest);
-          if (tree && trees) {
+          if (tree) {
             const check = await trees.verify(tree, depth, signal, (...bytes) => onBytes?.(problem.digest, ...bytes));
             sizeBytes += check.sizeBytes;
             if (check.isSample) sampled = true;

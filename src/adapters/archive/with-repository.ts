@@ -13,7 +13,7 @@ import type {
   SnapshotReference,
   VerificationDepth,
 } from '../../ports/blob-repository.ts';
-import { combineTreeReaders } from './first-tree-reader.ts';
+import { combineTreeReaders, NO_TREES } from './first-tree-reader.ts';
 import { listArchivePayloads, removeOne } from './store-rules.ts';
 
 const CONCURRENCY = 8;
@@ -39,7 +39,7 @@ export function withRepository(
 ): ArchiveStore {
   const {
     listAll = () => store.list(),
-    holdsElsewhere = async (location) => Boolean(await store.trees?.locate(location)),
+    holdsElsewhere = async (location) => Boolean(await store.trees.locate(location)),
   } = scope;
   const isOwn = ({ restic }: PayloadRecord): boolean =>
     restic !== undefined && (repository?.mayHold(restic) ?? restic.node === undefined);
@@ -226,7 +226,7 @@ export function withRepository(
   return {
     putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
     hasBlob,
-    trees: combineTreeReaders([store.trees, repository?.trees]),
+    trees: combineTreeReaders([store.trees, repository?.trees ?? NO_TREES]),
     repositories: store.repositories,
     readBlob,
     release: (digests) => store.release(digests),

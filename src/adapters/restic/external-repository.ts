@@ -36,6 +36,7 @@ const ID_FILE = 'repository';
 const MAX_PASSWORD_BYTES = 4 * 1024;
 
 export class ExternalRepository extends RepositoryDriver implements BlobRepository {
+  readonly trees = null;
   readonly #options: ExternalRepositoryOptions;
   readonly #restic: Restic;
   readonly #idDirectory: string;
@@ -67,6 +68,7 @@ export class ExternalRepository extends RepositoryDriver implements BlobReposito
     });
     let isClosed = false;
     return {
+      openNode: null,
       put: (source, options) => {
         if (isClosed) throw new Error('cannot store a blob: the restic writer is closed');
         return this.#put(repository, source, options);

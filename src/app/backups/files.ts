@@ -19,7 +19,7 @@ import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import { listLivePaths } from '../../operations/archive/live-paths.ts';
-import { readArchiveBlob, requireArchivedFiles, requireTrees } from '../../operations/archive/read-archive.ts';
+import { readArchiveBlob, requireArchivedFiles } from '../../operations/archive/read-archive.ts';
 import { openContent } from '../../operations/archive/sealed-content.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Extraction, ExtractionSummary } from '../../ports/archived-files.ts';
@@ -124,8 +124,7 @@ export async function listArchivedFiles(
       try {
         if (payload.format !== 'restic')
           await files.scan(store.readBlob(payload.blob.digest, signal), payload, onEntry);
-        else
-          for await (const entry of requireTrees(store).list(payload, toInnerPath(root, path), signal)) onEntry(entry);
+        else for await (const entry of store.trees.list(payload, toInnerPath(root, path), signal)) onEntry(entry);
       } catch (error) {
         throw await explainFailure(selection, error, signal);
       }
@@ -207,10 +206,7 @@ async function addRoot(
     return found === null ? null : toRelative(found);
   };
   if (payload?.format === 'restic')
-    await extraction.addTree(
-      (visitor) => requireTrees(store).scan(payload, toInnerPath(root, path), visitor, signal),
-      place,
-    );
+    await extraction.addTree((visitor) => store.trees.scan(payload, toInnerPath(root, path), visitor, signal), place);
   else if (payload) await extraction.addPayload(() => store.readBlob(payload.blob.digest, signal), payload, place);
   else if (select('') !== null) {
     const ciphertext = await readArchiveBlob(store, sealed.blob.digest, sealed.blob.sizeBytes, signal);

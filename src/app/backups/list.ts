@@ -99,7 +99,7 @@ async function locateSnapshots(
 ): Promise<readonly SnapshotDescription[]> {
   const snapshots: SnapshotDescription[] = [];
   for (const { kind, name, format, restic } of payloads.filter(isNodePayload)) {
-    const address = await storeToRead.trees?.locate(restic).catch(ignoreFault);
+    const address = await storeToRead.trees.locate(restic).catch(ignoreFault);
     const path = format === 'restic' ? `${TREE_ROOT}/` : `/${STREAM_FILE}`;
     if (address) snapshots.push({ kind, name, ...address, path });
   }

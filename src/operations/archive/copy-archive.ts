@@ -165,7 +165,7 @@ async function selectNodePayloads(
   wanted: readonly BlobRef[],
   { from: { trees: source }, to, signal }: CopyOptions,
 ): Promise<readonly NodePayload[]> {
-  if (!source || !to.repositories) return [];
+  if (!to.repositories) return [];
   const selected: NodePayload[] = [];
   for (const payload of payloads.filter(isNodePayload)) {
     const { format, blob, restic } = payload;
@@ -181,7 +181,7 @@ async function sendNodePayloads(
   payloads: readonly NodePayload[],
   { from: { trees: source }, to, signal, repair = false, report }: CopyOptions,
 ): Promise<CopiedSnapshots | null> {
-  if (!source || !to.repositories || payloads.length === 0) return null;
+  if (!to.repositories || payloads.length === 0) return null;
   const onBytes: OnBytes = (...bytes) => report?.(`copying the snapshots of ${stack}`, ...bytes);
   return await to.repositories.copyFrom(payloads, { source, stack, repair, signal, onBytes });
 }

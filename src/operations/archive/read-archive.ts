@@ -8,7 +8,6 @@ import type { Recover } from '../../core/spec/kinds/request.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { ArchivedFiles } from '../../ports/archived-files.ts';
-import type { TreeReader } from '../../ports/blob-repository.ts';
 import type { Payloads } from '../../ports/payloads.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -76,9 +75,4 @@ export async function readRequestedGroup(
 export function requireArchivedFiles({ archives }: Pick<Dependencies, 'archives'>): ArchivedFiles {
   if (!archives?.files) throw new Fault('USAGE', 'this process cannot read the files of an archive');
   return archives.files;
-}
-
-export function requireTrees({ trees }: ArchiveStore): TreeReader {
-  if (!trees) throw new Fault('REPOSITORY_REFUSED', 'this store cannot hold restic snapshots');
-  return trees;
 }

@@ -18,7 +18,7 @@ export async function confirmResticPayloads(
   const inRestic = records.flatMap(({ restic, ...record }) => (restic ? { ...record, restic } : []));
   for (const payload of inRestic)
     try {
-      if (payload.restic.node !== undefined) await getMainStore(archives).trees?.verify(payload, 'full', signal);
+      if (payload.restic.node !== undefined) await getMainStore(archives).trees.verify(payload, 'full', signal);
       else for await (const _ of archives.repository?.read(payload.restic, payload.blob, signal) ?? []);
     } catch (error) {
       const { kind, name } = payload;

@@ -104,7 +104,7 @@ export class StoreWaits {
     });
     return {
       put: (source, options) => this.waitFor(this.#pace.trackUpload(source, (tracked) => writer.put(tracked, options))),
-      ...(openNode && { openNode: async (...args) => wrapNode(await this.waitFor(openNode(...args))) }),
+      openNode: openNode && (async (...args) => wrapNode(await this.waitFor(openNode(...args)))),
       close: () => writer.close(),
     };
   }

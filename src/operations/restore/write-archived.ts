@@ -9,7 +9,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { Payloads, PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
 import type { StoredTree } from '../../ports/trees.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
-import { requireArchiveTools, requireTrees } from '../archive/read-archive.ts';
+import { requireArchiveTools } from '../archive/read-archive.ts';
 import { reportLostMetadata } from './lost-metadata.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 
@@ -37,7 +37,7 @@ export async function writeArchived(
     };
     if (expected.format !== 'restic')
       return host.write(() => store.readBlob(expected.blob.digest, signal), target, options);
-    return requireTrees(store).withTree(expected, signal, async (tree) => {
+    return store.trees.withTree(expected, signal, async (tree) => {
       try {
         return await host.writeTree(tree, target, options);
       } catch (error) {

@@ -26,6 +26,7 @@ import type {
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
 import { syncFolder } from '../../files/fsync-directory.ts';
 import { asArchiveFault, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
+import { NO_TREES } from '../first-tree-reader.ts';
 import { withStoreLock } from '../store-lock.ts';
 import {
   assertReferencesExist,
@@ -69,6 +70,7 @@ export interface DirStoreOptions {
 }
 
 export class DirStore implements ArchiveStore {
+  readonly trees = NO_TREES;
   readonly #directory: string;
   readonly #blobs: string;
   readonly #manifests: string;

@@ -86,8 +86,8 @@ async function repairArchive(
       const { restic, format } = payload;
       const [repository] = parts.findRepositories(restic);
       // After an import, the source has a tar or a dump as a plain blob.
-      if (!repository || (format !== 'restic' && !(await source.trees?.locate(restic, signal)))) continue;
-      await source.trees?.withTree(payload, signal, (tree) => refillSnapshot(repository, restic, tree, signal));
+      if (!repository || (format !== 'restic' && !(await source.trees.locate(restic, signal)))) continue;
+      await source.trees.withTree(payload, signal, (tree) => refillSnapshot(repository, restic, tree, signal));
       isRefilled = true;
     }
     if (isRefilled) continue;

@@ -1,4 +1,5 @@
 // Stores archives on an S3 or SFTP server, in the same layout as the directory store.
+
 import { createHash } from 'node:crypto';
 import {
   type BlobRef,
@@ -22,6 +23,7 @@ import type {
 } from '../../../ports/archive-store.ts';
 import type { FileCache, Freshness } from '../../../ports/file-cache.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
+import { NO_TREES } from '../first-tree-reader.ts';
 import {
   assertReferencesExist,
   describeRemoval,
@@ -64,6 +66,7 @@ export interface RemoteStoreOptions {
 const LEFT_TO_WRITER: CollectedBlobs = { blobs: 0, sizeBytes: 0, deferred: 'a backup or copy is writing to the store' };
 
 export class RemoteStore implements ArchiveStore {
+  readonly trees = NO_TREES;
   readonly #objects: RemoteObjects;
   readonly #retry: RemoteRetryPolicy;
   readonly #isInRepository: (location: ResticLocation) => Promise<boolean>;

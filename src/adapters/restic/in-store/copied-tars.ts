@@ -20,6 +20,7 @@ export interface CopiedTarsOptions extends SessionOptions, Pick<PruneInput, 'fre
 type CopySource = ResticSource & Pick<SnapshotReader, 'read'>;
 
 export class CopiedTars implements SnapshotReader {
+  readonly trees = null;
   readonly repository: NodeRepository;
   readonly #freeBytes: PruneInput['freeBytes'];
 

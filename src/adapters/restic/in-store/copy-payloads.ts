@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { NodePayload } from '../../../core/archive/payload.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
-import type { CopiedSnapshots, OnBytes, SnapshotSource } from '../../../ports/blob-repository.ts';
+import type { CopiedSnapshots, SnapshotCopyOptions, SnapshotSource } from '../../../ports/blob-repository.ts';
 import type { StoredTree } from '../../../ports/trees.ts';
 import type { HeldLock } from '../../archive/store-lock.ts';
 import { hideSnapshots, refillSnapshot } from '../health/refill-snapshot.ts';
@@ -11,13 +11,7 @@ import { countPackBytes } from './count-pack-bytes.ts';
 import { copySnapshots } from './create-repository.ts';
 import { isSnapshotAt, type NodeRepository } from './node-repository.ts';
 
-export interface CopyInput {
-  readonly source: SnapshotSource;
-  readonly stack: string;
-  /** Whether to read the copied snapshots back, and refill those that are damaged. */
-  readonly repair: boolean;
-  readonly signal: AbortSignal;
-  readonly onBytes?: OnBytes | undefined;
+export interface CopyInput extends SnapshotCopyOptions {
   /** Reads the whole copied snapshot of a payload, and throws ARCHIVE_DAMAGED if it is damaged. */
   readonly verify: (payload: NodePayload) => Promise<unknown>;
 }

@@ -9,7 +9,7 @@ import { type BackupDataSource, formatSourceGlob, listBulkFolders } from '../../
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { PartialPayload } from '../../../state/records/restore-plan.ts';
-import { requireArchiveTools, requireTrees } from '../../archive/read-archive.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
 
@@ -54,7 +54,7 @@ async function selectBulkData(
     const scan = async (selector: BulkSelector): Promise<BulkSelector> => {
       if (format !== 'restic')
         await files?.scan(store.readBlob(payload.blob.digest, signal), payload, (entry) => selector.add(entry));
-      else for await (const entry of requireTrees(store).list(payload, '', signal)) selector.add(entry);
+      else for await (const entry of store.trees.list(payload, '', signal)) selector.add(entry);
       return selector;
     };
     const first = await scan(new BulkSelector(folders, sample));
