@@ -2,7 +2,6 @@
 import { getErrorMessage } from '../core/fault.ts';
 import type { HookAction } from '../core/hook/action.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
-import { withDeadline } from './deadline.ts';
 import { computeRetryDelayMs } from './engine-outage.ts';
 import { classifyLeftover } from './registry.ts';
 import type { HookSession } from './session.ts';
@@ -22,21 +21,15 @@ export async function stopLeftovers(session: HookSession): Promise<boolean> {
     const action = session.actions.get(leftover.actionId);
     if (!action) continue;
     try {
-      await withDeadline({
-        clock,
-        ms: session.limits.restoreMs,
-        graceMs: session.limits.killMs,
-        signal: new AbortController().signal,
-        work: async (signal) => {
-          for (let tries = 0; ; tries++)
-            try {
-              return await stopLeftover(session, action, leftover.attempt, signal);
-            } catch (error) {
-              await clock.sleep(computeRetryDelayMs(tries), signal).catch(() => {
-                throw error;
-              });
-            }
-        },
+      await session.cleanUp(async (signal) => {
+        for (let tries = 0; ; tries++)
+          try {
+            return await stopLeftover(session, action, leftover.attempt, signal);
+          } catch (error) {
+            await clock.sleep(computeRetryDelayMs(tries), signal).catch(() => {
+              throw error;
+            });
+          }
       });
       session.update({ leftovers: session.state.leftovers.filter((other) => other !== leftover) });
       session.trySave();

@@ -4,7 +4,6 @@
 import { Fault, getErrorMessage } from '../core/fault.ts';
 import { listKeptStopped } from '../core/hook/kept-stopped.ts';
 import type { UnrestoredService } from '../core/hook/run-state.ts';
-import { withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, isEngineOutage } from './engine-outage.ts';
 import { stopLeftovers } from './leftovers.ts';
 import { isWithin, reportExternalChange, setCaptured } from './replica-counts.ts';
@@ -94,26 +93,20 @@ async function restoreService(
   };
 
   try {
-    await withDeadline({
-      clock,
-      ms: session.limits.restoreMs,
-      graceMs: session.limits.killMs,
-      signal: new AbortController().signal,
-      work: async (signal) => {
-        // The second call reads the count again to confirm that the scaling took effect.
-        for (let tries = 0; ; tries++) {
-          try {
-            if (await reconcileCount(signal)) return;
-            if (await reconcileCount(signal)) return;
-            failure = new Error(`the replica count does not stay at ${count}`);
-          } catch (error) {
-            if (isEngineOutage(error)) session.outages.markUnreachable(error);
-            if (signal.aborted) throw error;
-            failure = error;
-          }
-          await clock.sleep(computeRetryDelayMs(tries), signal);
+    await session.cleanUp(async (signal) => {
+      // The second call reads the count again to confirm that the scaling took effect.
+      for (let tries = 0; ; tries++) {
+        try {
+          if (await reconcileCount(signal)) return;
+          if (await reconcileCount(signal)) return;
+          failure = new Error(`the replica count does not stay at ${count}`);
+        } catch (error) {
+          if (isEngineOutage(error)) session.outages.markUnreachable(error);
+          if (signal.aborted) throw error;
+          failure = error;
         }
-      },
+        await clock.sleep(computeRetryDelayMs(tries), signal);
+      }
     });
     return null;
   } catch (error) {

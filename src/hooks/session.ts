@@ -1,4 +1,5 @@
 // Holds the state of one hook run and writes it to the journal.
+
 import { getErrorMessage } from '../core/fault.ts';
 import { type ActionOf, flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
@@ -6,6 +7,7 @@ import { type HookState, runKey } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookJournal, HookPorts } from '../ports/hooks.ts';
 import type { Refs } from '../refs/registry.ts';
+import { withDeadline } from './deadline.ts';
 import { OutageTracker } from './engine-outage.ts';
 
 export interface HookLimits {
@@ -93,6 +95,12 @@ export class HookSession {
     } catch (error) {
       this.note(`cannot write the hook journal: ${getErrorMessage(error)}`);
     }
+  }
+
+  /** Cleanup has a deadline of its own, and goes on when the run is cancelled. */
+  cleanUp<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { restoreMs: ms, killMs: graceMs } = this.limits;
+    return withDeadline({ clock: this.clock, ms, graceMs, signal: new AbortController().signal, work });
   }
 
   note(line: string): void {

@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag } from '../../cli/command.ts';
+import { resolveForgeAddress } from '../../core/forge/address.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { type DeployWindow, validateWindow } from '../../core/status/deploy-window.ts';
 import type { ZonedSchedule } from '../../core/status/schedule.ts';
@@ -9,7 +10,6 @@ import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
 import { parseOptionalDuration } from './duration.ts';
-import { parseForge } from './forge.ts';
 import { parseHeartbeat } from './heartbeat.ts';
 import { parseHostAccess } from './host-access.ts';
 import { findNamedSource, locateSettings, type SettingsUser } from './locate.ts';
@@ -122,4 +122,13 @@ function parseWindow(
   const problem = validateWindow(window);
   if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${index}]: ${problem}`);
   return window;
+}
+
+/** Turns a source's `forge` settings into the address of the forge's API. */
+function parseForge(source: NonNullable<Controller['sources']>[number] | undefined): Pick<DependencyOptions, 'forge'> {
+  if (!source?.forge) return {};
+  const { kind, tokenFile, forks = false } = source.forge;
+  const address = resolveForgeAddress(kind, source.url, source.forge);
+  if ('problem' in address) throw new UsageError(`windlass.yaml: sources[0].forge.${address.field} ${address.problem}`);
+  return { forge: { ...address, tokenFile: resolve(tokenFile), allowsForks: forks } };
 }

@@ -1,11 +1,8 @@
 // Reports new damage in an archive store, and a store whose checks keep failing.
+
 import { clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
-import {
-  getStoreDamage,
-  listCheckedStores,
-  nameStore,
-  toStoreId,
-} from '../../operations/archive/health/checked-stores.ts';
+import { getStoreDamage, listCheckedStores, toStoreId } from '../../operations/archive/health/checked-stores.ts';
+import { describeStore } from '../../state/store-places.ts';
 import type { Observation } from './observation.ts';
 
 /** A check is repeated every hour, so only one that fails for this long is more than an outage. */
@@ -25,10 +22,10 @@ export function observeStoreHealth({ scope: { deps }, problems, events, findings
   for (const { replica } of listCheckedStores(deps)) {
     const check = deps.state.archive.storeChecks.get(toStoreId(replica));
     if (!check?.failure || check.startedAtMs - check.failure.sinceMs < FAILING_MS) continue;
-    const key = toProblemKey('store-check', nameStore(replica));
+    const key = toProblemKey('store-check', describeStore(replica));
     // A failing replica has its own alert.
     if (replica !== undefined && deps.state.archive.replicaFailures.get(replica) && !problems.has(key)) continue;
-    const content = { title: `the check of ${nameStore(replica)} keeps failing`, message: check.failure.message };
+    const content = { title: `the check of ${describeStore(replica)} keeps failing`, message: check.failure.message };
     findings.set(key, failing({ ...content, level: 'warning', topic: TOPIC, reason: 'StoreCheckFailed' }));
   }
 }

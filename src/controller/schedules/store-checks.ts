@@ -1,11 +1,8 @@
 // Checks each archive store at its interval, and as soon as a backup, a copy or a verification has met damage in it.
+
 import { checkStores, isCheckDue } from '../../operations/archive/health/check-stores.ts';
-import {
-  type CheckedStore,
-  listCheckedStores,
-  nameStore,
-  toStoreId,
-} from '../../operations/archive/health/checked-stores.ts';
+import { type CheckedStore, listCheckedStores, toStoreId } from '../../operations/archive/health/checked-stores.ts';
+import { describeStore } from '../../state/store-places.ts';
 import type { ControllerScope } from '../scope.ts';
 import type { DueRun, DueWork } from './due-loop.ts';
 
@@ -33,7 +30,8 @@ export class StoreChecks implements DueWork {
     await checkStores(deps, due, { signal, sample: 'if-due', onDamage: (event) => reporter.logEvent(event) });
     for (const { replica } of due) {
       const failure = deps.state.archive.storeChecks.get(toStoreId(replica))?.failure;
-      if (failure) reporter.log(`checking ${nameStore(replica)}: ${failure.message}; will retry`, { level: 'warning' });
+      if (failure)
+        reporter.log(`checking ${describeStore(replica)}: ${failure.message}; will retry`, { level: 'warning' });
     }
   }
 }

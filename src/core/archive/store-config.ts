@@ -25,11 +25,13 @@ export interface ArchiveStoreConfig {
 export interface S3StoreLocation {
   readonly kind: 's3';
   readonly encrypt: boolean;
-  /** Null selects AWS. */
+  /** The server's URL, or null for the AWS endpoint of `region`. */
   readonly endpoint: string | null;
   readonly bucket: string;
   readonly region: string;
+  /** The key prefix without leading or trailing slashes. It is empty for the root of the bucket. */
   readonly prefix: string;
+  /** Whether the bucket goes in the URL's path instead of its host name. */
   readonly pathStyle: boolean;
   readonly caFile: string | null;
   /** `env` uses the keys or the role that the AWS_* variables name. `instance` uses the role of the EC2 instance. */
@@ -45,6 +47,7 @@ export interface SftpStoreLocation {
   readonly host: string;
   readonly port: number;
   readonly username: string;
+  /** The store's root directory. A relative path starts at the user's home directory. */
   readonly path: string;
   readonly sshKeyFile: string | null;
   readonly passphrase: string | null;

@@ -82,18 +82,19 @@ export function withoutLogArchiving(text: string, databases: readonly Database[]
   return stringifyRawJson(project);
 }
 
-interface EncodedFile {
+export interface SettingsFile {
+  /** Relative to the data directory. */
   readonly path: string;
   readonly base64: string;
 }
 
 /** The file of `ALTER SYSTEM`, without any setting. */
-export const EMPTY_AUTO_SETTINGS: EncodedFile = { path: 'postgresql.auto.conf', base64: '' };
+export const EMPTY_AUTO_SETTINGS: SettingsFile = { path: 'postgresql.auto.conf', base64: '' };
 
 /** Adds a last line to the settings file that the server reads last. Returns null if no file turns archiving on. */
-export function withoutArchiveSettings(files: readonly EncodedFile[]): readonly EncodedFile[] | null {
+export function withoutArchiveSettings(files: readonly SettingsFile[]): readonly SettingsFile[] | null {
   const { path } = EMPTY_AUTO_SETTINGS;
-  const decode = ({ base64 }: EncodedFile): string => Buffer.from(base64, 'base64').toString('latin1');
+  const decode = ({ base64 }: SettingsFile): string => Buffer.from(base64, 'base64').toString('latin1');
   if (!files.some((file) => /^\s*(?:archive_mode|include\w*[\s=]+'\/)/im.test(decode(file)))) return null;
   const text = `${files
     .filter((file) => file.path === path)

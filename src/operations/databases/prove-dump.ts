@@ -1,5 +1,7 @@
 // Replays a dump into an empty, isolated server, to find out whether a restore could use it. It stops nothing.
+
 import type { DatabaseRecord } from '../../core/archive/manifest.ts';
+import type { SettingsFile } from '../../core/databases/write-ahead-log.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatSize } from '../../core/size.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
@@ -7,7 +9,7 @@ import type { OperationContext } from '../context.ts';
 import { getStacksDir } from '../stack-paths.ts';
 import { startIsolatedContainer } from './isolated-container.ts';
 import { withProofContainer } from './proof-containers.ts';
-import { DatabaseServer, type SettingsFile } from './server.ts';
+import { DatabaseServer } from './server.ts';
 import type { SideContainer } from './side-container.ts';
 
 const MIB = 1024 * 1024;

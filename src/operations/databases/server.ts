@@ -22,6 +22,7 @@ import {
   sumRows,
   type TableRows,
 } from '../../core/databases/tables.ts';
+import type { SettingsFile } from '../../core/databases/write-ahead-log.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
@@ -45,12 +46,6 @@ export interface ServerFacts {
   readonly logins: readonly string[];
   /** What the replay of a dump does not bring back. */
   readonly caveats: readonly RestoreCaveat[];
-}
-
-export interface SettingsFile {
-  /** Relative to the data directory. */
-  readonly path: string;
-  readonly base64: string;
 }
 
 export interface Dump {

@@ -46,7 +46,7 @@ export function listUnreachedServers(commandLines: readonly string[]): readonly 
   return [...new Set(lines.map(toProgram))];
 }
 
-export interface EndServersOptions {
+export interface StopOptions {
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
 }
@@ -55,7 +55,7 @@ export interface EndServersOptions {
 export async function endUnreachedServers(
   deps: Pick<Dependencies, 'clock' | 'engine'>,
   { id, service }: { readonly id: string; readonly service: string },
-  { signal, note }: EndServersOptions,
+  { signal, note }: StopOptions,
 ): Promise<void> {
   const programs = listUnreachedServers((await deps.engine.listProcesses(id, signal).catch(ignoreFault)) ?? []);
   if (programs.length === 0) return;

@@ -13,7 +13,7 @@ import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers }
 import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { planServiceQuiesce, quiesceServices, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
-import { type EndServersOptions, endUnreachedServers } from './end-servers.ts';
+import { endUnreachedServers, type StopOptions } from './end-servers.ts';
 import { planTaskPause, unpauseTasks } from './pause-tasks.ts';
 import { listRunningContainers } from './running-containers.ts';
 import { planQuiesce, type RestartOptions, restartContainers, stopContainers } from './stop-and-restart.ts';
@@ -93,7 +93,7 @@ async function endServersInTasks(
   ctx: OperationContext,
   project: string,
   modes: ReadonlyMap<string, Quiesce>,
-  options: EndServersOptions,
+  options: StopOptions,
 ): Promise<void> {
   const containers = (await listRunningContainers(ctx, project, true, options.signal).catch(ignoreFault)) ?? [];
   await awaitAll(

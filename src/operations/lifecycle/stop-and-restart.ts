@@ -23,13 +23,8 @@ import { listJoinedIds, startAtFixedAddresses } from '../runtime/compose/fixed-a
 import { isRunning, selectService } from '../runtime/compose/select-restart.ts';
 import { startInOrder, stopInOrder } from '../runtime/compose/service-order.ts';
 import { finishIfCancelled, stopService } from '../runtime/compose/stop-service.ts';
-import { endUnreachedServers } from './end-servers.ts';
+import { endUnreachedServers, type StopOptions } from './end-servers.ts';
 import { isOneShot, RestartWatch } from './restart-watch.ts';
-
-export interface StopOptions {
-  readonly signal: AbortSignal;
-  readonly note?: ((line: string) => void) | undefined;
-}
 
 export interface RestartOptions extends StopOptions {
   /** Called when every container has started, before the wait for their health. */

@@ -176,19 +176,17 @@ async function executeClaimed(
   const { clock, redact } = deps;
   const stack = getOperationStack(work);
   let current = snapshot;
+  const finish = (event: 'REFUSE' | 'FAIL' | 'SUCCEED', reason: RequestSnapshot['reason'], detail: string) => {
+    const ended = recordTransition(trust, current, [event], { atMs: clock.nowMs(), reason, detail });
+    return finishRequest(ctx, trust, stack, ended, log);
+  };
   if (current.state === 'claimed') {
     // Read the policy and revocation list again, because they may have changed since the claim.
     const reloaded = await loadTrustSnapshot(deps, trust.tip, { except: id });
     const evaluation = reloaded.requests.find((candidate) => candidate.id === id)?.evaluation;
     if (evaluation?.state !== 'ready') {
       const reason = evaluation?.reason ?? 'request-not-regular';
-      return finishRequest(
-        ctx,
-        trust,
-        stack,
-        recordTransition(trust, current, ['REFUSE'], { atMs: clock.nowMs(), reason, detail: evaluation?.detail ?? '' }),
-        log,
-      );
+      return finish('REFUSE', reason, evaluation?.detail ?? '');
     }
     current = recordTransition(trust, current, ['EXECUTE'], { atMs: clock.nowMs(), reason: 'executing' });
     log(`request ${id} executing: ${work.operation} of ${stack}`);
@@ -223,23 +221,11 @@ async function executeClaimed(
     detail = [message, ...(await host.runUnlocked(() => endRequestPhases(ctx, id)))].join('; ');
     // Hold the stacks before the request ends, so that there is no moment at which they could deploy empty.
     holdUnrestoredStacks(deps, id, listRestoreTargets(work));
-    return finishRequest(
-      ctx,
-      trust,
-      stack,
-      recordTransition(trust, current, ['FAIL'], { atMs: clock.nowMs(), reason: fault.code, detail }),
-      log,
-    );
+    return finish('FAIL', fault.code, detail);
   }
   // A failure to record success must not fail the request. The next poll confirms the result again.
   run.finish('succeeded');
-  return finishRequest(
-    ctx,
-    trust,
-    stack,
-    recordTransition(trust, current, ['SUCCEED'], { atMs: clock.nowMs(), reason: 'done', detail }),
-    log,
-  );
+  return finish('SUCCEED', 'done', detail);
 }
 
 /**

@@ -1,10 +1,15 @@
 // Replays an archive's dumps into the servers of the first boot, the temporary stack that runs on the restored data
 // before that goes live. It then compares their rows with the archive's counts.
+
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import { listMounts } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { describeTables } from '../../core/databases/tables.ts';
-import { EMPTY_AUTO_SETTINGS, withoutArchiveSettings } from '../../core/databases/write-ahead-log.ts';
+import {
+  EMPTY_AUTO_SETTINGS,
+  type SettingsFile,
+  withoutArchiveSettings,
+} from '../../core/databases/write-ahead-log.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -13,7 +18,7 @@ import { readArchiveBlob, requireArchivedFiles, requireArchiveTools } from '../a
 import { cleanPath } from '../backup/capture/live-mounts.ts';
 import type { OperationContext } from '../context.ts';
 import { findServer } from '../databases/find-server.ts';
-import type { DatabaseServer, SettingsFile } from '../databases/server.ts';
+import type { DatabaseServer } from '../databases/server.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { recordProof } from './record-replay.ts';

@@ -1,5 +1,7 @@
 // Creates the AWS SDK client for an S3 archive store. The SDK is large, so it is imported on first use.
+
 import type { S3Client } from '@aws-sdk/client-s3';
+import type { S3StoreLocation } from '../../../core/archive/store-config.ts';
 import { Fault } from '../../../core/fault.ts';
 import { createProxyOptions, type Environment, type ProxyOptions, S3_PROXY_VARIABLES } from '../../http/proxy.ts';
 import type { UploadLimit } from '../upload-limit.ts';
@@ -13,15 +15,7 @@ export const SILENT_LOGGER = { debug: discard, info: discard, warn: discard, err
 
 export type S3Sdk = typeof import('@aws-sdk/client-s3');
 
-export interface S3Config {
-  /** The server's URL, or null for the AWS endpoint of `region`. */
-  readonly endpoint: string | null;
-  readonly bucket: string;
-  readonly region: string;
-  /** The key prefix without leading or trailing slashes. It is empty for the root of the bucket. */
-  readonly prefix: string;
-  /** Whether the bucket goes in the URL's path instead of its host name. */
-  readonly pathStyle: boolean;
+export interface S3Config extends Pick<S3StoreLocation, 'endpoint' | 'bucket' | 'region' | 'prefix' | 'pathStyle'> {
   /** Loads PEM certificates to trust instead of the system's. It is called once. */
   readonly ca: (() => Promise<string>) | null;
   /** Called again before the credentials expire, or after a minute if they never do. */

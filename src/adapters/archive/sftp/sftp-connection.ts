@@ -1,6 +1,8 @@
 // Manages one SFTP connection, which is opened on demand and closed when idle. Every request has a deadline, and a
 // server with an unknown host key is rejected.
+
 import type { Client, ConnectConfig, SFTPWrapper } from 'ssh2';
+import type { SftpStoreLocation } from '../../../core/archive/store-config.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
 import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
@@ -17,12 +19,7 @@ export interface SftpLogin {
   readonly password?: string;
 }
 
-export interface SftpConfig {
-  readonly host: string;
-  readonly port: number;
-  readonly username: string;
-  /** The store's root directory. A relative path starts at the user's home directory. */
-  readonly path: string;
+export interface SftpConfig extends Pick<SftpStoreLocation, 'host' | 'port' | 'username' | 'path'> {
   /** The host keys and the login are loaded again for each connection. */
   readonly hostKeys: () => Promise<HostKeys>;
   readonly login: () => Promise<SftpLogin>;

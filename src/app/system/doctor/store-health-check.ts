@@ -1,7 +1,9 @@
 // Warns of an archive store whose last check failed, or whose sample would take years to read all of it.
+
 import { formatSize } from '../../../core/size.ts';
-import { listCheckedStores, nameStore, toStoreId } from '../../../operations/archive/health/checked-stores.ts';
+import { listCheckedStores, toStoreId } from '../../../operations/archive/health/checked-stores.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
+import { describeStore } from '../../../state/store-places.ts';
 import type { CheckResult } from './check-result.ts';
 
 const DAY_MS = 86_400_000;
@@ -18,7 +20,7 @@ const warn = (says: string, help: string): CheckResult => ({
 export function* checkStoreHealth(deps: Dependencies): Generator<CheckResult> {
   const { storeChecks, storeSamples } = deps.state.archive;
   for (const { replica, health } of listCheckedStores(deps)) {
-    const name = nameStore(replica);
+    const name = describeStore(replica);
     const failure = storeChecks.get(toStoreId(replica))?.failure;
     if (failure)
       yield warn(

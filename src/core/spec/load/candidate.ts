@@ -4,10 +4,12 @@
 //
 // A cache that is keyed by a `LoadedStack` must not depend on other stacks, because those can change while the object
 // stays the same.
+
+import { readAppBackup } from '../../render/app/render-app.ts';
+import type { Fleet } from '../kinds/fleet.ts';
 import type { LoadedStack } from '../loaded.ts';
 import { buildAppStack } from './app-stack.ts';
 import type { Apps } from './apps.ts';
-import { withBackupDefaults } from './backup-defaults.ts';
 import { buildComposeStack, findBackupFile } from './compose-stack.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
@@ -91,4 +93,17 @@ function isSame(a: unknown, b: unknown): boolean {
   const keys = Object.keys(a);
   const otherKeys = Object.keys(b);
   return keys.length === otherKeys.length && keys.every((key, at) => key === otherKeys[at] && isSame(a[key], b[key]));
+}
+
+/**
+ * Gives the fleet's `defaults.backup` to a stack that has no backup schedule.
+ * A stack with its own schedule inherits nothing, so a new default never removes the archives that it has kept.
+ */
+function withBackupDefaults(stack: LoadedStack, fleet: Fleet | null): LoadedStack {
+  const defaults = fleet?.defaults?.backup;
+  if (!defaults) return stack;
+  const own = { ...(stack.layout.kind === 'app' && readAppBackup(stack.layout.app)?.value), ...stack.backup };
+  if (own.schedule !== undefined) return stack;
+  const inherited = Object.fromEntries(Object.entries(defaults).filter(([key]) => !Object.hasOwn(own, key)));
+  return { ...stack, backup: { ...inherited, ...stack.backup }, inheritsBackupSchedule: true };
 }

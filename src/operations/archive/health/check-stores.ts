@@ -2,12 +2,12 @@
 
 import { Semaphore } from '../../../core/async/concurrency.ts';
 import { raceAbort } from '../../../core/async/race.ts';
-import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
+import { asFault, Fault, getErrorMessage, ignoreCodes } from '../../../core/fault.ts';
 import type { StackEvent } from '../../../core/status/event.ts';
 import { hasElapsed } from '../../../core/status/stored-times.ts';
 import type { StoreInspection } from '../../../ports/store-health.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { checkOwnBackup } from './check-own-backup.ts';
+import { BackupStore } from '../own-backup-store.ts';
 import { type CheckedStore, hasUntreatedDamage, listCheckedStores, toStoreId } from './checked-stores.ts';
 import { repairStore } from './repair-store.ts';
 import { announceDamage, noteDamage, reviewStore } from './review-store.ts';
@@ -156,4 +156,26 @@ function recordCheck(deps: Dependencies, { replica }: CheckedStore, startedAtMs:
     endedAtMs: deps.clock.nowMs(),
     failure: fault ? { code: fault.code, message: deps.redact(fault.message), sinceMs } : null,
   });
+}
+
+/**
+ * Reads back the controller's newest backup of itself, which a recovery would use. A backup that is lost or reads wrong
+ * stays as it is, and a new one becomes due.
+ */
+async function checkOwnBackup(
+  { state, installation }: Dependencies,
+  replica: string | undefined,
+  signal: AbortSignal,
+): Promise<void> {
+  const { selfBackup, backupCopies } = state.controller;
+  const controller = selfBackup.get()?.id;
+  if (!installation || controller === undefined) return;
+  const place = installation.openPlaces(controller).find((candidate) => candidate.replica === replica);
+  if (!place) return;
+  const store = new BackupStore(place, installation.seal, controller);
+  const copy = backupCopies.get(store.name);
+  if (!copy?.mark || copy.id === undefined) return;
+  if (await store.isIntact(copy.id, signal).catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'))) return;
+  noteDamage(state, replica, { files: [`the controller's own backup ${copy.id.slice(0, 12)}`], archives: [] });
+  backupCopies.put(store.name, { ...(backupCopies.get(store.name) ?? copy), mark: '' });
 }

@@ -28,9 +28,6 @@ export function listCheckedStores({ archives }: Pick<Dependencies, 'archives'>):
 export const toStoreId = (replica: string | undefined): string =>
   replica === undefined ? 'main' : `replica:${replica}`;
 
-export const nameStore = (replica: string | undefined): string =>
-  replica === undefined ? 'the main store' : `replica ${replica}`;
-
 export const NOTHING_UNANNOUNCED: StoreDamage['unannounced'] = { files: [], archives: [] };
 
 export const getStoreDamage = ({ archive }: State, replica: string | undefined): StoreDamage =>

@@ -1,4 +1,5 @@
 // Makes the marks of a store's archives agree with what the store can return, and announces new damage once.
+
 import { ignoreFault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import { FLEET } from '../../../core/state/stack-id.ts';
@@ -8,6 +9,7 @@ import { publishEvent } from '../../../state/event-bus.ts';
 import type { StoreDamage } from '../../../state/records/store-check.ts';
 import type { State } from '../../../state/state.ts';
 import { findDamage, listKnownCopies, toCopyId } from '../../../state/store-memory.ts';
+import { describeStore } from '../../../state/store-places.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { clearDamage, markDamaged } from '../verification-records.ts';
 import {
@@ -15,7 +17,6 @@ import {
   getStoreDamage,
   listCheckedStores,
   NOTHING_UNANNOUNCED,
-  nameStore,
   updateStoreDamage,
 } from './checked-stores.ts';
 
@@ -99,7 +100,7 @@ export function announceDamage(deps: Dependencies, replica: string | undefined):
   const { files, archives } = getStoreDamage(deps.state, replica).unannounced;
   if (files.length + archives.length === 0) return null;
   const left = archives.filter((id) => findDamage(deps.state, id, replica) !== null);
-  const parts = [`${nameStore(replica)} has lost or damaged data`];
+  const parts = [`${describeStore(replica)} has lost or damaged data`];
   if (files.length > 0) parts.push(`${plural(files.length, 'file')}: ${formatSome(files)}`);
   if (archives.length > left.length) parts.push(`${plural(archives.length - left.length, 'archive')} repaired`);
   const leftIds = formatSome(left.map((id) => id.slice(0, 12)));
