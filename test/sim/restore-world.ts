@@ -164,6 +164,7 @@ export class RestoreWorld {
           if (signature !== 'signed\n') throw new Fault('ARCHIVE_UNTRUSTED', 'it is not signed');
           return 'key';
         },
+        health: null,
         recipients: [],
         findResticProblem: async () => null,
         exportTo: () => Promise.reject(new Error('not here')),

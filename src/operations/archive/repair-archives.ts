@@ -54,7 +54,7 @@ export async function repairMainStore(
  */
 export async function fetchFromReplica(
   deps: Dependencies,
-  replica: Replica,
+  replica: Pick<Replica, 'name' | 'store'>,
   id: string,
   signal: AbortSignal,
   extraKeys: readonly string[] = [],
