@@ -9,7 +9,7 @@ import { listRequests } from '../requests/list.ts';
 import { checkTip, fetchFleet } from '../source.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { waitForCondition } from '../stacks/wait.ts';
-import { triggerReconcile } from '../system/controller-link.ts';
+import { triggerStacks } from '../system/controller-link.ts';
 import { applyPlan } from './apply-plan.ts';
 import { withImageCheck } from './check-images.ts';
 import { createPlan, type PlanView } from './plan.ts';
@@ -63,16 +63,20 @@ export async function reconcileNow(
 ): Promise<Detailed<ReconcileNowResult, LocalReconcile | null>> {
   const { stacks = [], wait, timeoutMs } = input;
   for (const stack of stacks) await requireStack(ctx, stack);
+  let busyMs = 0;
   const local = await withImageCheck(ctx, input, call, async () => {
     if (input.skipRehearsal) await skipWaitingRehearsals(ctx, { stacks }, call);
-    for (const stack of stacks.length > 0 ? stacks : [''])
-      if (!(await triggerReconcile(ctx, stack, true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
-        return reconcileLocally(ctx, input, call);
-    return null;
+    const patienceMs = wait ? timeoutMs : Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS);
+    const sinceMs = ctx.deps.clock.nowMs();
+    const isTriggered = await triggerStacks(ctx, stacks, { fetch: true, timeoutMs: patienceMs, stop: call.stop });
+    busyMs = Math.max(0, ctx.deps.clock.nowMs() - sinceMs - ACKNOWLEDGE_TIMEOUT_MS);
+    return isTriggered ? null : reconcileLocally(ctx, input, call);
   });
   if (local) return local;
   call.note('reconcile triggered on the controller');
-  return { result: wait ? await waitUntilReady(ctx, input, call) : { by: 'controller', stacks }, details: null };
+  // A long wait for a busy controller counts towards the timeout.
+  const rest = { ...input, timeoutMs: timeoutMs - busyMs };
+  return { result: wait ? await waitUntilReady(ctx, rest, call) : { by: 'controller', stacks }, details: null };
 }
 
 export async function waitUntilReady(

@@ -11,7 +11,7 @@ import { withImageCheck } from '../deployments/check-images.ts';
 import { type SkipInput, skipWaitingRehearsals } from '../deployments/skip-rehearsal.ts';
 import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
 import { requireStack } from '../stacks/lookup.ts';
-import { notifyController, triggerReconcile } from '../system/controller-link.ts';
+import { notifyController, triggerReconcile, triggerStacks } from '../system/controller-link.ts';
 
 const ACKNOWLEDGE_TIMEOUT_MS = 30_000;
 
@@ -46,9 +46,8 @@ export async function triggerController(
   const { stacks } = input;
   await withImageCheck(ctx, input, call, async () => {
     if (input.skipRehearsal) await skipWaitingRehearsals(ctx, input, call);
-    for (const stack of stacks.length > 0 ? stacks : [''])
-      if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS, call.trigger)))
-        throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
+    if (!(await triggerStacks(ctx, stacks, { fetch: true, timeoutMs: ACKNOWLEDGE_TIMEOUT_MS, by: call.trigger })))
+      throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
   });
   return { by: 'controller', stacks };
 }

@@ -125,11 +125,30 @@ it.each([
 });
 
 it('reports a controller that does not take up a reconcile as busy, and keeps the reconcile queued', async () => {
-  await deploy(declare('shop'));
+  await deploy({ ...declare('blog'), ...declare('shop') });
   const { state, clock } = world.sim.deps;
   state.controller.heartbeat.put({ owner: 'other', sinceMs: clock.nowMs() });
-  const { code, err } = await run('reconcile shop --timeout 1s');
+  const { code, err } = await run('reconcile blog shop --timeout 1s');
   expect(code).toBe(1);
   expect(err).toContain('error[CONTROLLER_BUSY]');
-  expect(state.controller.pendingTriggers.list()).toMatchObject([{ stack: 'shop' }]);
+  const queued = state.controller.pendingTriggers.list().map(({ stack }) => stack);
+  expect(queued.sort()).toEqual(['blog', 'shop']);
+});
+
+it.each([
+  ['catches up', 'controller'],
+  ['exits', 'this process'],
+])('with --wait, outlasts a busy controller that %s', async (end, by) => {
+  await deploy(declare('shop'));
+  const { state, clock } = world.sim.deps;
+  const { heartbeat, pendingTriggers } = state.controller;
+  heartbeat.put({ owner: 'other', sinceMs: clock.nowMs() });
+  const controller = clock.sleep(40_000).then(() => {
+    if (end === 'exits') heartbeat.delete();
+    else for (const { id } of pendingTriggers.list()) pendingTriggers.delete(id);
+  });
+  const { code, out, err } = await run('reconcile shop --wait -o json');
+  expect(code, err).toBe(0);
+  expect(JSON.parse(out)).toMatchObject({ by });
+  await controller;
 });
