@@ -490,15 +490,9 @@ export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
   const stored = value as Partial<Manifest> & Pick<Manifest, 'stack' | 'payloads'>;
   const derived = (Object.keys(derivableFields) as DerivedField[]).filter((field) => !Object.hasOwn(stored, field));
   const project = stored.project ?? getProjectName(stored.stack);
-  const filled = Object.fromEntries(
-    derived.map((field) => {
-      if (field === 'project') return [field, project];
-      return [
-        field,
-        field === 'volumes' ? deriveVolumes(project, stored.payloads) : structuredClone(FIELD_DEFAULTS[field]),
-      ];
-    }),
-  );
+  const volumes = stored.volumes ?? deriveVolumes(project, stored.payloads);
+  const defaults = { ...FIELD_DEFAULTS, project, volumes };
+  const filled = Object.fromEntries(derived.map((field) => [field, structuredClone(defaults[field])]));
   const manifest = { ...stored, ...filled } as Manifest;
   throwIfHostile(findArchiveError(manifest), id);
   return { kind: 'archive', id, manifest, derived };
@@ -580,62 +574,64 @@ const listFileBlobs = (manifest: Manifest): readonly BlobRef[] => [
 
 /** Checks the consistency rules that the schema cannot express. */
 function findArchiveError(manifest: Manifest): string | null {
-  const sizes = new Map<string, number>();
-  for (const { digest, sizeBytes } of listBlobRefs(manifest)) {
-    const known = sizes.get(digest);
-    if (known !== undefined && known !== sizeBytes) return `lists two sizes for blob ${digest}`;
-    sizes.set(digest, sizeBytes);
-  }
-  if (manifest.version < 5 && listPacks(manifest).length > 0)
-    return 'has packed files, which its version does not support';
-  if (manifest.version < 9 && manifest.caveats) return 'has caveats, which its version does not support';
-  if (manifest.version < 10 && manifest.unfinishedDeploy)
-    return 'names an unfinished deploy, which its version does not support';
-  if (manifest.only && (manifest.version < 10 || manifest.purpose !== 'safety'))
-    return 'holds only a part of its stack, which its version or purpose does not allow';
-  const names = new Set<string>();
-  for (const payload of manifest.payloads) {
-    const { kind, name, format, blob, plainDigest, plainBytes, restic } = payload;
-    if (names.has(`${kind} ${name}`)) return `lists payload ${JSON.stringify(name)} twice`;
-    names.add(`${kind} ${name}`);
-    if (!hasSafeName(payload)) return `has a payload with an unsafe path: ${JSON.stringify(name)}`;
-    if (payload.file !== undefined && ((kind !== 'file' && kind !== 'host') || payload.entries.count !== 2))
-      return `has a payload that is not a single file: ${JSON.stringify(name)}`;
-    if ((format === 'tar' && manifest.version < 2) || (needsVersion8(payload) && manifest.version < 8))
-      return `has a payload format that its version does not support: ${JSON.stringify(name)}`;
-    const isPlain = format === 'tar' || format === 'raw';
-    if (isPlain && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
-      return `has an uncompressed payload that does not match its blob: ${JSON.stringify(name)}`;
-    if (
-      format === 'restic' &&
-      (kind === 'dump' || restic?.node === undefined || blob.digest !== restic?.tree || plainDigest !== restic.tree)
-    )
-      return `has a payload that does not match its restic snapshot: ${JSON.stringify(name)}`;
-    if (restic !== undefined && !isPlain && format !== 'restic')
-      return `has a compressed payload in a restic repository: ${JSON.stringify(name)}`;
-  }
-  const dumpError = findDumpError(manifest);
-  if (dumpError !== null) return dumpError;
-  for (const { key, payload } of manifest.volumes)
-    if (payload !== null && !names.has(`volume ${payload}`))
-      return `references a missing payload for volume ${JSON.stringify(key)}`;
-  const referenced = new Set(manifest.volumes.map(({ payload }) => payload));
-  for (const { kind, name } of manifest.payloads)
-    if (kind === 'volume' && !referenced.has(name)) return `has payload ${JSON.stringify(name)} for an unlisted volume`;
-  for (const files of [manifest.files, manifest.app?.source ?? []]) {
-    const error = findFileError(files);
-    if (error !== null) return error;
-  }
-  if (manifest.layout.kind === 'compose')
-    for (const path of manifest.layout.files)
-      if (checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
-  if (manifest.vault.keys.length > 0 && manifest.vault.sealed === null) return 'lists vault keys without their values';
-  return null;
+  return (
+    findBlobError(manifest) ??
+    findVersionError(manifest) ??
+    manifest.payloads.map((payload) => findPayloadError(payload, manifest.version)).find(Boolean) ??
+    findReferenceError(manifest) ??
+    findDumpError(manifest) ??
+    findProjectError(manifest)
+  );
 }
 
-/**
- * Checks that the dumps and databases match, because an empty data directory must never be restored without its dump.
- */
+function findBlobError(manifest: Manifest): string | null {
+  for (const [digest, blobs] of Map.groupBy(listBlobRefs(manifest), (blob) => blob.digest))
+    if (blobs.some(({ sizeBytes }) => sizeBytes !== blobs[0]?.sizeBytes)) return `lists two sizes for blob ${digest}`;
+  return manifest.vault.keys.length > 0 && !manifest.vault.sealed ? 'lists vault keys without their values' : null;
+}
+
+function findVersionError(manifest: Manifest): string | null {
+  const { version, caveats, unfinishedDeploy, only, purpose } = manifest;
+  if (version < 5 && listPacks(manifest).length > 0) return 'has packed files, which its version does not support';
+  if (version < 9 && caveats) return 'has caveats, which its version does not support';
+  if (version < 10 && unfinishedDeploy) return 'names an unfinished deploy, which its version does not support';
+  const mayBePart = version >= 10 && purpose === 'safety';
+  return only && !mayBePart ? 'holds only a part of its stack, which its version or purpose does not allow' : null;
+}
+
+function findPayloadError(payload: PayloadRecord, version: number): string | null {
+  const { kind, format, blob, plainDigest, plainBytes, restic } = payload;
+  const name = JSON.stringify(payload.name);
+  if (!hasSafeName(payload)) return `has a payload with an unsafe path: ${name}`;
+  const isOneFile = (kind === 'file' || kind === 'host') && payload.entries.count === 2;
+  if (payload.file !== undefined && !isOneFile) return `has a payload that is not a single file: ${name}`;
+  if ((format === 'tar' && version < 2) || (needsVersion8(payload) && version < 8))
+    return `has a payload format that its version does not support: ${name}`;
+  const isPlain = format === 'tar' || format === 'raw';
+  if (isPlain && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
+    return `has an uncompressed payload that does not match its blob: ${name}`;
+  const isTree = kind !== 'dump' && restic?.node && blob.digest === restic.tree && plainDigest === restic.tree;
+  if (format === 'restic') return isTree ? null : `has a payload that does not match its restic snapshot: ${name}`;
+  return restic && !isPlain ? `has a compressed payload in a restic repository: ${name}` : null;
+}
+
+function findReferenceError({ payloads, volumes }: Manifest): string | null {
+  const byName = Map.groupBy(payloads, ({ kind, name }) => `${kind} ${name}`);
+  for (const [, second] of byName.values()) if (second) return `lists payload ${JSON.stringify(second.name)} twice`;
+  const lacking = volumes.find(({ payload }) => payload !== null && !byName.has(`volume ${payload}`));
+  if (lacking) return `references a missing payload for volume ${JSON.stringify(lacking.key)}`;
+  const referenced = new Set(volumes.map(({ payload }) => payload));
+  const stray = payloads.find(({ kind, name }) => kind === 'volume' && !referenced.has(name));
+  return stray ? `has payload ${JSON.stringify(stray.name)} for an unlisted volume` : null;
+}
+
+function findProjectError({ files, app, layout }: Manifest): string | null {
+  const unsafe = layout.kind === 'compose' && layout.files.find((path) => checkArchivePath(path) !== null);
+  if (unsafe) return `has an unsafe path: ${JSON.stringify(unsafe)}`;
+  return findFileError(files) ?? findFileError(app?.source ?? []);
+}
+
+/** Dumps and databases must match, because an empty data directory must never be restored without its dump. */
 function findDumpError({ version, payloads, databases = [], bootServices, boot }: Manifest): string | null {
   const dumps = payloads.flatMap(({ kind, name }) => (kind === 'dump' ? name : []));
   const services = databases.map(({ service }) => service);
