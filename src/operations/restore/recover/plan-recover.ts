@@ -6,8 +6,7 @@ import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts'
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
 import { EMPTY_ENGINE, type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
 import { indexObserved } from '../../../core/diff/observed-index.ts';
-import type { External } from '../../../core/plan/externals.ts';
-import { createsExternal } from '../../../core/plan/externals.ts';
+import { createsExternal, type External } from '../../../core/plan/externals.ts';
 import {
   getArchivedName,
   getRecoverAftermath,
@@ -62,146 +61,139 @@ export async function planRecover(
   request: RecoverRequest,
   signal: AbortSignal,
 ): Promise<RecoverPlanResult> {
-  const { deps } = ctx;
-  const { archives } = requireArchiveTools(deps);
-  const { members, edges } = await readRequestedGroup(archives, request);
-  const parsedByStack = new Map<string, ParsedArchive>();
-  for (const { stack, archive } of members)
-    if (request.stacks.includes(stack)) parsedByStack.set(stack, await readArchive(archives, archive));
-  const earlier = new Map(
-    [...parsedByStack].map(([stack, { manifest }]) => [stack, recallOverrides(deps, request, stack, manifest)]),
-  );
-  const order = orderRecovery({
-    members,
-    edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges, earlier.get(stack))),
-    stacks: request.stacks,
-    rename: {
-      ...request.rename,
-      ...Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)])),
-    },
-    ...(request.skipIntegration ? { skipIntegration: request.skipIntegration } : {}),
-  });
-  const replaced = listReplacedStacks(request);
-  for (const target of replaced.map((stack) => getRecoverTarget(request, stack))) {
+  const recovery = await readRecovery(ctx, request, signal);
+  for (const target of listReplacedStacks(request).map((stack) => getRecoverTarget(request, stack))) {
     const owner = await findNameConflict(ctx, target);
     if (owner !== null) return { kind: 'wait', why: `the name ${target} is already used by ${owner}` };
   }
-  // Check the space for the restored data before planning, because each plan reads its whole archive. Swarm stacks are
-  // left to their plans, which find the nodes of their volumes.
-  const stagingNeeds: SpaceNeed[] = [];
-  for (const [stack, { manifest }] of parsedByStack)
-    if (manifest.runtime !== 'swarm')
-      stagingNeeds.push(
-        ...(await listStagingNeeds(ctx, getRecoverTarget(request, stack), listStagedData(manifest), signal)),
-      );
-  assertSpace(stagingNeeds);
-  const needs: SpaceNeed[] = [];
+  await assertStagingSpace(recovery);
+  const members = await planMembers(recovery);
+  if (typeof members === 'string') return { kind: 'wait', why: members };
+  assertNoClaimConflicts(members);
+  // A moved or cloned stack no longer shares data with the stacks that its original shared data with.
+  const unmoved = members.filter(({ manifest, stack }) => manifest.stack === stack);
+  const shared = checkSharedData(ctx, unmoved);
+  if (shared.why !== null) return { kind: 'wait', why: shared.why };
+  const networks = planNetworks(ctx, members);
+  if (typeof networks === 'string') return { kind: 'wait', why: networks };
+  return { kind: 'plan', plan: buildPlan(recovery, members, networks, shared.lines) };
+}
 
-  const source = new ArchiveSource(deps, archives.store);
-  const plannedProviders = new Map<string, string>();
-  const providerFiles = new Map<string, SyntheticFile>();
-  let { vault } = deps;
-  const layers: RecoverStep[][] = [];
-  const plannedMembers: RecoverMember[] = [];
-  const recovered: RecoveredStack[] = [];
-  const missing: (External & Pick<RecoverNode, 'stack' | 'target'>)[] = [];
-  const rotations: string[] = [];
-  const live = await readCurrentFleet(ctx);
-  const restored = [...parsedByStack].map(([stack, { manifest }]) => ({
-    target: getRecoverTarget(request, stack),
-    manifest,
-  }));
-  for (const layer of order) {
-    const steps: RecoverStep[] = [];
-    for (const node of layer) {
-      const { manifest } = parsedByStack.get(node.stack)!;
-      const currentSecrets = chooseCurrentSecrets(deps, request, node.stack, manifest);
-      const isRotated = currentSecrets && (await compareSecrets(deps, manifest, node.stack, signal)).rotated.length > 0;
-      const planned = await planTransfer(
-        new OperationContext({ ...deps, source, vault }),
-        { ...toMemberRequest(node, request, earlier.get(node.stack)), ...(isRotated && { currentSecrets }) },
-        signal,
-        { plannedProviders, members: restored, isSourceDead: true },
-      );
-      if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
-      if (planned.plan.followGit && planned.droppedByGit.length > 0) {
-        const cure = 'mount the same in git, or create a new request without --then follow-git';
-        return { kind: 'wait', why: `${node.target}: ${planned.droppedByGit.join('; ')}: ${cure}` };
-      }
-      needs.push(...planned.needs);
-      assertSpace(needs);
-      const plan = embedProviderFiles(planned.plan, providerFiles);
-      steps.push({
-        stack: node.stack,
-        target: node.target,
-        needs: node.needs,
-        restore: plan,
-        ...(replaced.includes(node.stack) && { replaces: true as const }),
-      });
-      for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
-      plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
-      missing.push(...planned.missing.map((external) => ({ ...external, stack: node.stack, target: node.target })));
-      rotations.push(...(await describeRotations(ctx, manifest, node.target, currentSecrets, signal)));
-      // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
-      const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
-      plannedMembers.push({ ...node, dependsOn, desired: planned.desired });
-      // A moved or cloned stack no longer shares data with the stacks that its original shared data with.
-      if (manifest.stack === node.stack) recovered.push({ plan, manifest, origins: planned.origins });
-      if (vault) {
-        const values = await selectVaultValues(deps, manifest, plan, signal);
-        const baseVault = vault;
-        const content = { values, stack: manifest.stack, target: node.target, group: manifest.group };
-        const { writes } = await planVaultWrites(content, (key, scope) => baseVault.find(key, [scope]));
-        vault = previewVault(baseVault, writes, deps.clock);
-      }
-    }
-    layers.push(steps);
+type Recovery = Awaited<ReturnType<typeof readRecovery>>;
+
+interface Member extends RecoverMember, RecoveredStack {
+  readonly stack: string;
+  readonly missing: readonly External[];
+  readonly rotations: readonly string[];
+}
+
+async function readRecovery(ctx: OperationContext, request: RecoverRequest, signal: AbortSignal) {
+  const { archives } = requireArchiveTools(ctx.deps);
+  const group = await readRequestedGroup(archives, request);
+  const archived = new Map<string, { target: string; manifest: Manifest; earlier: RestoreOverrides }>();
+  const edges: RecoverEdge[] = [];
+  for (const { stack, archive } of group.members.filter(({ stack }) => request.stacks.includes(stack))) {
+    const parsed = await readArchive(archives, archive);
+    const earlier = recallOverrides(ctx.deps, request, stack, parsed.manifest);
+    archived.set(stack, { target: getRecoverTarget(request, stack), manifest: parsed.manifest, earlier });
+    edges.push(...listEdges(stack, parsed, group.edges, earlier));
   }
-  // Each plan was already checked against the running containers. Now check the plans against each other.
-  const plannedStacks = plannedMembers.map(({ target, desired }) => ({ name: target, resolved: { desired } }));
-  for (const onNode of Map.groupBy(plannedStacks, ({ name }) => getNodeName(name)).values()) {
+  const targets = Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)]));
+  const order = orderRecovery({ ...request, members: group.members, edges, rename: { ...request.rename, ...targets } });
+  return { ctx, request, signal, archived, order };
+}
+
+/** Precedes the plans, which read whole archives. Swarm stacks are left to their plans, which find their nodes. */
+async function assertStagingSpace({ ctx, archived, signal }: Recovery): Promise<void> {
+  const needs: SpaceNeed[] = [];
+  for (const { target, manifest } of archived.values().filter(({ manifest }) => manifest.runtime !== 'swarm'))
+    needs.push(...(await listStagingNeeds(ctx, target, listStagedData(manifest), signal)));
+  assertSpace(needs);
+}
+
+/** Each plan sees the files and secrets of the plans before it. A string says why the request must wait. */
+async function planMembers({ ctx, request, signal, archived, order }: Recovery): Promise<Member[] | string> {
+  const { deps } = ctx;
+  const source = new ArchiveSource(deps, requireArchiveTools(deps).archives.store);
+  const options = { plannedProviders: new Map<string, string>(), members: [...archived.values()], isSourceDead: true };
+  const live = await readCurrentFleet(ctx);
+  const needs: SpaceNeed[] = [];
+  const members: Member[] = [];
+  let { vault } = deps;
+  for (const node of order.flat()) {
+    const { target, manifest, earlier } = archived.get(node.stack)!;
+    const currentSecrets = chooseCurrentSecrets(deps, request, node.stack, manifest);
+    const isRotated = currentSecrets && (await compareSecrets(deps, manifest, node.stack, signal)).rotated.length > 0;
+    const restore = { ...toMemberRequest(node, request, earlier), ...(isRotated && { currentSecrets }) };
+    const planned = await planTransfer(new OperationContext({ ...deps, source, vault }), restore, signal, options);
+    if (planned.kind === 'wait') return `${target}: ${planned.why}`;
+    if (planned.plan.followGit && planned.droppedByGit.length > 0)
+      return `${target}: ${planned.droppedByGit.join('; ')}: mount the same in git, or create a new request without --then follow-git`;
+    needs.push(...planned.needs);
+    assertSpace(needs);
+    const plan = embedProviderFiles(planned.plan, members);
+    options.plannedProviders.set(target, source.addPlannedCommit(plan.made, null));
+    const rotations = await describeRotations(ctx, manifest, target, currentSecrets, signal);
+    // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
+    const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
+    members.push({ ...planned, ...node, plan, manifest, dependsOn, rotations });
+    const content = { ...manifest, target, values: await selectVaultValues(deps, manifest, plan, signal) };
+    const { writes } = await planVaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
+    vault &&= previewVault(vault, writes, deps.clock);
+  }
+  return members;
+}
+
+/** Each plan was checked against the running containers. This checks the plans against each other. */
+function assertNoClaimConflicts(members: readonly Member[]): void {
+  const stacks = members.map(({ target, desired }) => ({ name: target, resolved: { desired } }));
+  for (const onNode of Map.groupBy(stacks, ({ name }) => getNodeName(name)).values()) {
     const [conflict] = findClaimConflicts(onNode, indexObserved(EMPTY_ENGINE)).values();
     if (conflict) throw conflict;
   }
-  const shared = checkSharedData(ctx, recovered);
-  if (shared.why !== null) return { kind: 'wait', why: shared.why };
+}
+
+/** Plans the missing networks that no member creates. A string names what cannot be created. */
+function planNetworks({ deps }: OperationContext, members: readonly Member[]): PlannedNetwork[] | string {
   const networks: PlannedNetwork[] = [];
-  for (const external of missing) {
-    const { kind, name, stack, target } = external;
-    const creators = layers.flat().filter((step) => getNodeName(step.target) === getNodeName(target));
-    const isCreated = creators.some(
-      (step) =>
-        (kind === 'volume' && step.restore.volumes.some(({ live }) => live === name)) ||
-        plannedMembers.some(({ target, desired }) => target === step.target && createsExternal(desired, external)),
-    );
-    if (isCreated) continue;
-    // A missing network is created only on another node. On the stack's own, the bootstrap has tried already, and a
-    // second failure would use up the request's approvals.
-    const network =
-      kind === 'network' &&
-      getNodeName(stack) !== getNodeName(target) &&
-      deps.state.stack.externalNetworks.get(stack)?.find(({ spec }) => spec.Name === name);
-    if (!network) return { kind: 'wait', why: `${target}: ${external.message}` };
-    networks.push({ ...network, target });
-  }
-  const scheduled = scheduleRecovery(plannedMembers);
-  const plan = {
-    archive: request.archive,
-    layers,
-    schedule: scheduled.flat(),
-    ...(networks.length > 0 && { networks }),
-    lines: [],
+  for (const { stack, target, missing } of members)
+    for (const external of missing) {
+      const { kind, name } = external;
+      const isCreator = ({ plan, desired }: Member): boolean =>
+        (kind === 'volume' && plan.volumes.some(({ live }) => live === name)) || createsExternal(desired, external);
+      if (members.some((other) => getNodeName(other.target) === getNodeName(target) && isCreator(other))) continue;
+      // On the stack's own node, the bootstrap has tried already, and a second failure would use up the approvals.
+      const mayCreate = kind === 'network' && getNodeName(stack) !== getNodeName(target);
+      const network = deps.state.stack.externalNetworks.get(stack)?.find(({ spec }) => spec.Name === name);
+      if (!mayCreate || !network) return `${target}: ${external.message}`;
+      networks.push({ ...network, target });
+    }
+  return networks;
+}
+
+function buildPlan(
+  { request, order }: Recovery,
+  members: Member[],
+  networks: PlannedNetwork[],
+  sharing: readonly string[],
+): RecoverPlan {
+  const replaced = listReplacedStacks(request);
+  const toStep = ({ stack, target, needs }: RecoverNode): RecoverStep => {
+    const restore = members.find((member) => member.stack === stack)!.plan;
+    return { stack, target, needs, restore, ...(replaced.includes(stack) && { replaces: true }) };
   };
-  const steps = listRecoverSteps(plan);
+  const layers = order.map((layer) => layer.map(toStep));
+  const scheduled = scheduleRecovery(members);
+  const plan = { archive: request.archive, layers, schedule: scheduled.flat(), lines: [] };
   const lines = [
-    `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${scheduled.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
+    `recover ${members.length} ${members.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${scheduled.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
     ...replaced.map((stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept`),
-    ...shared.lines,
-    ...rotations,
+    ...sharing,
+    ...members.flatMap(({ rotations }) => rotations),
     ...networks.map(({ target, spec }) => `${target}: the external network ${spec.Name} is created as it was`),
-    ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
+    ...listRecoverSteps(plan).flatMap(({ target, restore }) => restore.lines.map((line) => `${target}: ${line}`)),
   ];
-  return { kind: 'plan', plan: { ...plan, lines } };
+  return { ...plan, ...(networks.length > 0 && { networks }), lines };
 }
 
 function listDependsOn(manifest: Manifest): readonly string[] {
@@ -244,17 +236,13 @@ function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: Re
 }
 
 /** Embeds the providers' files in the consumer's commit, so that a provider can later move to another revision. */
-function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string, SyntheticFile>): RestorePlan {
+function embedProviderFiles(plan: RestorePlan, providers: readonly Member[]): RestorePlan {
+  const hasContent = ({ blob, text }: SyntheticFile): boolean => blob !== undefined || text !== undefined;
+  const known = providers.flatMap((provider) => provider.plan.made.files.filter(hasContent));
+  const byOid = new Map(known.map((file) => [file.oid, file]));
   const files = plan.made.files.map((file) => {
-    const found = file.blob || file.text !== undefined ? undefined : providerFiles.get(file.oid);
-    if (!found) return file;
-    const { blob, isPacked, text } = found;
-    return {
-      ...file,
-      ...(blob ? { blob } : {}),
-      ...(isPacked ? { isPacked } : {}),
-      ...(text === undefined ? {} : { text }),
-    };
+    const { blob, isPacked, text } = hasContent(file) ? file : (byOid.get(file.oid) ?? file);
+    return { ...file, ...(blob && { blob }), ...(isPacked && { isPacked }), ...(text !== undefined && { text }) };
   });
   const synthetic = { ...plan.made, files };
   return { ...plan, made: synthetic, commit: computeSyntheticId(synthetic) };
