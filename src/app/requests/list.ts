@@ -88,6 +88,9 @@ export async function listRequests(
     const request = only === undefined ? null : (claimed?.request ?? evaluation?.request);
     const { partial = [], caveats = [] } = (request && (await findOmissions(ctx, request))) ?? {};
     const storage = unclaimed && !evaluation?.isFinal ? await findStorage(ctx, unclaimed) : [];
+    const warnings = unclaimed
+      ? [...caveats, ...(evaluation?.isFinal ? [] : await findSecretWarnings(ctx, unclaimed))]
+      : [];
     const view = {
       id,
       snapshot,
@@ -95,7 +98,7 @@ export async function listRequests(
       claimed,
       discards,
       ...(storage.length > 0 && { storage }),
-      ...(unclaimed && caveats.length > 0 && { caveats }),
+      ...(warnings.length > 0 && { caveats: warnings }),
       ...(activity && { activity }),
       items,
       said: reasons,
@@ -136,6 +139,11 @@ async function findUnmerged(ctx: OperationContext, trust: TrustSnapshot, id: str
 async function findDiscards(ctx: OperationContext, request: SignedRequest): Promise<readonly Discard[] | null> {
   const { listRequestDiscards } = await import('../../operations/requests/request-discards.ts');
   return listRequestDiscards(ctx, request, new AbortController().signal).catch(ignoreFault);
+}
+
+async function findSecretWarnings(ctx: OperationContext, request: SignedRequest): Promise<readonly string[]> {
+  const { reviewRequestSecrets } = await import('../../operations/requests/request-secrets.ts');
+  return (await reviewRequestSecrets(ctx, request, new AbortController().signal).catch(ignoreFault))?.lines ?? [];
 }
 
 async function findStorage(ctx: OperationContext, request: SignedRequest): Promise<readonly string[]> {

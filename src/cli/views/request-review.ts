@@ -23,6 +23,7 @@ const DESCRIBED_KEYS: Readonly<Record<Request['kind'], readonly string[]>> = {
 export function formatOtherSettings(request: Request, known: readonly string[] = []): readonly string[] {
   const omitted = new Set(['apiVersion', 'kind', ...DESCRIBED_KEYS[request.kind], ...known]);
   if (request.kind === 'Restore' && getRequestTarget(request) === request.stack) omitted.add('stack');
+  if (request.kind === 'Restore' && request.archivedSecrets?.length === 0) omitted.add('archivedSecrets');
   return Object.entries(request)
     .filter(([key, value]) => !omitted.has(key) && value !== undefined)
     .map(([key, value]) => formatDetailRow(key, escapeInvisible(JSON.stringify(value))));

@@ -29,6 +29,7 @@ import { planPurge, purge, purgeDigest } from './purge.ts';
 import { describePurgeRemains } from './purge-remains.ts';
 import { findRequestOutage } from './request-nodes.ts';
 import { listAttempts } from './request-progress.ts';
+import { chooseRestoredSecrets } from './request-secrets.ts';
 
 export type RequestPlanResult =
   | { readonly kind: 'plan'; readonly work: RequestOperation }
@@ -61,10 +62,12 @@ export async function planRequestOperation(
             kind: 'wait',
             why: `the name ${target} is already used by ${owner}; to replace it, create a request with --target ${target}`,
           };
+        const secrets = await chooseRestoredSecrets(ctx, request, signal);
+        if (typeof secrets === 'string') return { kind: 'wait', why: secrets };
         const { only } = request;
         const planned = only
           ? await planPartialRestore(ctx, { ...request, only }, signal)
-          : await planTransfer(ctx, { ...request, target }, signal);
+          : await planTransfer(ctx, { ...request, ...secrets, target }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }
       case 'Upgrade':
@@ -193,9 +196,13 @@ export async function executeRequestOperation(
     ctx.deps.state.request.restores.get(id) ?? [],
     ...targets.map((target) => listAttempts(ctx.deps, `${id}-${target}`).slice(-1)),
   ].flat();
-  return [outcome, ...new Set(warnings), ...describeCaveats(ctx, id, work), ...describeLostMetadata(restores)].join(
-    '; ',
-  );
+  return [
+    outcome,
+    ...new Set(warnings),
+    ...describeCaveats(ctx, id, work),
+    ...describeLostMetadata(restores),
+    ...restores.flatMap(({ secretRemarks = [] }) => secretRemarks),
+  ].join('; ');
 }
 
 /** Describes what the request's restores have not brought back, each with its cure. */

@@ -15,10 +15,10 @@ import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive
 import { describeUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { describeRequestRotations } from '../restore/recover/member-request.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
 import { describeRequestSharing, getStoredDiscards, listRequestDiscards } from './request-discards.ts';
 import { listRequestProgress } from './request-progress.ts';
+import { reviewRequestSecrets } from './request-secrets.ts';
 import { checkRequestStorage } from './request-storage.ts';
 
 export interface SummaryInput {
@@ -56,8 +56,8 @@ export async function summariseRequest(
   if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
   if (isPending && archive && request)
     for (const line of (await attempt(describeRequestSharing(ctx, request, signal))) ?? []) warnings.add(line);
-  if (isPending && archive && request?.kind === 'Recover')
-    for (const line of (await attempt(describeRequestRotations(ctx, request, signal))) ?? []) warnings.add(line);
+  if (isPending && archive && request)
+    for (const line of (await attempt(reviewRequestSecrets(ctx, request, signal)))?.lines ?? []) warnings.add(line);
   const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;
   for (const obstacle of storage?.obstacles ?? []) warnings.add(`the request cannot run yet: ${obstacle}`);
   const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));

@@ -1,9 +1,21 @@
-// Writes the archived secrets to the vault, and puts the previous values back after a failure.
+// Writes the archived secrets to the vault, keeps the values that they replace, and puts those back after a failure.
+
+import { WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
-import { readArchive } from '../archive/read-archive.ts';
+import { formatStackAddress } from '../../core/state/stack-address.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
+import { sha256 } from '../../engine/digest.ts';
+import type { Vault } from '../../ports/vault.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { RestoreJournal } from './restore-journal.ts';
-import { selectVaultValues } from './rotated-secrets.ts';
-import { describeSecretCopies, findConfirmed, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
+import { listSealedFiles, selectVaultValues } from './rotated-secrets.ts';
+import {
+  describeSecretCopies,
+  findConfirmed,
+  type PreviousVaultValue,
+  planVaultWrites,
+  type VaultWrite,
+} from './vault-values.ts';
 
 /** Runs before the stack is rendered, so that rendering finds the archived secrets instead of generating new ones. */
 export async function restoreSecrets(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
@@ -30,15 +42,64 @@ export async function restoreSecrets(journal: RestoreJournal, signal: AbortSigna
       return previous && current === previous.written ? null : current;
     });
     journal.save({ vaultBefore: await envelope.seal([await envelope.recipient()], JSON.stringify(before)) });
-    for (const { scope, key, value, isShared } of writes) {
+    for (const write of writes) {
+      const { scope, key, value, isShared } = write;
       const current = await findConfirmed(vault, key, scope);
+      if (!journal.plan.made.enclosed) await keepNewerValues(journal, vault, write, current);
       if (isShared ? current === null : current !== value) await vault.put(key, scope, value);
     }
     for (const { item, state } of describeSecretCopies(writes)) journal.report(item, state);
   }
+  await mentionWaitingFiles(journal);
   journal.report('secrets', `${journal.plan.vaultKeys.length} restored to the vault`, {
     phase: 'vault',
   });
+}
+
+/** The key is the same on each attempt of a restore, and stays within the vault's limit of 200 characters. */
+const toSpareKey = ({ record }: RestoreJournal, key: string, kind: 'replaced' | 'waiting'): string =>
+  `${key.slice(0, 180)}.${kind}-${sha256(`${record.id} ${key}`).slice(-8)}`;
+
+function addRemark(journal: RestoreJournal, remark: string): void {
+  journal.save({ secretRemarks: [...new Set([...(journal.record.secretRemarks ?? []), remark])] });
+}
+
+/** Whether the stack comes back to a controller that may know nothing newer than the archive. */
+const isRecovered = ({ plan }: RestoreJournal): boolean =>
+  plan.live === null && getProjectName(plan.target) === getProjectName(plan.stack) && !plan.made.enclosed;
+
+/** Runs before the write, so that no crash loses a value. The safety archive is optional, and so cannot serve for this. */
+async function keepNewerValues(
+  journal: RestoreJournal,
+  vault: Vault,
+  { scope, key, value, waiting, isShared, copyOf }: VaultWrite,
+  current: string | null,
+): Promise<void> {
+  const { ctx, plan } = journal;
+  // A bare name could also mean the stack's copies on other nodes.
+  const flag = `--scope ${isShared || ctx.nodeNames.length === 1 ? scope : `stack/${formatStackAddress(plan.target)}`}`;
+  const keep = async (kind: 'replaced' | 'waiting', newer: string): Promise<void> => {
+    const spare = toSpareKey(journal, key, kind);
+    await vault.put(spare, scope, newer);
+    const command = `windlass vault get ${spare} ${flag} --reveal | windlass vault set ${key} ${flag}`;
+    addRemark(journal, `secret ${key} has its archived value, and \`${command}\` sets the ${kind} one`);
+  };
+  if (current !== null && current !== value && !isShared) await keep('replaced', current);
+  else if (current === null && copyOf)
+    addRemark(
+      journal,
+      `secret ${key} has its archived value, and \`windlass vault rm ${key} ${flag} --yes\` returns to the shared one`,
+    );
+  if (waiting && waiting !== current && plan.target === plan.stack && isRecovered(journal))
+    await keep('waiting', waiting);
+}
+
+async function mentionWaitingFiles(journal: RestoreJournal): Promise<void> {
+  if (!isRecovered(journal)) return;
+  const { id, manifest } = await readArchive(requireArchiveTools(journal.ctx.deps).archives, journal.plan.archive);
+  if (!listSealedFiles(manifest).some(({ path }) => path.startsWith(WAITING_PREFIX))) return;
+  const command = `windlass backups extract ${id.slice(0, 12)} ${WAITING_PREFIX.slice(0, -1)} --to waiting`;
+  addRemark(journal, `newer host files or secrets waited to be deployed, and \`${command}\` gets them`);
 }
 
 export async function rollBackSecrets(journal: RestoreJournal): Promise<void> {
@@ -56,5 +117,10 @@ export async function rollBackSecrets(journal: RestoreJournal): Promise<void> {
     else if (value === null) await vault.remove(key, scope);
     else await vault.put(key, scope, value);
   }
-  journal.report('secrets', 'rolled back to their previous values');
+  for (const { scope, key, value, isSpared } of values) {
+    if (isSpared || value === null) continue;
+    const spare = toSpareKey(journal, key, 'replaced');
+    if ((await vault.find(spare, [scope])) === value) await vault.remove(spare, scope);
+  }
+  journal.report('secrets', 'rolled back to their previous values', { secretRemarks: [] });
 }

@@ -15,7 +15,7 @@ export interface VaultValue {
   readonly key: string;
   readonly value: string;
   /** The newer value that waited to be deployed when the archive was made. */
-  readonly waiting?: string;
+  readonly waiting?: string | undefined;
 }
 
 /** Decrypts in memory only. Throws VAULT_KEY_WRONG if this controller is not a recipient. */
@@ -53,10 +53,8 @@ export async function openVaultValues(
   return values;
 }
 
-export interface VaultWrite {
+export interface VaultWrite extends VaultValue {
   readonly scope: Scope;
-  readonly key: string;
-  readonly value: string;
   /** True for a group or fleet secret, which is written only if it is unset. */
   readonly isShared: boolean;
   /** Set on a stack-scoped copy of a shared secret that has changed since the backup. Names the original scope. */
@@ -106,9 +104,9 @@ export async function planVaultWrites(
     return value;
   };
   for (const { key } of writes) await readAndRemember(key, targetScope);
-  for (const { scope, key, value } of rescoped.filter((entry) => entry.scope !== targetScope)) {
+  for (const { scope, key, value, waiting } of rescoped.filter((entry) => entry.scope !== targetScope)) {
     const current = await readAndRemember(key, scope);
-    if (current === null) writes.push({ scope, key, value, isShared: true });
+    if (current === null) writes.push({ scope, key, value, waiting, isShared: true });
     if (hasOwn.has(key)) continue;
     const nearerScopes: readonly Scope[] =
       scope === 'fleet' && group !== null ? [targetScope, `group/${group}`] : [targetScope];

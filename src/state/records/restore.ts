@@ -53,6 +53,8 @@ export interface RestoreRecord {
   readonly safetyFailedAtMs?: number;
   /** The previous values of the restored vault keys, encrypted for this controller. */
   readonly vaultBefore: string | null;
+  /** Says how to get each newer secret that the restored stack does not use, for the request's outcome. */
+  readonly secretRemarks?: readonly string[];
   /** The volumes and folders that have been written and verified. */
   readonly staged: readonly string[];
   /** Set while containers may change the staged data. */

@@ -81,6 +81,7 @@ export function expectRestored(world: RestoreWorld, cache = 'cache'): void {
   expect(world.data.get(cache === '' ? 'shop_cache_before_g1' : 'shop_cache')).toBe('cache');
   expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
+  expect([...world.secrets.values()]).toContain('new secret');
   expect(world.data.get('shop_data_before_g1')).toBe('new data');
 }
 export function expectUnchanged(world: RestoreWorld, keptVolumes: readonly string[] = []): void {

@@ -80,7 +80,8 @@ describe('a fleet secret in a restore', () => {
     const plan = await planned(world, { archive });
     expect(plan.lines.join('\n')).toMatch(/secret TOKEN from fleet .*different value/);
     await run(world, plan);
-    expect(secretsOf(world)).toEqual({ ...now, 'stack/shop TOKEN': 'old' });
+    const spare = [...world.secrets.keys()].find((key) => key.startsWith('stack/shop TOKEN.replaced-')) ?? 'none';
+    expect(secretsOf(world)).toEqual({ ...now, 'stack/shop TOKEN': 'old', [spare]: now['stack/shop TOKEN'] });
     expect(itemOf(world)).toMatch(/stack\/shop .*own copy.*fleet/);
   });
 

@@ -6,6 +6,8 @@ import type { Restore } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
+import { reviewRequestSecrets } from '../../../src/operations/requests/request-secrets.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const FILES = {
@@ -83,4 +85,40 @@ it('reads a vault value from the containers if the deploy recorded none', async 
   world.secrets.set('stack/shop KEY', 'newer-key');
   await restore(await backUp());
   expect(await readEnvironment()).toMatchObject(toValues('old'));
+});
+
+it('names each secret that differs, and keeps those that the request names', async () => {
+  const { world, rotate, deploy, backUp, plan, restore, readEnvironment } = await deployShop();
+  const review = (request: Restore) => world.sim.run(reviewRequestSecrets(world.sim.ctx, request, never));
+  const request = await backUp();
+  expect(await review(request)).toEqual({ lines: [], returning: [] });
+  rotate('newer');
+  await deploy();
+  const names = ['KEY', 'ref+env://TOKEN', 'shop/.env'];
+  const { lines, returning } = await review(request);
+  expect(returning).toEqual(names);
+  expect(lines.join()).toContain('SALT');
+  expect(lines.join()).not.toMatch(/(old|newer)-/);
+  expect(await review({ ...request, only: ['data'] })).toEqual({ lines: [expect.stringContaining('KEY')] });
+  expect(await plan({ ...request, keepSecrets: ['KYE'] })).toMatchObject({ kind: 'wait', code: 'USAGE' });
+  await restore({ ...request, keepSecrets: names });
+  expect(await readEnvironment()).toMatchObject(toValues('newer'));
+});
+
+it('takes back no secret that changes after the signing or the planning', async () => {
+  const { world, backUp, plan, restore, readEnvironment } = await deployShop();
+  const request = { ...(await backUp()), archivedSecrets: [] };
+  await restore(request, () => world.secrets.set('stack/shop KEY', 'newer-key'));
+  expect(await readEnvironment()).toMatchObject({ KEY: 'newer-key' });
+  expect(await plan(request)).toMatchObject({ kind: 'wait', why: expect.stringContaining('--archived-secret KEY') });
+});
+
+it('keeps a replaced value that was never deployed, even without a safety archive', async () => {
+  const { world, backUp, restore } = await deployShop();
+  const request = await backUp();
+  world.secrets.set('stack/shop KEY', 'newer-key');
+  const outcome = await restore({ ...request, archivedSecrets: ['KEY'], safety: 'none' });
+  expect(world.secrets.get('stack/shop KEY')).toBe('old-key');
+  const [, command = ''] = /`windlass (vault get .*?) \|/.exec(outcome) ?? [];
+  expect((await windlass(world.sim, command.split(' '))).out.trim()).toBe('newer-key');
 });

@@ -35,7 +35,7 @@ import {
 import { describePublishedRequest } from '../../views/request-facts.ts';
 import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 import { locateInHead, locateOnRemote } from './locate-request.ts';
-import { readSharedData, warnOfClients, warnOfSharedData } from './shared-data.ts';
+import { readSharedData, warnOfClients, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
 
 const defineSigningCommand = (
   action: RequestAction,
@@ -125,6 +125,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     ...published.warnings.map(oneLine),
     ...(published.isSummarised ? [] : warnOfSharedData(request, await readSharedData(context, reading))),
     ...(published.isSummarised ? [] : await warnOfClients(context, request, source)),
+    ...(published.isSummarised ? [] : (await warnOfSecrets(context, request, await context.hasState?.())).lines),
     ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
   ];
 

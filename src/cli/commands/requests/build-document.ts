@@ -86,16 +86,16 @@ function readPortsByStack(
   return Object.keys(stacks).length === 0 ? undefined : stacks;
 }
 
-const readSkippedPlugs = (flags: Flags): readonly string[] | undefined => {
-  const plugs = listFlag(flags, 'skip-integration');
-  return plugs.length === 0 ? undefined : plugs;
+const readList = (flags: Flags, name: string): readonly string[] | undefined => {
+  const values = listFlag(flags, name);
+  return values.length === 0 ? undefined : values;
 };
 
 const readOverrides = (flags: Flags): RequestDocument => ({
   vars: readMap(flags, 'var', parseVarValue),
   ports: readLists(flags, 'port'),
   integrate: readMap(flags, 'integrate', (text) => text),
-  skipIntegration: readSkippedPlugs(flags),
+  skipIntegration: readList(flags, 'skip-integration'),
   images: textFlag(flags, 'images'),
 });
 
@@ -119,6 +119,8 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     archive: textFlag(flags, 'archive'),
     only: readOnly(flags),
     hooks: textFlag(flags, 'hooks') ?? (flags['only'] === undefined ? undefined : 'run'),
+    keepSecrets: readList(flags, 'keep-secret'),
+    archivedSecrets: readList(flags, 'archived-secret'),
     ...readOverrides(flags),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });
@@ -136,7 +138,7 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
     archivedSecrets: readLists(flags, 'archived-secret'),
     rename: readMap(flags, 'rename', (text) => text),
     ports: readPortsByStack(flags),
-    skipIntegration: readSkippedPlugs(flags),
+    skipIntegration: readList(flags, 'skip-integration'),
     images: textFlag(flags, 'images'),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });

@@ -24,13 +24,13 @@ import type { PublishedArchive } from '../../../core/published/document.ts';
 import type { Recover, Request } from '../../../core/spec/kinds/request.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { chooseFromList } from '../../choose.ts';
-import { type CommandContext, textFlag } from '../../command.ts';
+import { type CommandContext, listFlag, textFlag } from '../../command.ts';
 import { namesStateDirectory } from '../../published.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
 import type { RequestDocument } from './build-document.ts';
 import { type ChosenParts, chooseParts } from './choose-parts.ts';
-import { warnOfClients, warnOfSharedData } from './shared-data.ts';
+import { warnOfClients, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
 
 const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
 
@@ -51,7 +51,17 @@ export async function pinArchive(
   const caveats = describeKnownCaveats(pinned.document as Request, inventory?.archives ?? []);
   const chosen = await chooseParts(context, pinned.document, inventory);
   const clients = await warnOfClients(context, chosen.document as Request, inventory);
-  return { ...pinned, ...chosen, warnings: [...pinned.warnings, ...clients, ...caveats.map(oneLine)] };
+  const { lines, returning } = await warnOfSecrets(context, chosen.document as Request, inventory?.isLocal);
+  // The request lists the secrets that its signer saw, so that no other one can go back.
+  const signed = returning && {
+    archivedSecrets: [...new Set([...listFlag(context.flags, 'archived-secret'), ...returning])],
+  };
+  return {
+    ...pinned,
+    ...chosen,
+    document: { ...chosen.document, ...signed },
+    warnings: [...pinned.warnings, ...clients, ...lines, ...caveats.map(oneLine)],
+  };
 }
 
 async function pinWithInventory(

@@ -141,6 +141,18 @@ export const restore: Command = {
       value: 'run|skip',
       help: 'with --only, whether to run the restore hooks, and on older data the update hooks; default run',
     },
+    'keep-secret': {
+      type: 'string',
+      multiple: true,
+      value: 'NAME',
+      help: "keep today's value of this secret or host file; may be repeated",
+    },
+    'archived-secret': {
+      type: 'string',
+      multiple: true,
+      value: 'NAME',
+      help: 'let this secret go back, and no other that the review does not name; may be repeated',
+    },
     target,
     node,
     ...overrideFlags,

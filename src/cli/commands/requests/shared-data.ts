@@ -1,4 +1,4 @@
-// Warns a signer of the other stacks that a restore affects, before the controller has reported on the request.
+// Warns a signer of the other stacks and the secrets that a restore affects, before the controller has reported on it.
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { SharedServer, StatusReading } from '../../../core/published/document.ts';
@@ -62,5 +62,28 @@ async function askForClients(context: CommandContext, request: Request): Promise
   } catch (error) {
     if (!(error instanceof Fault || error instanceof UsageError)) throw error;
     return [`cannot tell whether other stacks use a database that goes back: ${oneLine(error.message)}`];
+  }
+}
+
+/** Names the secrets that differ from the archive, which only the controller's host can do. */
+export async function warnOfSecrets(
+  context: CommandContext,
+  request: Request,
+  isLocal: boolean | undefined,
+): Promise<{ readonly lines: readonly string[]; readonly returning?: readonly string[] }> {
+  if (request.kind !== 'Restore' && request.kind !== 'Recover') return { lines: [] };
+  if (!isLocal) {
+    const isUnseen = request.kind === 'Restore' && !request.only && !request.archivedSecrets && !context.flags['pr'];
+    const line =
+      "any secret that changed after the backup goes back; a pull request or the controller's host names them";
+    return { lines: isUnseen ? [line] : [] };
+  }
+  try {
+    const review = await (await context.openApp('state')).requests.reviewSecrets({ request }, context.call);
+    return { ...review, lines: review.lines.map(oneLine) };
+  } catch (error) {
+    if (!(error instanceof Fault || error instanceof UsageError)) throw error;
+    if (error instanceof Fault && error.code === 'USAGE' && context.flags['keep-secret']) throw error;
+    return { lines: [`cannot tell which secrets go back: ${oneLine(error.message)}`] };
   }
 }

@@ -93,6 +93,11 @@ const secrets = Type.Optional(
   oneOf(['copy', 'mint'], { description: '`copy` copies the secrets, `mint` generates new ones', default: 'mint' }),
 );
 
+const listOfSecrets = (description: string) =>
+  Type.Optional(
+    Type.Array(Type.String({ pattern: '^[^\\u0000-\\u001f]{1,4096}$' }), { maxItems: 10_000, description }),
+  );
+
 export const Restore = Type.Object(
   {
     ...documentHeader('Restore'),
@@ -122,6 +127,10 @@ export const Restore = Type.Object(
         default: 'skip',
       }),
     ),
+    keepSecrets: listOfSecrets("the secrets and host files that keep today's value"),
+    archivedSecrets: listOfSecrets(
+      'the secrets and files that may get their archived value back; if it is set, the request waits while any other would',
+    ),
     ...overrides,
     replay,
     safety,
@@ -142,6 +151,8 @@ export const WHOLE_RESTORE_KEYS = [
   'integrate',
   'skipIntegration',
   'images',
+  'keepSecrets',
+  'archivedSecrets',
   'then',
 ] as const;
 
