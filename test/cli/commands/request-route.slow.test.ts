@@ -52,6 +52,7 @@ function restore(
     stacks: { list: async () => [{ name: 'shop', revision: null }] },
     backups: { list: async () => A_YEAR.map((archive) => ({ ...archive, ...facts })), sharedData: async () => [] },
     requests: {
+      describeClients: async () => [],
       check: async () => obstacle,
       listParts: async () => [],
       async follow(_input: unknown, { note, onStep = note }: Call) {
