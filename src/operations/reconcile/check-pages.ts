@@ -110,7 +110,7 @@ async function storeVerdict(
   if (!failure && !check.failure) return;
   if (failure && !check.failure) {
     publishEvent(deps, { stack, level: 'warning', reason: 'PageFailed', message: failure, revision });
-    const run = store.runs({ stack, outcome: 'succeeded' }).find(({ operation }) => operation === check.after);
+    const [run] = store.runs({ stack, operations: [check.after], outcome: 'succeeded', limit: 1 });
     if (run) state.runResults.save({ ...run, message: failure });
   }
   if (!failure)
