@@ -1,4 +1,5 @@
 // Which of the images that Windlass pulled are removed, and what `doctor` says about the others.
+import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { findDeployedRevision } from '../../../src/app/deployments/commit-ids.ts';
@@ -79,7 +80,14 @@ it('has the same status, deploys, images and rollback after 10,000 backups', asy
   expect(deploys).toHaveLength(4);
 
   const backup = { ...status.lastRun!, operation: 'backup', trigger: 'schedule', changes: [] };
-  for (let index = 0; index < 10_000; index++) sim.deps.store.putRun({ ...backup, id: `backup-${index}` });
+  // A transaction for each backup would take seconds, so most rows are written at once, as the releases stored them.
+  const database = new DatabaseSync(`${sim.deps.settings.stateDir}/windlass.db`);
+  const insert = database.prepare("INSERT INTO runs (id, stack, outcome, body) VALUES (?, 'shop', 'succeeded', ?)");
+  database.exec('BEGIN');
+  for (let index = 0; index < 9_750; index++) insert.run(`${index}`, JSON.stringify({ ...backup, id: `${index}` }));
+  database.exec('COMMIT');
+  database.close();
+  for (let index = 9_750; index < 10_000; index++) sim.deps.store.putRun({ ...backup, id: `backup-${index}` });
 
   expect(await listDeploys()).toEqual(deploys);
   expect(await getStack(ctx, { stack: 'shop' })).toEqual({ ...status, lastRun: { ...backup, id: 'backup-9999' } });
