@@ -34,7 +34,7 @@ export interface OpenStore {
   createCopier(source: ExternalRepository): SnapshotCopier;
 }
 
-export interface StoreOptions extends RemoteStoreDependencies, Pick<PruneScope, 'listAll'> {
+export interface StoreOptions extends RemoteStoreDependencies, Pick<PruneScope, 'listAll' | 'recallSnapshots'> {
   readonly stateDir: string;
   /** Wraps the store's own blobs and manifests. */
   readonly wrap?: (store: ArchiveStore) => ArchiveStore;
@@ -46,7 +46,7 @@ export interface StoreOptions extends RemoteStoreDependencies, Pick<PruneScope, 
 
 export function openArchiveStore(
   place: StorePlace,
-  { stateDir, wrap = (store) => store, beforeCreating, getDisk, listAll, ...tools }: StoreOptions,
+  { stateDir, wrap = (store) => store, beforeCreating, getDisk, listAll, recallSnapshots, ...tools }: StoreOptions,
 ): OpenStore {
   const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
     (await (location.node === undefined ? current : nodes).contains(location)) ||
@@ -109,7 +109,11 @@ export function openArchiveStore(
   };
   const store = readers.reduce(
     (inner, reader) =>
-      withRepository(inner, reader, { listAll, holdsElsewhere: (location) => holdsBeside(reader, location) }),
+      withRepository(inner, reader, {
+        listAll,
+        recallSnapshots,
+        holdsElsewhere: (location) => holdsBeside(reader, location),
+      }),
     wrapped,
   );
   return {

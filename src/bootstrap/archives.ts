@@ -119,6 +119,7 @@ export function openArchiveBackend(
       wrap: (store) => withRecordedListing(withMemory(store, memory, identity), state, replica),
       beforeCreating: (url) => assertRepositoryIsNew(parts, url, replica),
       listAll: () => listAllArchives(parts),
+      recallSnapshots: memory.recallSnapshots,
       getDisk: memory.getDisk,
     });
     const ownParts = { ...opened.parts, memory, replica };
@@ -137,7 +138,7 @@ export function openArchiveBackend(
       ...(repository ? { copySnapshots: createCopier(repository) } : {}),
     };
   });
-  const scope = { listAll: () => listAllArchives(mainParts) };
+  const scope = { listAll: () => listAllArchives(mainParts), recallSnapshots: mainParts.memory.recallSnapshots };
   const own = withRepository(withRepository(main.store, repository, scope), external, scope);
   const store = withReplicas(own, replicas);
   const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>

@@ -1,6 +1,7 @@
 // A write-once store of blobs by digest and manifests by ID. It lists only complete archives.
 import type { RestoreCaveat } from '../core/archive/caveats.ts';
 import type { BlobRef } from '../core/archive/manifest.ts';
+import type { ResticLocation } from '../core/archive/payload.ts';
 import type { Fault } from '../core/fault.ts';
 import type { NodeRepositories, TreeReader, VerificationDepth } from './blob-repository.ts';
 import type { Freshness } from './file-cache.ts';
@@ -174,7 +175,8 @@ export interface StoreMemory {
   markExpected(id: string, isExpected: boolean): void;
   /** Returns the blobs of each archive and the members of each group that this host has seen and not removed. */
   listNeeds(): ReadonlyMap<string, readonly string[]>;
-  putNeeds(id: string, needs: readonly string[]): void;
+  putNeeds(id: string, needs: readonly string[], snapshots: readonly ResticLocation[]): void;
+  recallSnapshots(id: string): readonly ResticLocation[];
   forgetArchive(id: string): void;
   /** Lists the archives whose missing restic repository may be replaced by a new one. */
   listGivenUp(): ReadonlySet<string>;

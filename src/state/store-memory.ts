@@ -26,7 +26,8 @@ function deleteIfPresent<T>(records: Repository<T>, id: string): void {
 
 /** Here and below, `replica` is undefined for the main store. */
 export function openStoreMemory(state: State, replica: string | undefined, location: string): StoreMemory {
-  const { storeArchives, damagedBlobs, expectedArchives, archiveNeeds, givenUpArchives } = state.archive;
+  const { storeArchives, damagedBlobs, expectedArchives, archiveNeeds, archiveSnapshots, givenUpArchives } =
+    state.archive;
   const getDisk = (): string | null => {
     const place = getStorePlace(state, replica);
     return place?.location === location ? place.disk : null;
@@ -63,13 +64,18 @@ export function openStoreMemory(state: State, replica: string | undefined, locat
       else deleteIfPresent(expectedArchives, `${toId()} ${archive}`);
     },
     listNeeds: () => listBelow(archiveNeeds, toNeedsId('')),
-    putNeeds: (archive, needs) => archiveNeeds.put(toNeedsId(archive), needs, 'soon'),
+    putNeeds(archive, needs, snapshots) {
+      if (snapshots.length > 0) archiveSnapshots.put(toNeedsId(archive), snapshots, 'soon');
+      archiveNeeds.put(toNeedsId(archive), needs, 'soon');
+    },
+    recallSnapshots: (archive) => archiveSnapshots.get(toNeedsId(archive)) ?? [],
     forgetArchive(archive) {
       // A store that was moved may return to its former location, without the archives that have expired meanwhile.
       const places = [...storeArchives.entries(toStorePrefix(replica)).keys()];
       const sameDisk = places.filter((place) => (/#([0-9a-f]{16})$/.exec(place)?.[1] ?? '') === (getDisk() ?? ''));
       for (const place of [toId(), ...sameDisk]) deleteIfPresent(expectedArchives, `${place} ${archive}`);
       deleteIfPresent(archiveNeeds, toNeedsId(archive));
+      deleteIfPresent(archiveSnapshots, toNeedsId(archive));
       const remembered = listArchives();
       if (remembered.includes(archive))
         storeArchives.put(

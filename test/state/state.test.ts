@@ -133,6 +133,7 @@ const KEYS = {
     storePlaces: 'store-place/',
     setAsideRecords: 'store-aside/',
     archiveNeeds: 'store-needs/',
+    archiveSnapshots: 'store-snapshots/',
     givenUpArchives: 'store-given-up/',
     storeArchives: 'store-held/',
     damagedBlobs: 'blob-damaged/',

@@ -77,7 +77,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       if (!stored) continue;
       // Version 0.5.0 also expected the archives of other controllers in a replica, which remove them without notice.
       if (expectedCopies.has(id) && identity.isForeign?.(stored.signature)) memory.markExpected(id, false);
-      memory.putNeeds(id, listNeeds(stored.bytes));
+      rememberNeeds(memory, id, stored.bytes);
     }
     // The record of an archive that another process has removed meanwhile would keep its blobs for good.
     const remaining = new Set((await store.list()).map(({ id }) => id));
@@ -187,7 +187,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       await assertPresent();
       const id = await store.putManifest(bytes, signature);
       memory.putArchives([...new Set([id, ...memory.listArchives()])].slice(0, MAX_REMEMBERED));
-      memory.putNeeds(id, listNeeds(bytes));
+      rememberNeeds(memory, id, bytes);
       memory.markExpected(id, true);
       return id;
     },
@@ -203,10 +203,13 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
   };
 }
 
-function listNeeds(manifest: Uint8Array): readonly string[] {
+function rememberNeeds(memory: StoreMemory, id: string, manifest: Uint8Array): void {
   const parsed = readManifest(manifest);
-  if (parsed.kind === 'group') return parsed.manifest.members.map(({ archive }) => archive);
-  return listManifestBlobs(parsed).map(({ digest }) => digest);
+  const isGroup = parsed.kind === 'group';
+  const needs = isGroup
+    ? parsed.manifest.members.map(({ archive }) => archive)
+    : listManifestBlobs(parsed).map(({ digest }) => digest);
+  memory.putNeeds(id, needs, isGroup ? [] : parsed.manifest.payloads.flatMap(({ restic }) => restic ?? []));
 }
 
 export const formatAcceptCommand = (replica: string | undefined): string =>

@@ -27,6 +27,8 @@ interface RepositoryBlob {
 export interface PruneScope {
   /** Lists the store, and throws if that listing lacks an archive. */
   readonly listAll?: ArchiveStore['list'] | undefined;
+  /** Returns the snapshots that an archive's manifest named while it could be read. */
+  readonly recallSnapshots?: ((id: string) => readonly ResticLocation[]) | undefined;
   /** Asks the store's other repositories for a snapshot. */
   readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
 }
@@ -39,9 +41,10 @@ export function withRepository(
 ): ArchiveStore {
   const {
     listAll = () => store.list(),
+    recallSnapshots = () => [],
     holdsElsewhere = async (location) => Boolean(await store.trees.locate(location)),
   } = scope;
-  const isOwn = ({ restic }: PayloadRecord): boolean =>
+  const isOwn = ({ restic }: Pick<PayloadRecord, 'restic'>): boolean =>
     restic !== undefined && (repository?.mayHold(restic) ?? restic.node === undefined);
   const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
     parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(isOwn) : [];
@@ -174,10 +177,11 @@ export function withRepository(
 
   const removeMany: ArchiveStore['removeMany'] = async (ids, observer) => {
     // The snapshots are marked as unreferenced before the manifests that list them are removed. If an archive stays
-    // after all, its manifest still protects them. The snapshots of a damaged manifest stay, which only wastes space.
+    // after all, its manifest still protects them. A manifest that is unreadable or away stops the prune.
     const places: ResticLocation[] = [];
     await forEachConcurrently(repository === null ? [] : ids, CONCURRENCY, async (id) => {
-      places.push(...listSnapshots(await loadManifest(id).catch(ignoreUnreadable)));
+      const parsed = await loadManifest(id).catch(ignoreUnreadable);
+      places.push(...(parsed ? listSnapshots(parsed) : recallSnapshots(id).filter((restic) => isOwn({ restic }))));
     });
     await repository?.markUnreferenced(places);
     await store.removeMany(ids, observer);

@@ -1,4 +1,5 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
+import type { ResticLocation } from '../../core/archive/payload.ts';
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { ArchiveStoreEntry, StorePlace } from '../../ports/archive-store.ts';
 import type { StateStore } from '../../ports/store.ts';
@@ -44,6 +45,8 @@ export function defineArchiveScope(store: StateStore) {
     setAsideRecords: new Repository<unknown>(store, 'store-aside/'),
     /** The digests of an archive's blobs, or the IDs of a group's members. The ID is `STORE DISK ARCHIVE`. */
     archiveNeeds: new Repository<readonly string[]>(store, 'store-needs/'),
+    /** An archive's restic snapshots, under the same ID. */
+    archiveSnapshots: new Repository<readonly ResticLocation[]>(store, 'store-snapshots/'),
     /** The archives whose missing restic repository the operator has given up. The ID is `STORE LOCATION`. */
     givenUpArchives: new Repository<readonly string[]>(store, 'store-given-up/'),
     /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */

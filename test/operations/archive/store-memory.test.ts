@@ -399,6 +399,20 @@ it('holds nothing open after a prune has found an imported restic payload among 
   expect(readdirSync(pathOf('main/incoming'))).toEqual([]);
 });
 
+it('releases the snapshots of an archive that is removed while its manifest is unreadable', async () => {
+  const { own, sign } = sim.deps.archives!;
+  const { manifest } = await readArchive(sim.deps.archives!, await backUp());
+  const restic = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64) };
+  const { bytes } = encodeManifest({ ...manifest, payloads: [{ ...manifest.payloads[0]!, format: 'tar', restic }] });
+  const id = await own!.putManifest(bytes, sign(bytes));
+  const unreadable = { ...own!, manifest: () => Promise.reject(new Fault('ARCHIVE_DAMAGED', 'no signature')) };
+  const { recallSnapshots } = openStoreMemory(sim.deps.state, undefined, pathOf('main'));
+  const markUnreferenced = vi.fn();
+  await withRepository(unreadable, { mayHold: () => true, markUnreferenced } as never, { recallSnapshots }).remove(id);
+  expect(markUnreferenced).toHaveBeenLastCalledWith([restic]);
+  expect(recallSnapshots(id)).toEqual([]);
+});
+
 describe('damage', () => {
   it.each([
     ['offsite', ['--store', 'offsite'], 'replica offsite'],
