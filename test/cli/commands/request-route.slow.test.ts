@@ -55,6 +55,7 @@ function restore(
       describeClients: async () => [],
       check: async () => obstacle,
       listParts: async () => [],
+      reviewSecrets: async () => ({ lines: [], returning: [] }),
       async follow(_input: unknown, { note, onStep = note }: Call) {
         note('the controller is running the request');
         onStep('first boot');
