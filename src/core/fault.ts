@@ -153,7 +153,7 @@ export const FAULTS = {
   },
   ANSWER_FAILED: {
     retry: 'retry',
-    help: "the service runs, but no longer serves its page; check the service's logs",
+    help: "the service runs, but no longer serves its page; check the service's logs, or change `ask` in stack.yaml if the new answer is right",
   },
   SERVICE_CRASHED: { retry: 'retry', help: "check the service's logs" },
   ONE_SHOT_FAILED: { retry: 'retry', help: "check the one-shot service's logs" },

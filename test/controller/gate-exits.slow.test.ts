@@ -86,3 +86,26 @@ it.each([
   await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
   expect(fleet.getContainer('web').spec.labels.version).toBe('2');
 });
+
+it('deploys a password under an unknown name after a second rehearsal', async () => {
+  const fleet = await SlowWorkFleet.deploy();
+  const { sim, world, commands, call } = fleet;
+  const rotate = async (word: string, settings = '') => {
+    world.data.set('shop_data', word);
+    const commit = sim.source.push({
+      'shop/compose.yaml': compose(3).replace('environment: {', `environment: { KENNWORT: ${word},`),
+      'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nask: { web: { wait: 2s } }\n${settings}`,
+    });
+    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+    return commit;
+  };
+  await rotate('first');
+  await sim.run(commands.backups.create({ stack }, call));
+  sim.world.serve = ({ name, spec }) => {
+    if (name.includes('-db-')) return {};
+    const isRight = spec.settings.environment.KENNWORT === world.readMount(name.replace('web', 'db'), '/data');
+    return { 80: () => ({ status: isRight ? 200 : 500, location: null, html: '' }) };
+  };
+  expect(listOutcomes(fleet, await rotate('second', GATE))).toEqual(['succeeded', 'failed']);
+  expect(fleet.runs(3)).toBe(true);
+});

@@ -1,8 +1,10 @@
 // Finds out how the services of an isolated copy answer, without knowing their ports or protocols.
+
 import { isServerError, isStarting, type ServiceAnswer } from '../../core/ask/compare.ts';
 import type { AskedService } from '../../core/ask/settings.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
+import { isPassingFailure } from '../../core/status/circumstance.ts';
 import type { OperationContext } from '../context.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { type AskedStack, withClient } from './service-client.ts';
@@ -50,6 +52,8 @@ export async function readFirstAnswers(
         return found?.answers ?? [];
       } catch (error) {
         if (!(error instanceof Fault) && !question.signal.aborted) throw error;
+        // An engine that stalls once must not let an update pass unasked. One that refuses may never allow the question.
+        if (error instanceof Fault && error.code !== 'ENGINE_REFUSED' && isPassingFailure(error)) throw error;
         if (error instanceof Fault) obstacles.set(service.name, copy.ctx.deps.redact(error.message));
         return [];
       }

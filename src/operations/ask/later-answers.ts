@@ -128,7 +128,7 @@ export const selectAnswers = (
 
 const hasFailed = ({ verdict }: ComparedAnswer): boolean => verdict === 'failed';
 
-/** Returns null unless an answer has failed. The message shows both answers, and names the setting. */
+/** Returns null unless an answer has failed. The message shows both answers. */
 export function findAnswerFault(
   answers: readonly ComparedAnswer[],
   rerouted: readonly AskedService[] = [],
@@ -136,11 +136,10 @@ export function findAnswerFault(
   const failures = answers.filter(hasFailed);
   const service = failures[0]?.service;
   if (service === undefined) return null;
-  const hint = `if that is harmless, set \`ask.${service}\` in stack.yaml to other \`paths\`, a \`host\`, a longer \`wait\`, or false`;
   const routes = rerouted
     .filter(({ name }) => name === service)
     .map(({ routedPorts }) => `the update sends its users to port ${routedPorts.join(' or ')}`);
-  return new Fault('ANSWER_FAILED', [...failures.map(describeAnswer), ...routes, hint].join('; '), {
+  return new Fault('ANSWER_FAILED', [...failures.map(describeAnswer), ...routes].join('; '), {
     data: { service },
   });
 }

@@ -128,6 +128,6 @@ export class AnswerWatch {
     if (fault) throw await withServiceLog(copy, updated.stack, fault, signal);
     for (const [service, reason] of later.obstacles)
       if (hasAnswered(service))
-        throw new Fault('REHEARSAL_INCONCLUSIVE', `cannot ask service ${service} after the update: ${reason}`);
+        throw new Fault('ENGINE_REFUSED', `cannot ask service ${service} after the update: ${reason}`);
   }
 }

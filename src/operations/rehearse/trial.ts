@@ -13,7 +13,7 @@ import { withDependencies } from '../../core/render/only-services.ts';
 import { isSharedNetwork } from '../../core/render/sandbox.ts';
 import { formatSize } from '../../core/size.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
-import { isCircumstance } from '../../core/status/circumstance.ts';
+import { isCircumstance, isPassingFailure } from '../../core/status/circumstance.ts';
 import type { Rehearsal, RehearsalLimits } from '../../core/status/rehearsal.ts';
 import type { Vault } from '../../ports/vault.ts';
 import type { StoredRehearsal } from '../../state/records/rehearsal.ts';
@@ -442,7 +442,7 @@ export class Trial {
           : `the archive is empty; check the data, and run \`windlass backup ${this.#subject.stack}\``;
       return undecided(`the update had no data to run on: ${why}`, 'REHEARSAL_NO_DATA');
     }
-    if (isCircumstance(fault.code)) return undecided(fault.message);
+    if (isCircumstance(fault.code) || isPassingFailure(fault)) return undecided(fault.message);
     if (await this.#hasHitMemoryLimit())
       return undecided(
         `the copy needs more than ${formatSize(this.#limits.memoryBytes)} of memory; raise \`rehearsals.memory\` in windlass.yaml`,

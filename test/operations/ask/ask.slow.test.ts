@@ -79,7 +79,7 @@ describe('a rehearsal', () => {
     const { fleet, result } = await rehearseChange(before, after, 'timeout: 90s');
     expect(result).toMatchObject({ outcome: 'failed', step: 'ask', code: 'ANSWER_FAILED' });
     expect(result.evidence.answers[0]).toMatchObject({ service: 'web', before: { status: 200 }, verdict: 'failed' });
-    expect(result.message).toContain('`ask.web`');
+    expect(result.message).toContain('web');
     expect(listLiveRequests(fleet)).toEqual([]);
   });
 
@@ -314,7 +314,7 @@ describe('the live stack', () => {
     const fleet = await deploy(({ version, isCopy }) => {
       if (version === 3 && isCopy) throw new Fault('ENGINE_REFUSED', 'no exec');
       return version === 3 ? after : OK;
-    }, 'safeUpdates: when-possible');
+    }, 'hooks: { pre_update: [{ rehearse: true, on_failure: continue }] }');
     await fleet.startController();
     const commit = fleet.release(3);
     const findRun = () => fleet.listRuns('deploy').find((run) => run.revision === commit && run.outcome !== 'running');
@@ -402,7 +402,7 @@ describe('a new secret', () => {
     };
     expect(await apply(4, 'first-password')).toBe('deployed');
     expect(listVerdicts(fleet.listRuns('rehearsal')[0].rehearsal)).toEqual(['same']);
-    return { world, apply };
+    return { fleet, world, apply };
   }
 
   it.each([
@@ -418,9 +418,12 @@ describe('a new secret', () => {
   });
 
   it('passes if the live data has got it since the last backup', async () => {
-    const { world, apply } = await prepare();
+    const { fleet, world, apply } = await prepare();
+    const earlier = fleet.listRuns('rehearsal').length;
     world.data.set('shop_data', 'second-password');
     expect(await apply(4, 'second-password')).toBe('deployed');
+    expect(fleet.listRuns('rehearsal')).toHaveLength(earlier + 1);
+    expect(await apply(9, 'second-password')).toBe('REHEARSAL_FAILED');
   });
 });
 

@@ -1,11 +1,12 @@
 // Restores backups of a stack and its providers as isolated copies, for a drill, a rehearsal or `backups open`.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
 import { listLostBuilds } from '../../../core/images/archived-images.ts';
 import type { Imitation, Variant } from '../../../core/render/variant.ts';
 import { formatStackId, getProjectName } from '../../../core/state/stack-id.ts';
+import { isPassingFailure } from '../../../core/status/circumstance.ts';
 import type { HookRecord } from '../../../core/status/event.ts';
-import { isOutageCode } from '../../../core/status/fault-reason.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
@@ -190,7 +191,7 @@ export async function restoreCopies(
       const purpose = { subjects: member.neighbour?.services ?? member.manifest.images.map(({ service }) => service) };
       running.push((await restoreCopy(isolatedCtx, member, { ...request, purpose }, running, options)).evaluated);
     } catch (error) {
-      if (!member.neighbour || !(error instanceof Fault) || isLeaseLost(error) || isOutageCode(error.code)) throw error;
+      if (!member.neighbour || !(error instanceof Fault) || isLeaseLost(error) || isPassingFailure(error)) throw error;
       failures.set(member.stack, error.message);
     }
   return { ...(await restoreCopy(isolatedCtx, members.at(-1)!, request, running, options)), failures };

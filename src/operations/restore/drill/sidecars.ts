@@ -7,7 +7,7 @@ import { listDatabases } from '../../../core/databases/declared.ts';
 import type { Fault } from '../../../core/fault.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
-import { isCircumstance } from '../../../core/status/circumstance.ts';
+import { isCircumstance, isPassingFailure } from '../../../core/status/circumstance.ts';
 import type { OperationContext } from '../../context.ts';
 import { buildAppliedRecord } from '../../deploy/steps/record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -70,7 +70,7 @@ export async function startCopy(ctx: OperationContext, first: EvaluatedStack, st
   await leaveOut((await listSidecars(evaluated, start)).flatMap(({ name, isUseless }) => (isUseless ? name : [])));
   for (;;) {
     const fault = await start.deploy(evaluated);
-    if (fault && isCircumstance(fault.code)) throw fault;
+    if (fault && (isCircumstance(fault.code) || isPassingFailure(fault))) throw fault;
     evaluated = await ctx.evaluator.reevaluate(evaluated, await ctx.observer.observeFor(evaluated.stack));
     if (!fault) return { evaluated, fault };
     const runtime = ctx.runtimeFor(evaluated.stack);
