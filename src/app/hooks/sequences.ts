@@ -1,6 +1,7 @@
 // Describes a stack's hooks at the newest commit, without using the engine or the vault.
 
 import type { HookAction } from '../../core/hook/action.ts';
+import type { Statechart } from '../../core/hook/chart.ts';
 import { compileHookChart } from '../../core/hook/compile.ts';
 import type { Safeguards } from '../../core/hook/safeguards.ts';
 import { mapStrings } from '../../core/json.ts';
@@ -52,10 +53,7 @@ export async function listHookSequences(
 }
 
 /** Returns the state machine that runs a phase, or null if the phase has no actions. */
-export async function getHookChart(
-  ctx: OperationContext,
-  input: PhaseInput,
-): Promise<ReturnType<typeof compileHookChart> | null> {
+export async function getHookChart(ctx: OperationContext, input: PhaseInput): Promise<Statechart | null> {
   const [sequence] = await listHookSequences(ctx, input);
   if (!sequence || sequence.actions.length === 0) return null;
   return compileHookChart({ stack: input.stack, phase: input.phase, actions: sequence.actions });
