@@ -23,8 +23,10 @@ export const isServerError = ({ status }: Answer): boolean => status >= 500;
 /** An application that migrates answers 503, and the proxy in front of one that has yet to listen 502 or 504. */
 export const isStarting = ({ status }: Answer): boolean => status >= 502 && status <= 504;
 
-export const isRefusal = ({ status, isSignIn, isLoop }: Answer): boolean =>
-  isLoop === true || ([400, 403, 421].includes(status) && !isSignIn);
+export const isRefusal = ({ status, isSignIn, isLoop, isDeadEnd }: Answer): boolean =>
+  isLoop === true || ([400, 403, 421].includes(status) && !isSignIn && !isDeadEnd);
+
+export const lacksCertificate = ({ status, isDeadEnd }: Answer): boolean => status === 400 && isDeadEnd === true;
 
 const isBroken = (answer: Answer): boolean =>
   isServerError(answer) || Boolean(answer.isInstaller || answer.isErrorPage);
@@ -64,6 +66,11 @@ export function compareAnswers(
       // A port that has closed is judged once, by its answer for `/`.
       const isOpen = after.some((one) => one.service === service && one.answer.port === old.port);
       if (old.guessedPath && !isOpen && added.length === 0) continue;
+      if (
+        !same &&
+        after.some((one) => one.service === service && one.answer.port === old.port && lacksCertificate(one.answer))
+      )
+        continue;
       if (same || neededPorts.includes(old.port)) {
         add(old, same ?? null);
         continue;

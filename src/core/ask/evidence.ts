@@ -13,7 +13,7 @@ export interface Answer {
   readonly isInstaller?: true;
   /** Set if the redirects lead in a circle. */
   readonly isLoop?: true;
-  /** Set if the redirects lead where a copy cannot follow, such as to HTTPS without a certificate. */
+  /** Set if the page needs what a copy lacks, such as a certificate or another server. */
   readonly isDeadEnd?: true;
   /** Set if the page reports an error or has turned blank, although its status is 200. */
   readonly isErrorPage?: true;
@@ -78,7 +78,7 @@ export function describeAnswer({ service, path, before, after, verdict }: Compar
       answer.isInstaller && 'with an installer',
       answer.isErrorPage && (answer.page?.bytes === 0 ? 'with a blank page' : 'with an error page'),
       answer === after && before && hasLostAssets(before, answer) && 'with missing scripts or styles',
-      answer.isDeadEnd && 'with a redirect that cannot be followed',
+      answer.isDeadEnd && (answer.status === 400 ? 'without a certificate' : 'with a redirect that cannot be followed'),
       answer.isLoop && 'in a circle of redirects',
       answer.path !== asked && `at ${answer.path}`,
     ]

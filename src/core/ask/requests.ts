@@ -44,9 +44,13 @@ export function mayReplace(service: AskedService, chosen: string, answer: Answer
   const { candidates, formerCandidates = candidates } = service;
   if (measureReach(answer) === REACH.page || !isNamed(candidates, host)) return false;
   if (candidates.routed.includes(chosen) && !candidates.routed.includes(host)) return false;
-  const isDropped = isNamed(formerCandidates, chosen) && !isNamed(candidates, chosen);
-  return isDropped || !isNamed(formerCandidates, host) || answer?.status === 400 || answer?.status === 421;
+  return (
+    isDropped(service, chosen) || !isNamed(formerCandidates, host) || answer?.status === 400 || answer?.status === 421
+  );
 }
+
+export const isDropped = ({ candidates, formerCandidates = candidates }: AskedService, host: string): boolean =>
+  isNamed(formerCandidates, host) && !isNamed(candidates, host);
 
 /** The paths to try where `/` proves nothing. */
 export function listGuessedPaths({ candidates: { prefixes } }: AskedService): readonly string[] {

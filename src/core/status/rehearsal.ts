@@ -16,7 +16,7 @@ export interface Rehearsal {
   readonly message: string;
   /** The step at which the rehearsal ended, such as `restore`, `build`, `pre_update` or `test`. Null if it passed. */
   readonly step: string | null;
-  /** The last log lines of what failed. Like the message, they may quote data. */
+  /** The last log lines of what failed, or else the errors that are new. Like the message, they may quote data. */
   readonly log: readonly string[];
   /** The ID of the archive, or an empty string if there is none. */
   readonly archive: string;

@@ -1,7 +1,9 @@
 // Asks one port for a service's pages. On a copy, it searches for a host name and a path that get a working answer.
-import { isWorking, provesNothing, type ServiceAnswer } from '../../core/ask/compare.ts';
+import { OTHER_PROTOCOLS } from '../../core/ask/blind-spots.ts';
+import { isWorking, lacksCertificate, provesNothing, type ServiceAnswer } from '../../core/ask/compare.ts';
 import type { Answer } from '../../core/ask/evidence.ts';
 import {
+  isDropped,
   LOCALHOST,
   listGuessedPaths,
   listHosts,
@@ -47,6 +49,7 @@ export async function askPort(
   };
   const first = mode === 'repeat' ? await load(browser, start) : await findHost(browser, start, chosen);
   if (!first && !earlier) return [];
+  if (first && lacksCertificate(first)) return [{ service: service.name, path: firstPath, answer: first }];
 
   const isTls = (first ?? earlier)?.isTls ?? false;
   const target = { ...start, host: first?.host ?? start.host, isTls, isHttp: true, triesBothProtocols: false };
@@ -75,6 +78,8 @@ async function loadGuess(browser: Browser, target: Target, path: string): Promis
 /** Returns the answer that got furthest. `chosen` is the name under which the old version has answered. */
 async function findHost(browser: Browser, start: Target, chosen: string | null): Promise<Answer | null> {
   const { service } = browser;
+  const isLikelyHttp =
+    (start.isHttp || service.routedPorts.includes(start.port)) && !OTHER_PROTOCOLS.includes(start.port);
   let best: Answer | null = null;
   for (const host of new Set([start.host, ...listHosts(service)])) {
     const isWanted = chosen === null ? mayImprove(service, best, host) : mayReplace(service, chosen, best, host);
@@ -82,10 +87,12 @@ async function findHost(browser: Browser, start: Target, chosen: string | null):
     const answer = await new Visit(browser, { ...start, host }).load();
     if (answer === 'silent') break;
     // A web server may close the connection for an unknown name, but so does every other protocol.
-    if (answer === 'other' && !best && !start.isHttp && !service.routedPorts.includes(start.port)) break;
+    if (answer === 'other' && !best && !isLikelyHttp) break;
     if (answer !== 'other' && measureReach(answer) > measureReach(best)) best = answer;
   }
-  return best;
+  // A copy cannot get a certificate for a new domain, so only a plain request is answered, with a refusal.
+  const hasLostTls = start.isTls && !best?.isTls && chosen !== null && isDropped(service, chosen);
+  return best?.status === 400 && hasLostTls ? { ...best, isDeadEnd: true } : best;
 }
 
 /** If no path gives a page, a sign-in or an error is returned, because the error may end when the service has started. */

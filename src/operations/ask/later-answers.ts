@@ -5,6 +5,7 @@ import {
   isRefusal,
   isStarting,
   isWorking,
+  lacksCertificate,
   type ServiceAnswer,
 } from '../../core/ask/compare.ts';
 import { type Answer, type ComparedAnswer, describeAnswer } from '../../core/ask/evidence.ts';
@@ -77,7 +78,8 @@ async function askUntilGood(
   const known = selectAnswers(ofCopy ?? before, service).map(({ answer }) => answer);
   const askLive = async (): Promise<Comparison> => {
     const open = (question.untried?.includes(service.name) && (await client.listPorts())) || [];
-    const isAsked = ({ port }: Answer): boolean => open.length === 0 || open.includes(port);
+    const isAsked = ({ port }: Answer): boolean =>
+      (open.length === 0 || open.includes(port)) && !known.some((one) => one.port === port && lacksCertificate(one));
     const asked = known.filter(isAsked);
     const comparable = before.filter(({ answer }) => isAsked(answer));
     // The copy has shown that the update keeps these ports, so no other port can answer for them.

@@ -8,7 +8,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { describeObstacles, type FirstAnswers, findLiveStack, readFirstAnswers } from '../ask/first-answers.ts';
 import { rememberAnswers, withKnownAnswers } from '../ask/known-answers.ts';
 import { compareLaterAnswers, findAnswerFault } from '../ask/later-answers.ts';
-import { withServiceLog } from '../ask/service-log.ts';
+import { listNewErrors, readLoggedErrors, withServiceLog } from '../ask/service-log.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { CopyOptions } from '../restore/drill/copies.ts';
@@ -17,12 +17,15 @@ export class AnswerWatch {
   answers: readonly ComparedAnswer[] = [];
   /** The services that could not be asked. */
   readonly gaps: string[] = [];
+  /** The errors that only the new version has logged. Harmless updates cause some too, so they hold nothing. */
+  newErrors: readonly string[] = [];
   readonly #isolated: OperationContext;
   /** The update as the live stack would get it. Its settings apply to both versions. */
   readonly #planned: EvaluatedStack;
   readonly #options: CopyOptions;
   #before: FirstAnswers = { answers: [], missingPorts: new Map(), obstacles: new Map() };
   #hasStarted = false;
+  #oldErrors: readonly string[] = [];
   #known: readonly ServiceAnswer[] = [];
   #oldServices: readonly AskedService[] = [];
 
@@ -54,6 +57,7 @@ export class AnswerWatch {
     if (early && !isLoaded) await ctx.deps.clock.sleep(owedMs, signal);
     this.#before = isLoaded ? early : await read(question.waits);
     this.#hasStarted = hasStarted;
+    this.#oldErrors = await readLoggedErrors({ ctx: this.#isolated, desired }, stack, this.#oldServices, signal);
     this.gaps.push(...describeObstacles(this.#before));
     if (hasStarted) rememberAnswers(ctx.deps.state, name, this.#before);
   }
@@ -96,6 +100,9 @@ export class AnswerWatch {
     const last = services.filter(({ name }) => bystanders.includes(name));
     const first = services.filter((service) => !last.includes(service));
     for (const group of [first, last]) await this.#compareServices(updated, group);
+    const copy = { ctx: this.#isolated, desired: updated.resolved.desired };
+    const errors = await readLoggedErrors(copy, updated.stack, services, this.#options.signal);
+    this.newErrors = listNewErrors(this.#oldErrors, errors);
   }
 
   /** Whether the update sends a service's users to new ports, and to none of those on which it has answered them. */

@@ -375,7 +375,7 @@ export class Trial {
     const verdict = await this.#judge(fault);
     const { startedAtMs, stack, revision } = this.#run.record;
     const madeAtMs = this.#members.at(-1)?.manifest.madeAtMs;
-    const { output = [], log = output, healthCheck } = fault?.data ?? {};
+    const { output = this.#answers?.newErrors ?? [], log = output, healthCheck } = fault?.data ?? {};
     const lines = [log, typeof healthCheck === 'string' ? healthCheck.split('\n') : []].flat();
     // The name of the copy means nothing to the reader, who has to fix the stack.
     const named = verdict.message

@@ -200,6 +200,35 @@ describe('a rehearsal', () => {
     expect(result.evidence.answers).toMatchObject([{ before: { status: 200, isTls: true }, verdict: 'failed' }]);
   });
 
+  it('passes a new domain for which the copy has no certificate', async () => {
+    const { sim, world, commands, call } = await deploy(({ version }) =>
+      toHttps(version < 3 ? page(200) : () => 'other'),
+    );
+    const push = (version) =>
+      sim.source.push({
+        'shop/compose.yaml': compose(version).replace('environment: {', `environment: { DOMAIN: v${version}.test,`),
+      });
+    push(2);
+    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+    const subject = createSubject(world.ctx, stack, push(3));
+    const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
+    expect(listVerdicts(result)).toEqual(['unproven', 'unproven']);
+  });
+
+  it('shows the new errors in the log, and holds nothing for them', async () => {
+    let lines = [];
+    const fleet = await deploy(({ version }) => {
+      lines = [`12:0${version} ERROR no mail server`, ...(version < 3 ? [] : ['ready', 'KeyError: theme'])];
+      return OK;
+    });
+    vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
+      yield* lines.map((text) => ({ text }));
+    });
+    const { outcome, log } = await rehearseRelease(fleet);
+    expect(outcome).toBe('passed');
+    expect(log.filter((line) => line.includes('web'))).toEqual(['new in web: KeyError: theme']);
+  });
+
   it('keeps neither a query nor a page', async () => {
     const { fleet, result } = await rehearseChange(OK, {
       80: redirect('/in;id=private?key=private', page(200, 'private')),
