@@ -57,6 +57,8 @@ const KEYS = {
     firstBackups: 'first-backup/',
     backupFailures: 'backup-failing/',
     futileStops: 'futile-stop/',
+    passwordChanges: 'password-change/',
+    rehearsalSkips: 'rehearsal-skip/',
     backupNeeds: 'backup-needs/',
     lastBackups: 'last-backup/',
     dumpProofs: 'dump-proofs/',
