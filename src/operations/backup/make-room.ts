@@ -1,7 +1,10 @@
 // Lets a backup that finds the archive store full apply retention, and try once more. Retention otherwise follows only
-// a successful backup, so a full store would stay full. If that fails, automatic backups wait for room.
+// a successful backup, so a full store would stay full. If that fails, automatic backups wait for room. The
+// backup of a deploy also waits after other failures, so that the deploy's retries do not keep stopping services.
 import { raceAbort } from '../../core/async/race.ts';
 import { Fault, getErrorMessage, ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { backoffMs, DISRUPTIVE_BACKOFF, isBackingOff } from '../../core/status/backoff.ts';
+import { isLeaseLost } from '../../state/lease-scope.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
 import { freeSpace, hasUnfreedSpace } from '../archive/free-space.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
@@ -16,6 +19,7 @@ import { findScheduledMs } from './backup-schedule.ts';
 const MIN_GAIN_BYTES = 1024 * 1024;
 const MEASURE_TIMEOUT_MS = 30_000;
 const MAX_HOOK_WAIT_MS = 3600_000;
+const PROMPT_RETRIES = 2;
 
 /** Returns the main store's free space, or null if the store does not tell. */
 async function measureRoom({ deps: { archives } }: OperationContext, signal: AbortSignal): Promise<number | null> {
@@ -43,7 +47,7 @@ export async function isWaitingForRoom(
 ): Promise<boolean> {
   if (trigger !== 'schedule' && trigger !== 'hook') return false;
   const last = ctx.deps.state.stack.futileStops.get(stack);
-  if (last === null) return false;
+  if (last === null || last.failure) return false;
   const nowMs = ctx.deps.clock.nowMs();
   const untilMs = trigger === 'hook' ? last.atMs + MAX_HOOK_WAIT_MS : findScheduledMs(ctx.deps, stack, last.atMs);
   if (nowMs < last.atMs || nowMs >= untilMs) return false;
@@ -52,7 +56,20 @@ export async function isWaitingForRoom(
   return !hasGainedRoom(last.freeBytes, await measureRoom(ctx, signal));
 }
 
-/** Runs a whole backup unless it must wait for room, and records a stop that a full store has made futile. */
+/** Throws while a deploy's backup must wait after its failures. A new commit may be a fix, and never waits. */
+async function assertRetryIsDue(ctx: OperationContext, stack: string): Promise<void> {
+  const last = ctx.deps.state.stack.futileStops.get(stack);
+  if (!last?.failure || last.failure.count <= PROMPT_RETRIES || (await findCommit(ctx)) !== last.commit) return;
+  const { count, message } = last.failure;
+  const retryAtMs = last.atMs + backoffMs(count - PROMPT_RETRIES, 0.5, DISRUPTIVE_BACKOFF);
+  if (isBackingOff(retryAtMs, ctx.deps.clock.nowMs(), DISRUPTIVE_BACKOFF))
+    throw new Fault(
+      'ARCHIVE_FAILED',
+      `${message}; after ${count} failed backups, the services are not stopped again yet; run \`windlass backup ${stack}\` to try now`,
+    );
+}
+
+/** Runs a whole backup unless it must wait, and records a stop that a failure has made futile. */
 export async function avoidFutileStops<T>(
   ctx: OperationContext,
   stack: string,
@@ -65,6 +82,7 @@ export async function avoidFutileStops<T>(
       'ARCHIVE_NO_SPACE',
       `the last backup of ${stack} found the archive store full, so its services are not stopped again yet; make room, then run \`windlass backup ${stack}\``,
     );
+  if (options.trigger === 'hook') await assertRetryIsDue(ctx, stack);
   let hadDowntime = false;
   const onDowntime = (): void => {
     hadDowntime = true;
@@ -75,19 +93,31 @@ export async function avoidFutileStops<T>(
     if (state.stack.futileStops.get(stack) !== null) state.stack.futileStops.delete(stack);
     return result;
   } catch (error) {
-    ignoreCodes('ARCHIVE_NO_SPACE')(error);
+    if (!(error instanceof Fault) || error.code === 'CANCELLED' || isLeaseLost(error)) throw error;
+    const isFull = error.code === 'ARCHIVE_NO_SPACE';
     // restic keeps what a failed backup has uploaded, which would leave the disk full for the stacks too.
-    if (archives) await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
+    if (isFull && archives)
+      await raceAbort(freeSpace(ctx.deps, getMainStore(archives)), options.signal).catch(() => {});
     // The state may be on the full disk too.
-    if (hadDowntime) await recordFutileStop(ctx, stack, options.signal).catch(ignoreCodes('FILES_FAILED'));
+    if (hadDowntime && (isFull || options.trigger === 'hook'))
+      await recordFutileStop(ctx, stack, error, options.signal).catch(ignoreCodes('FILES_FAILED'));
     throw error;
   }
 }
 
-async function recordFutileStop(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
-  const freeBytes = await measureRoom(ctx, signal);
-  const commit = await findCommit(ctx);
-  ctx.deps.state.stack.futileStops.put(stack, { atMs: ctx.deps.clock.nowMs(), freeBytes, commit });
+async function recordFutileStop(
+  ctx: OperationContext,
+  stack: string,
+  fault: Fault,
+  signal: AbortSignal,
+): Promise<void> {
+  const { futileStops } = ctx.deps.state.stack;
+  const stop = { atMs: ctx.deps.clock.nowMs(), commit: await findCommit(ctx) };
+  if (fault.code === 'ARCHIVE_NO_SPACE')
+    return futileStops.put(stack, { ...stop, freeBytes: await measureRoom(ctx, signal) });
+  const last = futileStops.get(stack);
+  const count = last?.failure && last.commit === stop.commit ? last.failure.count + 1 : 1;
+  futileStops.put(stack, { ...stop, freeBytes: null, failure: { count, message: ctx.deps.redact(fault.message) } });
 }
 
 /**

@@ -2,9 +2,10 @@
 import type { Condition, Reason } from '../../core/status/condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-/** Gives a failed one-shot, pre phase, start-first update or rehearsal its attempts again. */
+/** Gives a failed one-shot, pre phase, start-first update, rehearsal or backup its attempts again. */
 export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
-  const { rehearsals } = deps.state.stack;
+  const { rehearsals, futileStops } = deps.state.stack;
+  if (futileStops.get(stack)?.failure) futileStops.delete(stack);
   const results = rehearsals.get(stack)?.map((one) => (one.result.outcome === 'passed' ? one : { ...one, key: null }));
   if (results) rehearsals.put(stack, results);
   const attempt = deps.store.attempt(stack);

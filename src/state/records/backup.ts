@@ -109,11 +109,13 @@ export interface UnfreedSpace {
   readonly cure?: string;
 }
 
-/** The last backup of a stack that stopped a service and then found the main store full. */
+/** The last backup of a stack that stopped a service and then failed. */
 export interface FutileStop {
   readonly atMs: number;
   /** Null if the store does not tell its free space. */
   readonly freeBytes: number | null;
   /** The fleet's commit at that time, if it was known. */
   readonly commit: string | null;
+  /** Absent if the main store was full. `count` is the number of futile stops in a row at this commit. */
+  readonly failure?: { readonly count: number; readonly message: string };
 }
