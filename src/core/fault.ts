@@ -170,6 +170,7 @@ export const FAULTS = {
     help: 'the stack did not become stable within its `timeout`; check the logs of the services listed above',
   },
   DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
+  DNS_FAILED: { retry: 'retry', help: "check the DNS servers of the controller's host" },
   GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
   GIT_AUTH: {
     retry: 'manual',

@@ -109,3 +109,61 @@ it('deploys a password under an unknown name after a second rehearsal', async ()
   expect(listOutcomes(fleet, await rotate('second', GATE))).toEqual(['succeeded', 'failed']);
   expect(fleet.runs(3)).toBe(true);
 });
+
+it('stops services ever more rarely for a backup that keeps failing, but at once for a new commit', async () => {
+  const fleet = await SlowWorkFleet.deploy(GATE);
+  const { sim } = fleet;
+  await fleet.startController();
+  const failing = vi.spyOn(sim.deps.payloads, 'read').mockImplementation(() => {
+    throw new Fault('PAYLOAD_FAILED', 'bad sector');
+  });
+  const stop = vi.spyOn(sim.deps.engine, 'stop');
+  fleet.release(3);
+  await sim.run(sim.clock.sleep(50_000));
+  expect(stop).toHaveBeenCalledTimes(3);
+  expect(fleet.status.message).toContain('bad sector');
+  await fleet.until(() => stop.mock.calls.length === 4 && !fleet.isLocked);
+  failing.mockRestore();
+  fleet.release(4);
+  expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+});
+
+/** Deploys versions of `web` with one more variable. `getStatus` gets its container's definition, and whether it is a copy. */
+async function deploySite(getStatus: (definition: string, isCopy: boolean) => number) {
+  const fleet = await SlowWorkFleet.deploy(GATE);
+  const { sim, commands, call } = fleet;
+  sim.world.serve = ({ name, spec }) => {
+    const status = getStatus(JSON.stringify(spec), name.includes('drill'));
+    return name.endsWith('web-1') ? { 80: () => ({ status, location: null, html: '' }) } : {};
+  };
+  const goesLive = async (version: number, variable: string): Promise<boolean> => {
+    await sim.run(sim.clock.sleep(1_000));
+    sim.source.push({ 'shop/compose.yaml': compose(version).replace('environment: {', `$& ${variable},`) });
+    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+    return fleet.getContainer('web').spec.labels.version === String(version);
+  };
+  return { fleet, goesLive };
+}
+
+it.each(['PASSWORD', 'LOGIN'])('holds a mistyped %s, although the old version is locked out too', async (name) => {
+  const { fleet, goesLive } = await deploySite((definition, isCopy) => {
+    const [, password] = [...fleet.world.data].findLast(([volume]) => volume.includes('drill') === isCopy);
+    const isAccepted = password === 'rows' ? !/tulip|tilup/.test(definition) : definition.includes(password);
+    return isAccepted ? 200 : 500;
+  });
+  expect(await goesLive(3, `${name}: daisy`)).toBe(true);
+  fleet.world.data.set('shop_data', 'tulip');
+  expect(await goesLive(4, `${name}: tilup`)).toBe(false);
+  expect(await goesLive(5, `${name}: tulip`)).toBe(true);
+});
+
+it('expects no page of later copies once a version that needs the internet has gone live', async () => {
+  const { fleet, goesLive } = await deploySite((definition, isCopy) =>
+    isCopy && definition.includes('192.0.2.1') ? 500 : 200,
+  );
+  vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
+    yield* Array(2).fill({ stream: 'stderr', text: 'cannot reach 192.0.2.1' });
+  });
+  expect(await goesLive(3, 'API_HOST: 192.0.2.1')).toBe(true);
+  expect(await goesLive(4, 'API_HOST: 192.0.2.1, PASSWORD: tulip')).toBe(true);
+});

@@ -25,6 +25,7 @@ const PASSING_CODES: ReadonlySet<string> = new Set<FaultCode>([
   'ARCHIVE_STORE_GONE',
   'ARCHIVE_UNREACHABLE',
   'DISK_TIMEOUT',
+  'DNS_FAILED',
   'ENGINE_TIMEOUT',
   'GIT_UNREACHABLE',
   'LOCK_HELD',

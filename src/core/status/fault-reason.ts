@@ -112,6 +112,7 @@ export const FAULT_REASONS = {
   REHEARSAL_FAILED: 'RehearsalFailed',
   REHEARSAL_INCONCLUSIVE: 'RehearsalInconclusive',
   REHEARSAL_NO_DATA: 'RehearsalInconclusive',
+  DNS_FAILED: 'RehearsalInconclusive',
   DUMP_FAILED: 'Failed',
   REPLAY_FAILED: 'Failed',
   ROWS_DIFFER: 'Failed',

@@ -17,27 +17,34 @@ const FILLERS = [
 /** Matches a host name in a URL, before a port, or as the value of a setting such as `DB_HOST`. */
 const HOST = /(?:\/\/|@|(?:host(?:name)?|server|addr(?:ess)?|url)=)([\w.-]+)(?![\w.-]|:\/\/)|(?<![\w.-])([\w.-]+):\d/gi;
 const URL_HOST = /:\/\/(?:[^\s/@]{1,200}@)?([\w.-]+)/g;
+const URL_LOGIN = /(?<=:\/\/)[^\s/"]{1,2000}@/g;
+const HOST_VARIABLE = /^\w*host(?:name)?=([\w.-]+)(?::\d+)?$/gim;
 /** Only common endings count, because the names of files and classes look like domains too. */
 const PUBLIC_DOMAIN = /^[a-z\d.-]+(?<!example)\.(?:com|org|net|io|co|dev|ai)$/;
 
 export interface SettingNames {
   readonly words: ReadonlySet<string>;
-  /** The words that stand where a host name would. Some are none, such as the user of a URL. */
+  /** The words that stand where a host name would. Some are none, such as the domain of a mail address. */
   readonly hosts: ReadonlySet<string>;
   /** The words that occur only as the host of a URL. */
   readonly urlHosts: ReadonlySet<string>;
+  /** The words that a DNS server may see. Of a secret, that is only a host which the stack would look up itself. */
+  readonly publicWords: ReadonlySet<string>;
 }
 
 const listWords = (text: string): readonly string[] => text.match(/\w(?:[\w.-]*\w)?/g) ?? [];
 const listWordsOutsideUrls = (text: string): readonly string[] => listWords(text.replace(URL_HOST, ' '));
 
-export function readSettingNames(texts: readonly string[]): SettingNames {
-  const text = texts.join('\n');
+export function readSettingNames(texts: readonly string[], redact: (text: string) => string): SettingNames {
+  const text = texts.join('\n').replace(URL_LOGIN, '');
+  const redacted = redact(texts.join('\n')).replace(URL_LOGIN, '');
+  const certainHosts = [...text.matchAll(URL_HOST), ...text.matchAll(HOST_VARIABLE)].map(([, host]) => host!);
   const elsewhere = new Set(listWordsOutsideUrls(text));
   return {
     words: new Set(listWords(text)),
     hosts: new Set(text.matchAll(HOST).map(([, first, second]) => (first ?? second)!)),
     urlHosts: new Set(text.matchAll(URL_HOST).flatMap(([, host = '']) => (elsewhere.has(host) ? [] : [host]))),
+    publicWords: new Set([...listWords(redacted), ...certainHosts]),
   };
 }
 
@@ -53,22 +60,15 @@ export interface Complaint {
 /**
  * Returns the program's last words, if they are about reaching a host. An earlier line is no evidence, because the
  * program got past it. A program that still runs must have repeated them, as it does for each try or request.
- * `newUrlHosts` are the `urlHosts` that the update adds.
  */
-export function findComplaint(
-  log: readonly string[],
-  isRunning: boolean,
-  newUrlHosts: readonly string[],
-): Complaint | null {
+export function findComplaint(log: readonly string[], isRunning: boolean): Complaint | null {
   const lines = log.filter((line) => NO_WAY_OUT.test(line) || !FILLERS.some((filler) => filler.test(line)));
   const last = lines.at(-1) ?? '';
   const withoutNumbers = (line: string): string => line.replace(/\d+/g, '');
   const isRepeated = lines.slice(0, -1).map(withoutNumbers).includes(withoutNumbers(last));
   if (TOLERATED.test(last) || (isRunning && !isRepeated)) return null;
   const isFromSystem = NO_WAY_OUT.test(last);
-  // A program that has taken the name out of its URL was using that host, in whatever language it says so.
-  const wasUsingHost = !isRunning && listWordsOutsideUrls(last).some((word) => newUrlHosts.includes(word));
-  if (!isFromSystem && !wasUsingHost && !TROUBLE.test(last)) return null;
+  if (!isFromSystem && !TROUBLE.test(last)) return null;
   const domains = listWordsOutsideUrls(last).filter((word) => PUBLIC_DOMAIN.test(word));
   return { words: listWords(last.replace(NO_WAY_OUT, ' ')), domains, isFromSystem };
 }

@@ -23,12 +23,22 @@ export function rememberAnswers(state: State, stack: string, first: FirstAnswers
   else state.stack.closedPorts.delete(stack);
 }
 
-/** Corrects the record after a deploy that has changed the host name, or has closed or moved a page on purpose. */
-export function rememberMoves(state: State, stack: string, deployed: readonly ServiceAnswer[]): void {
+/**
+ * Corrects the record after a deploy that has changed the host name, or has closed or moved a page on purpose. A page
+ * that works live, but not in `ofCopy`, now needs something that copies lack, and must not fail their drills.
+ */
+export function rememberMoves(
+  state: State,
+  stack: string,
+  deployed: readonly ServiceAnswer[],
+  ofCopy: readonly ServiceAnswer[],
+): void {
   const update = (known: ServiceAnswer): ServiceAnswer => {
     const now = deployed.find((one) => isSameRequest(known, one));
     if (!now) return known;
     if (provesNothing(now.answer)) return now;
+    const isolated = ofCopy.find((one) => isSameRequest(known, one));
+    if (isolated && !isWorking(isolated.answer) && isWorking(now.answer)) return toLastingAnswer(isolated);
     return now.answer.host ? { ...known, answer: { ...known.answer, host: now.answer.host } } : known;
   };
   const answers = state.stack.answers.get(stack);

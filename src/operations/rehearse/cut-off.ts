@@ -1,5 +1,5 @@
 // Tells an update that fails only because a rehearsal's copy is cut off from one that names a host which does not exist.
-import { type Fault, ignoreFault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { findComplaint } from '../../core/status/missed-hosts.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -20,7 +20,8 @@ export interface TriedUpdate {
 
 /**
  * Lists the hosts that the failure is about, if the live stack would find all of them and the copy cannot. Only names
- * from the settings are looked up, because a name from the log could carry the copy's data to a DNS server.
+ * from the settings are looked up, because a name from the log could carry the copy's data to a DNS server. Throws
+ * DNS_FAILED if no server responds.
  */
 export async function findMissedHosts(
   ctx: OperationContext,
@@ -39,8 +40,7 @@ export async function findMissedHosts(
   const { output = [], log = output, healthCheck, service } = fault.data;
   const isRunning = OF_RUNNING_SERVICE.includes(fault.code);
   const complaint =
-    findComplaint([log].flat().map(String), isRunning, newUrlHosts) ??
-    findComplaint(String(healthCheck ?? '').split('\n'), false, newUrlHosts);
+    findComplaint([log].flat().map(String), isRunning) ?? findComplaint(String(healthCheck ?? '').split('\n'), false);
   if (!complaint) return [];
 
   const nearby = await listNearbyHosts(ctx, planned, service);
@@ -60,7 +60,9 @@ export async function findMissedHosts(
   // A program stops at the first host that it misses, so the update's other new hosts must exist too.
   const required = [...new Set([...named, ...newUrlHosts])];
   if (named.length === 0 || required.length > MAX_LOOKUPS) return [];
-  const found = await Promise.all(required.map((name) => nearby.has(name) || existsOutside(ctx, name)));
+  const remote = required.filter((name) => !nearby.has(name));
+  if (!remote.every((name) => isRemote(name) && after.publicWords.has(name))) return [];
+  const found = await Promise.all(remote.map((name) => existsOutside(ctx, name)));
   return found.every(Boolean) ? [...new Set(named)] : [];
 }
 
@@ -75,21 +77,29 @@ function hasNewImage({ applied, resolved, images }: EvaluatedStack, service: unk
 
 /** An address cannot be checked without connecting to it, so it is taken as written. */
 async function existsOutside({ deps: { net } }: OperationContext, name: string): Promise<boolean> {
-  if (!DOMAIN.test(name)) return ADDRESS.test(name);
-  for (const kind of ['a', 'aaaa'] as const) if ((await net.lookup(name, kind).catch(ignoreFault))?.length) return true;
-  return false;
+  if (ADDRESS.test(name)) return true;
+  try {
+    return (await net.lookup(name, 'a')).length > 0 || (await net.lookup(name, 'aaaa')).length > 0;
+  } catch (error) {
+    throw new Fault('DNS_FAILED', getErrorMessage(error), { cause: error });
+  }
 }
 
-/** Lists the names of other projects' containers on the live networks of the service, or else of the whole stack. */
+/**
+ * Lists the names that the live service, or else the whole stack, finds without a DNS server: its `extra_hosts`, and
+ * other projects' containers on its networks.
+ */
 async function listNearbyHosts(
   ctx: OperationContext,
-  { resolved: { desired } }: EvaluatedStack,
+  { resolved }: EvaluatedStack,
   service: unknown,
 ): Promise<ReadonlySet<string>> {
+  const { desired } = resolved;
   const failed = desired.services.filter(({ name, networks }) => name === service && networks.length > 0);
-  const networks = (failed.length > 0 ? failed : desired.services).flatMap((one) =>
-    one.networks.map(({ name }) => name),
-  );
+  const clients = failed.length > 0 ? failed : desired.services;
+  const networks = clients.flatMap((one) => one.networks.map(({ name }) => name));
+  const { services } = await resolved.project();
+  const extraHosts = clients.flatMap(({ name }) => services[name]?.extra_hosts ?? []);
   const isNear = (other: { readonly networks: readonly { readonly name: string }[] }): boolean =>
     other.networks.some(({ name }) => networks.includes(name));
   const { containers } = (await ctx.observer.observe('all')).observed;
@@ -101,5 +111,5 @@ async function listNearbyHosts(
     .allApplied()
     .filter((other) => other.desired.swarm && other.project !== desired.project)
     .flatMap((other) => other.desired.services.filter(isNear).flatMap((one) => listHostNames(other.desired, one)));
-  return new Set([...ofContainers, ...ofServices]);
+  return new Set([...ofContainers, ...ofServices, ...extraHosts.map((entry) => entry.replace(/[=:].*/, ''))]);
 }

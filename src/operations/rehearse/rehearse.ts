@@ -1,7 +1,7 @@
 // Tries a stack's update on a copy of its latest archive, and records the result.
 
 import { asFault, Fault } from '../../core/fault.ts';
-import { isCircumstance } from '../../core/status/circumstance.ts';
+import { isCircumstance, isPassingFailure } from '../../core/status/circumstance.ts';
 import {
   DEFAULT_REHEARSAL_LIMITS,
   describeTimeLimit,
@@ -92,17 +92,27 @@ async function runRehearsal(
     const isInterrupted = error instanceof Fault && isCircumstance(error.code);
     return { ...(await trial.conclude(error)), isInterrupted, isDoubtful: trial.needsCarefulRun(error) };
   };
+  const repeatTrial = async (reason: string) => {
+    options.note?.(`${reason}; trying a new one, with the full settle time for each version`);
+    await removeCopies(ctx, options.note);
+    run.update({ hooks: [] });
+    return runTrial(true);
+  };
+  const findVerdict = async () => {
+    const first = await runTrial(false);
+    if (!first.isDoubtful) return first;
+    let last = await repeatTrial('the copy has failed');
+    if (!hasUpdateFailed(first.result)) return last;
+    // One pass does not outweigh one failure, because the update may fail only now and then.
+    if (last.result.step === null) last = await repeatTrial('one copy has failed and one has worked');
+    // A repeat that could not run to its end does not clear the update, but the gate retries a passing failure.
+    if (last.isInterrupted && !isPassingFailure(last.result)) return first;
+    if (last.result.step !== null) return last;
+    const message = `${last.result.message}; the first of three copies failed: ${first.result.message}`;
+    return { ...last, result: { ...last.result, message } };
+  };
   try {
-    let verdict = await runTrial(false);
-    if (verdict.isDoubtful) {
-      options.note?.('the copy has failed; trying a new one, with the full settle time for each version');
-      await removeCopies(ctx, options.note);
-      run.update({ hooks: [] });
-      const careful = await runTrial(true);
-      // A repeat that could not run to its end does not clear the update.
-      if (!hasUpdateFailed(verdict.result) || !careful.isInterrupted) verdict = careful;
-    }
-    const { result, key } = verdict;
+    const { result, key } = await findVerdict();
     storeRehearsal(ctx.deps, { result, key, ...(subject.basis !== undefined && { basis: subject.basis }) });
     recordResult(ctx.deps, run, result);
     return result;

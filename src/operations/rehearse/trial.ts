@@ -7,6 +7,7 @@ import { summarizeEvidence } from '../../core/ask/summary.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import { findFailedOneShotName } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
+import { findPasswordChange, REFUSED_LOGIN } from '../../core/diff/password-changes.ts';
 import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { withDependencies } from '../../core/render/only-services.ts';
@@ -185,10 +186,8 @@ export class Trial {
     this.#step = 'catch-up';
     const deployed = await reloadDeployedVersion(ctx, planned, signal);
     this.#deployed = deployed;
-    const hasComeUp = copies.fault === null || ctx.deps.state.stack.answers.get(stack) !== null;
     await this.#catchUp(contexts, member, planned, deployed, purpose);
-    // A new secret or a failed release can break the old version on the copy. Earlier copies are then the measure.
-    const usesEarlierCopies = hasComeUp && (deployed?.hasNewValues || mayHoldFailedUpdate(ctx.deps, member.manifest));
+    const usesEarlierCopies = this.#distrustsOldVersion(planned, member, copies.fault);
 
     this.#step = 'isolate';
     this.#readiness.end();
@@ -274,6 +273,24 @@ export class Trial {
     await answers.compare(evaluated, this.#bystanders).finally(() => {
       this.#evidence = { hasTests, healthchecks, answers: answers.answers };
     });
+  }
+
+  /**
+   * Whether a new password, a new secret or a failed release may have broken the old version on the copy. Its failure
+   * then excuses nothing, and earlier copies are the measure. `fault` is why the archived version did not come up.
+   */
+  #distrustsOldVersion(
+    { name, applied, resolved }: EvaluatedStack,
+    { manifest }: Member,
+    fault: Fault | null,
+  ): boolean {
+    const { deps } = this.#ctx;
+    const isLockedOut = REFUSED_LOGIN.test(String(fault?.data['log'] ?? ''));
+    // The stack may never have been able to run in isolation.
+    if (fault && !isLockedOut && deps.state.stack.answers.get(name) === null) return false;
+    const change = findPasswordChange(applied?.desired, resolved.desired);
+    if (change === 'likely' || (change === 'possible' && (isLockedOut || this.#subject.hasNewArchive))) return true;
+    return this.#deployed?.hasNewValues || mayHoldFailedUpdate(deps, manifest);
   }
 
   async #checkData(planned: EvaluatedStack, neighbours: readonly Neighbour[], copies: Copies): Promise<void> {
@@ -448,6 +465,7 @@ export class Trial {
         `the copy needs more than ${formatSize(this.#limits.memoryBytes)} of memory; raise \`rehearsals.memory\` in windlass.yaml`,
       );
     const excuse = this.#findExcuse(fault) ?? (await this.#explainCutOff(fault));
+    if (excuse instanceof Fault) return undecided(`${fault.message}; ${excuse.message}`, excuse.code);
     if (lack && !STEPS_WITHOUT_DATA.includes(this.#step))
       return undecided(`${fault.message}, but ${lack}`, excuse === null ? 'REHEARSAL_FAILED' : fault.code);
     return excuse === null ? { outcome: 'failed', code: fault.code, message: fault.message } : undecided(excuse);
@@ -483,12 +501,18 @@ export class Trial {
     return null;
   }
 
-  /** Returns null unless the update has failed for lack of a host that the live stack would find. */
-  async #explainCutOff(fault: Fault): Promise<string | null> {
+  /**
+   * Returns null unless the update has failed for lack of a host that the live stack would find. Returns a Fault if a
+   * passing failure leaves that open.
+   */
+  async #explainCutOff(fault: Fault): Promise<string | Fault | null> {
     const [planned, deployed] = [this.#planned, this.#deployed];
     if (!planned || !deployed || STEPS_WITHOUT_DATA.includes(this.#step)) return null;
     const copies = this.#members.map(({ stack }) => toCopyName(this.#ctx, stack));
-    const hosts = await findMissedHosts(this.#ctx, { planned, deployed, copies }, fault).catch(ignoreUnresolved);
+    const hosts = await findMissedHosts(this.#ctx, { planned, deployed, copies }, fault).catch((error: unknown) =>
+      error instanceof Fault && isPassingFailure(error) ? error : ignoreUnresolved(error),
+    );
+    if (hosts instanceof Fault) return hosts;
     if (!hosts?.length) return null;
     const cause = `the update needs ${hosts.join(', ')}, which the isolated copy cannot reach: ${fault.message}`;
     return [cause, ...this.#absences].join('; ');

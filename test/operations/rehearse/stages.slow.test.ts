@@ -1,6 +1,7 @@
 // Tests on the simulator how long a rehearsal waits, and how it judges an update that needs another host.
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { stringify } from 'yaml';
+import { Fault } from '../../../src/core/fault.ts';
 import { findComplaint } from '../../../src/core/status/missed-hosts.ts';
 import { createBackupAction } from '../../../src/operations/backup/backup.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
@@ -69,6 +70,19 @@ describe('the stages before the update', () => {
     expect(await tryUpdate({}, { version: 2 })).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
   });
 
+  it.each([
+    [[500, 200, 500], 'failed'],
+    [[500, 200, 200], 'passed'],
+  ])('judge an update whose copies answer %j as %s', async (statuses, outcome) => {
+    const { sim, tryUpdate } = await deployShop();
+    let copy = 0;
+    const note = (line) => line.includes('trying a new one') && copy++;
+    sim.world.serve = ({ spec }) => answer(JSON.stringify(spec).includes('FLAKY') ? statuses[copy] : 200);
+    const result = await tryUpdate({ environment: { FLAKY: '1' } }, { note });
+    expect(result.outcome).toBe(outcome);
+    expect(result.message).toContain('500');
+  });
+
   it('do not let the errors of a version that is still loading excuse the update', async () => {
     const { sim, tryUpdate } = await deployShop();
     sim.world.serve = ({ spec, startedAtMs }) =>
@@ -101,7 +115,11 @@ describe('an update that needs another host', () => {
     const lookup = vi.fn(async (name) => (name === 'api.example.org' ? ['192.0.2.1'] : []));
     ctx.deps.net = { ...ctx.deps.net, lookup };
     for (const [url, output, outcome, change] of [
-      ['http://stats/', 'kein Weg zu stats', 'inconclusive'],
+      ['http://stats/', 'cannot reach stats', 'inconclusive'],
+      ['http://stats/', 'relation "stats" does not exist', 'failed'],
+      ['http://nas.test/', 'cannot reach nas.test', 'inconclusive', { extra_hosts: ['nas.test=192.0.2.1'] }],
+      ['https://private.user:p@private.word@api.example.org', 'EAI_AGAIN', 'inconclusive'],
+      ['', 'EAI_AGAIN', 'failed', { environment: { PASSWORD: 'p@private.word' } }],
       ['http://statz/', 'cannot resolve host statz', 'failed'],
       ['http://stats/ http://statz/', 'cannot resolve host stats', 'failed'],
       ['https://api.example.org', 'Temporary failure in name resolution', 'inconclusive'],
@@ -110,6 +128,7 @@ describe('an update that needs another host', () => {
       ['', 'no such host models.vendor.org', 'failed'],
       ['', 'no such host models.vendor.org', 'inconclusive', { image: 'windlass-test/busybox:2' }],
       ['', 'java.net.UnknownHostException: postgres', 'failed', { image: 'windlass-test/busybox:2' }],
+      ['https://apo.example.org', 'EAI_AGAIN', 'failed'],
     ]) {
       vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* () {
         yield* output.split('\n').map((text) => ({ stream: 'stderr', text }));
@@ -117,7 +136,10 @@ describe('an update that needs another host', () => {
       const result = await tryUpdate({ ...needing(url), ...run('exit 1'), ...change });
       expect(result.outcome, `${url}: ${output}`).toBe(outcome);
     }
-    expect(lookup.mock.calls.flat()).not.toContain('models.vendor.org');
+    expect(new Set(lookup.mock.calls.map(([name]) => name))).toEqual(new Set(['api.example.org', 'apo.example.org']));
+    lookup.mockRejectedValue(new Fault('HOOK_FAILED', 'no server responds'));
+    const unchecked = await tryUpdate({ ...needing('https://api.example.org'), ...run('exit 1') });
+    expect(unchecked).toMatchObject({ outcome: 'inconclusive', code: 'DNS_FAILED' });
   });
 
   it.each([
@@ -129,11 +151,11 @@ describe('an update that needs another host', () => {
     [false, 'warning: cannot reach api'],
     [false, 'cannot reach api\nbad schema version, exiting'],
   ])('counts as a complaint about a host (%s): %j', (isComplaint, log) => {
-    expect(findComplaint(log.split('\n'), false, ['api']) !== null).toBe(isComplaint);
+    expect(findComplaint(log.split('\n'), false) !== null).toBe(isComplaint);
   });
 
   it('needs a service that still runs to repeat its complaint', () => {
-    expect(findComplaint(['1 cannot reach api'], true, ['api'])).toBeNull();
-    expect(findComplaint(['1 cannot reach api', '2 cannot reach api'], true, ['api'])).not.toBeNull();
+    expect(findComplaint(['1 cannot reach api'], true)).toBeNull();
+    expect(findComplaint(['1 cannot reach api', '2 cannot reach api'], true)).not.toBeNull();
   });
 });

@@ -108,7 +108,7 @@ export function askAfterUpdate(run: DeployRun, getTimeout: (stack: string) => nu
         storeFailure(run, payload.stack, later.answers);
         throw await withServiceLog(live, evaluated.stack, fault, ctx.signal);
       }
-      rememberMoves(run.deps.state, payload.stack, listSide(later.answers, 'after'));
+      rememberMoves(run.deps.state, payload.stack, listSide(later.answers, 'after'), ofCopy);
       for (const gap of describeObstacles(later)) note(`warning: ${gap}`);
       for (const answer of later.answers) note(describeAnswer(answer));
       ctx.cache.set(askedKey.at(payload.stack), true);

@@ -161,14 +161,15 @@ export async function loadSettingNames(
   const contents = await Promise.all(
     files.map(({ oid }) => deps.source.blob(oid, MAX_SCANNED_BYTES).catch(ignoreFault)),
   );
-  return readSettingNames([
+  const texts = [
     ...Object.values(services).flatMap(({ environment = {}, command, entrypoint, healthcheck }) => [
       ...Object.entries(environment).map(([name, value]) => `${name}=${value}`),
       ...[command, entrypoint, healthcheck?.test].flatMap((words) => words ?? []),
     ]),
     JSON.stringify(stack.jobs),
     ...contents.map((bytes) => Buffer.from(bytes ?? []).toString()),
-  ]);
+  ];
+  return readSettingNames(texts, deps.redact);
 }
 
 /**
