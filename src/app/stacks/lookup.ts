@@ -4,12 +4,18 @@ import { unknownStackFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { findRemovedData } from '../../operations/storage/removed-data.ts';
 import { fetchFleet } from '../source.ts';
-import { listStackIds } from './status.ts';
+import { listManagedStackIds } from './status.ts';
 
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
 export async function requireStack(ctx: OperationContext, name: string): Promise<void> {
-  if (listStackIds(ctx).includes(name)) return;
+  if (!findRemovedData(ctx.deps, name)) await requireManagedStack(ctx, name);
+}
+
+/** Like `requireStack`, but also throws for a removed stack that is listed only because of its data. */
+export async function requireManagedStack(ctx: OperationContext, name: string): Promise<void> {
+  if (listManagedStackIds(ctx).includes(name)) return;
   const snapshot = await fetchFleet(ctx);
   if (!snapshot.fleet.stacks.has(name) && !snapshot.fleet.broken.has(name))
     throw createUnknownStackFault(ctx, name, snapshot);

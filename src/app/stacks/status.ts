@@ -79,8 +79,8 @@ export function listShownStackIds(ctx: OperationContext, node?: string): readonl
   return listStackIds(ctx, node).filter((name) => !copies.includes(name));
 }
 
-/** Returns the sorted IDs of the stacks that have a status. Throws if `node` is unknown. */
-export function listStackIds(ctx: OperationContext, node?: string): readonly string[] {
+/** Lists the stacks that have a status, without the removed ones. An ID may be repeated. */
+export function listManagedStackIds(ctx: OperationContext): readonly string[] {
   const { store } = ctx.deps;
   const withConditions = [...store.allConditions()].filter(([, list]) => list.length > 0).map(([name]) => name);
   // Some holds stay after their stack has left git: those for a missed restore, and for a stack that another has
@@ -90,13 +90,12 @@ export function listStackIds(ctx: OperationContext, node?: string): readonly str
   const held = [...store.allHolds()]
     .filter(([name, list]) => requests.has(name) || !list.every(outlastsDeclaration))
     .map(([name]) => name);
-  const removed = ctx.deps.state.stack.removedData.entries().keys();
-  const names = new Set([
-    ...withConditions,
-    ...removed,
-    ...store.allApplied().map((applied) => applied.stack),
-    ...held,
-  ]);
+  return [...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held];
+}
+
+/** Returns the sorted IDs of the stacks that have a status. Throws if `node` is unknown. */
+export function listStackIds(ctx: OperationContext, node?: string): readonly string[] {
+  const names = new Set([...listManagedStackIds(ctx), ...ctx.deps.state.stack.removedData.entries().keys()]);
   const selected = [...names].filter(
     (name) => node === undefined || (getNodeName(name) === node && !isPseudoStack(name)),
   );

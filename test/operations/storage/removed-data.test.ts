@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { acknowledgeData } from '../../../src/app/stacks/left-behind.ts';
 import { listStacks } from '../../../src/app/stacks/status.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import { never } from '../../sim/restore-world.ts';
 import { deployPrograms, execute, planWork } from '../restore/partial-fixture.ts';
 
@@ -31,6 +32,10 @@ volumes: { shop_songs: { external: true } }`,
   await sim.apply();
   await execute(world, await planWork(world, { kind: 'Purge', volumes: ['shop_rows'] }));
   expect(listTargets()).toEqual(['/radio', '/uploads']);
+
+  expect((await windlass(sim, ['get', 'shop'])).code).toBe(0);
+  for (const command of ['wait', 'suspend', 'reconcile'])
+    expect((await windlass(sim, [command, 'shop'])).err, command).toContain('NOT_FOUND');
 
   await sim.run(acknowledgeData(ctx, { stack: 'shop' }));
   expect(findShop()).toBeUndefined();
