@@ -33,6 +33,8 @@ export class State {
   readonly runResults: RunResults;
   /** The leases that this process holds, by stack. */
   readonly heldLeases = new Map<string, StackLease>();
+  /** The stacks that a deploy or upgrade of this process is checking or healing beside its own work. */
+  readonly healingStacks = new Set<string>();
 
   /** The IDs of the restores that run in this process. Leases identify only the process, not the operation. */
   readonly runningRestores = new Set<string>();

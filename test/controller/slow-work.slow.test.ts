@@ -1,5 +1,5 @@
 // Tests what becomes of a backup or a rehearsal that other work has overtaken or cancelled.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -94,6 +94,27 @@ describe('beside a backup', () => {
     await fleet.until(() => fleet.getContainer('web').state === 'running');
     expect(await fleet.within(15_000, () => fleet.getContainer('db').state === 'running')).toBe(false);
     expect((await finish()).payloads[0].live).toBeUndefined();
+  });
+
+  it("a heal that is under way ends before a deploy's backup stops the service", async () => {
+    const fleet = await SlowWorkFleet.deploy('safeUpdates: when-possible');
+    const { sim } = fleet;
+    const { engine } = sim.deps;
+    const start = engine.start;
+    await fleet.startController();
+    fleet.slowStep = 'copy';
+    fleet.release(3);
+    await fleet.until(() => fleet.isHanging);
+    let isHealed = false;
+    vi.spyOn(engine, 'start').mockImplementationOnce(async (...args) => {
+      fleet.slowStep = 'read';
+      await sim.clock.sleep(10_000);
+      await start(...args);
+      isHealed = true;
+    });
+    sim.world.crash('shop-db-1');
+    await fleet.until(() => isHealed);
+    expect(await fleet.within(15_000, () => fleet.getContainer('db').state === 'exited')).toBe(true);
   });
 
   it('a deploy does not change what the archive says about the stack', async () => {

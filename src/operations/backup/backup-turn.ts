@@ -13,6 +13,8 @@ import { type GateEntry, withGate, withStackRun } from '../guards/with-stack-run
 import { waitForJobs } from '../jobs/wait-for-jobs.ts';
 import { findBackupSubject } from './backup-subject.ts';
 
+const HEAL_POLL_MS = 100;
+
 export interface TurnOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
@@ -136,9 +138,12 @@ export class BackupTurn {
     const { activity } = this.#parts;
     const { stopped = [] } = activity.read();
     const update = async (): Promise<void> => activity.update({ stopped: services });
-    if (services.some((service) => !stopped.includes(service)))
+    if (services.some((service) => !stopped.includes(service))) {
       await retryWhileLocked(this.#deps, { signal: this.signal }, () => this.#withLease(this.signal, update));
-    else if (services.length < stopped.length) await update();
+      // A heal inside a deploy or upgrade shares that operation's lease with this backup, so the lease does not part them.
+      const { state, clock } = this.#deps;
+      while (state.healingStacks.has(this.#applied.stack)) await clock.sleep(HEAL_POLL_MS, this.signal);
+    } else if (services.length < stopped.length) await update();
   }
 
   /** Call this when the services are back, and the backup needs nothing more of the live stack. */

@@ -47,7 +47,7 @@ export function watchServices(run: DeployRun, step: Step<DeployTarget>): Step<De
     async execute(ctx, target) {
       if (!run.stacks.get(target.id)?.applied) return step.execute(ctx, target);
       const check = (ended: AbortSignal) => checkServices(run, ctx, target.id, step.name, ended);
-      await repeatDuring(run, ctx, check, async () => step.execute(ctx, target));
+      await repeatDuring(run, target.id, ctx, check, async () => step.execute(ctx, target));
     },
   };
 }
@@ -73,12 +73,13 @@ export function healDeployedDuring(
     const heal = await planDeployedHeal(healer, planned, step);
     if (heal && !ended.aborted) await applyHeal(healer, heal, progress, ended);
   };
-  return repeatDuring(healer, progress, check, work);
+  return repeatDuring(healer, planned.name, progress, check, work);
 }
 
 /** Repeats `check` until `work` has ended. A failed check is only reported, as the work does not depend on it. */
 async function repeatDuring(
-  { deps: { clock, redact } }: Healer,
+  { deps: { clock, redact, state } }: Healer,
+  stack: string,
   progress: Progress,
   check: (ended: AbortSignal) => Promise<void>,
   work: () => Promise<void>,
@@ -88,7 +89,8 @@ async function repeatDuring(
     while (!ended.signal.aborted)
       try {
         await clock.sleep(INTERVAL_MS, ended.signal, true);
-        await check(ended.signal);
+        state.healingStacks.add(stack);
+        await check(ended.signal).finally(() => state.healingStacks.delete(stack));
       } catch (error) {
         if (!ended.signal.aborted)
           progress.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
