@@ -1,7 +1,7 @@
 // Decides what to do with a post hook, such as `post_backup`, after its operation has failed: which actions with
 // `always` must still run, and which actions are skipped.
 import type { ALWAYS_OPERATIONS } from '../spec/kinds/hooks.ts';
-import { flattenActions, type HookAction } from './action.ts';
+import { flattenActions, type HookAction, omitActions } from './action.ts';
 import type { HookState } from './run-state.ts';
 
 /**
@@ -24,7 +24,9 @@ export interface OpenPhase {
 /** The name is part of the key, because another commit may have another action at the same position. */
 const toResultKey = ({ id, name }: Pick<HookAction, 'id' | 'name'>): string => `${id} ${name}`;
 
-export function withResults(open: OpenPhase, { records, outputs }: HookState): OpenPhase {
+export type PhaseProgress = Pick<OpenPhase, 'results' | 'outputs'>;
+
+export function withResults<Open extends PhaseProgress>(open: Open, { records, outputs }: HookState): Open {
   const results = records.map((record) => [toResultKey(record), !['failed', 'cancelled'].includes(record.result)]);
   return { ...open, results: { ...open.results, ...Object.fromEntries(results) }, outputs };
 }
@@ -46,4 +48,11 @@ export function selectAlwaysActions(actions: readonly HookAction[], open: OpenPh
 export const listSkippedActions = (actions: readonly HookAction[], open: OpenPhase): readonly HookAction[] =>
   flattenActions(actions).filter(
     (action) => action.kind !== 'if' && !action.always && !(toResultKey(action) in open.results),
+  );
+
+/** Leaves out the work that a cancelled run has done. Scaling, waits and conditions stay, as the rest relies on them. */
+export const omitFinishedWork = (actions: readonly HookAction[], { results }: PhaseProgress): readonly HookAction[] =>
+  omitActions(
+    actions,
+    (action) => ['job', 'exec', 'http', 'backup'].includes(action.kind) && results[toResultKey(action)] === true,
   );

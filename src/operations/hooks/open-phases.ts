@@ -52,10 +52,14 @@ export function settleClientHooks(deps: Dependencies, { state, fault, outcome }:
   const { stack, phase, operation, attempt } = state.run;
   const { restoredProviders } = deps.state.stack;
   const owed = phase === 'post_restore' ? restoredProviders.get(stack) : null;
-  if (!owed || outcome === 'cancelled') return;
+  if (!owed) return;
   const isOwedRun =
     operation === CLIENT_OPERATION ? attempt === owed.sinceMs : !fault && state.startedAtMs >= owed.sinceMs;
   if (!isOwedRun) return;
+  if (outcome === 'cancelled') {
+    restoredProviders.put(stack, withResults(owed, state));
+    return;
+  }
   if (fault) {
     const message = `after the restore of ${owed.provider}, ${describeClientFailure(stack)}`;
     publishEvent(deps, { stack, level: 'error', reason: 'HookIncomplete', message, revision: state.revision });

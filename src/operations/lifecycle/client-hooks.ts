@@ -2,12 +2,14 @@
 // they survive a crash, and wait while the stack is busy, down or on hold.
 
 import { ignoreFault } from '../../core/fault.ts';
+import { omitFinishedWork } from '../../core/hook/open-phase.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
+import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { CLIENT_OPERATION, describeClientFailure } from '../hooks/open-phases.ts';
 import { clearHookRun, toHookRecord } from '../hooks/run-history.ts';
@@ -74,10 +76,16 @@ export async function runClientHooks(
     const { revision, desired } = applied;
     run.start({ operation: 'hook', trigger: `restore of ${owed.provider}`, revision, digest: desired.digest });
     const identity = { operation: CLIENT_OPERATION, phase: 'post_restore', attempt: owed.sinceMs } as const;
-    const result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, { ...options, signal });
+    const { actions } = renderPhaseActions(subject.stack, subject.snapshot, identity.phase);
+    const remainder = { actions: omitFinishedWork(actions, owed), outputs: owed.outputs };
+    const result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, {
+      ...options,
+      signal,
+      remainder,
+    });
     if (!result) {
       restoredProviders.delete(stack);
-      return `${stack} has no post_restore hooks any more`;
+      return `${stack} has no post_restore hooks left to run`;
     }
     run.addHook(toHookRecord(result.state));
     clearHookRun(ctx, result);

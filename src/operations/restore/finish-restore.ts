@@ -55,7 +55,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
 async function recordClientHooks({ ctx, plan: { target, only } }: RestoreJournal, sinceMs: number): Promise<void> {
   const { candidates } = await findPossibleClients(ctx, { target, writers: only?.writers });
   for (const { applied } of candidates.filter(runsRestoreHooks))
-    ctx.deps.state.stack.restoredProviders.put(applied.stack, { provider: target, sinceMs });
+    ctx.deps.state.stack.restoredProviders.put(applied.stack, { provider: target, sinceMs, results: {}, outputs: {} });
 }
 
 async function adoptRestoredVersion(journal: RestoreJournal, nowMs: number): Promise<void> {

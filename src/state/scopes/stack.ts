@@ -3,7 +3,7 @@
 import type { ClosedPort } from '../../core/ask/blind-spots.ts';
 import type { ServiceAnswer } from '../../core/ask/compare.ts';
 import type { Reloaded } from '../../core/diff/context.ts';
-import type { OpenPhase } from '../../core/hook/open-phase.ts';
+import type { OpenPhase, PhaseProgress } from '../../core/hook/open-phase.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import type { RecordedNetwork } from '../../core/plan/externals.ts';
 import type { Generation } from '../../core/render/variant.ts';
@@ -141,9 +141,12 @@ export function defineStackScope(store: StateStore) {
     /** The post hooks that an operation still owes. The ID is `STACK/PHASE`. */
     openPhases: define<OpenPhase>('open-phase/', { isNested: true, clearOn: 'always' }),
     /** The provider whose restore makes the stack owe its `post_restore` hooks. */
-    restoredProviders: define<{ readonly provider: string; readonly sinceMs: number }>('restored-provider/', {
-      clearOn: 'always',
-    }),
+    restoredProviders: define<PhaseProgress & { readonly provider: string; readonly sinceMs: number }>(
+      'restored-provider/',
+      {
+        clearOn: 'always',
+      },
+    ),
     /** The ID is `STACK/PHASE/ACTION/DIGEST`. */
     hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION`. */

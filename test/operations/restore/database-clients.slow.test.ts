@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { listInterruptedStacks, resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
+import { executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { checkRequestStorage } from '../../../src/operations/requests/request-storage.ts';
 import { listSharedServers } from '../../../src/operations/restore/database-clients.ts';
 import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
@@ -16,7 +17,7 @@ const toDocument = (kind: string, fields: object): string =>
 const toClient = (environment: string): string => `services: { app: { ${IMAGE}, environment: { ${environment} } } }
 networks: { default: { external: true, name: shop_default } }`;
 
-async function deployClients(others: Record<string, string> = {}) {
+async function deployClients(others: Record<string, string> = {}, actions: object[] = [{ job: 'reset' }]) {
   const world = new RestoreWorld();
   worlds.push(world);
   const plugged = {
@@ -29,10 +30,11 @@ volumes: { rows: {}, uploads: {} }`,
       name: 'login',
       version: '1',
       plugs: { database: { interface: 'sql' } },
-      hooks: { post_restore: [{ job: 'reset' }] },
+      hooks: { post_restore: actions },
     }),
     'apps/login/compose.yaml': `services: { app: { ${IMAGE} } }`,
     'apps/login/reset.job.yaml': toDocument('Job', { service: 'app', script: 'true' }),
+    'apps/login/fail.job.yaml': toDocument('Job', { service: 'app', script: 'exit 1' }),
     'stacks/shop.yaml': toDocument('Stack', { app: 'server' }),
     'stacks/sso.yaml': toDocument('Stack', { app: 'login', integrate: { database: 'shop' } }),
   };
@@ -97,6 +99,20 @@ it('runs the hooks once the client is no longer locked, suspended or down', asyn
   await recover(world);
   await recover(world);
   expect(listHooks(world)).toMatchObject(ONE_RUN);
+});
+
+it('repeats no finished action after a shutdown, and reports a failed one once', async () => {
+  const { world, request } = await deployClients({}, [{ job: 'reset' }, { sleep: '5s' }, { job: 'fail' }]);
+  const shutdown = new AbortController();
+  const note = (line: string) => void (line.includes('sleep') && shutdown.abort());
+  const work = await planWork(world, request);
+  await world.sim.run(executeRequestOperation(world.ctx, 'r1', work, { signal: shutdown.signal, note }));
+  await recover(world);
+  await recover(world);
+  expect(listHooks(world)).toMatchObject([{ outcome: 'failed' }, { outcome: 'cancelled' }]);
+  expect(world.process.callLog.filter((call) => call === 'oneShots.start')).toHaveLength(2);
+  const events = world.sim.deps.store.events({ stack: 'sso' });
+  expect(events.filter(({ reason }) => reason === 'HookIncomplete')).toHaveLength(1);
 });
 
 it('runs the hooks once, wherever the end of the request crashes', { timeout: 300_000 }, async () => {
