@@ -6,7 +6,7 @@ import { isWithin } from '../paths.ts';
 import type { FileRecord, Manifest } from './manifest.ts';
 import type { PayloadRecord } from './payload.ts';
 import { normalizeArchivePath } from './safe-path.ts';
-import { SEALED_PREFIX } from './sealed-path.ts';
+import { findRefOf, SEALED_PREFIX, WAITING_PREFIX } from './sealed-path.ts';
 
 const MAX_ROOTS_SHOWN = 20;
 /** A dump is read as a tar with this one entry. */
@@ -65,8 +65,10 @@ export function listArchiveRoots({ payloads, files }: Pick<Manifest, 'payloads' 
   return roots;
 }
 
-/** Returns the roots that can have entries at or below `path`. */
+/** Returns the roots that can have entries at or below `path`. The value of a secret reference must be asked for. */
 export function selectRoots(roots: readonly ArchiveRoot[], path: string): readonly ArchiveRoot[] {
+  if (path === '')
+    return roots.filter((root) => !root.sealed || findRefOf(root.path.replace(WAITING_PREFIX, '')) === null);
   const innermost = Math.max(...roots.map((root) => (isWithin(path, root.path) ? root.path.length : 0)));
   return roots.filter(
     (root) => isWithin(root.path, path) || (isWithin(path, root.path) && root.path.length === innermost),

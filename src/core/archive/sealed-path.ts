@@ -1,5 +1,7 @@
 // Where an archive keeps host files. They are ordinary file records below a reserved folder, so the manifest format is unchanged.
+
 import { join } from 'node:path';
+import type { TreeEntry } from '../state/listing.ts';
 
 /** Marks a manifest file whose blob is age ciphertext. The rest of its path is a repository path. */
 export const SEALED_PREFIX = '.windlass-sealed/';
@@ -30,3 +32,6 @@ export const findRefOf = (path: string): string | null =>
 
 /** Holds the newer versions of sealed files, which waited to be deployed. No restored stack reads them. */
 export const WAITING_PREFIX = '.windlass-waiting/';
+
+/** Such an entry is no file of its stack, or a mount or build of the repository's root would get the secret. */
+export const isRefValue = ({ path, isSealed }: TreeEntry): boolean => isSealed === true && path.startsWith(REFERENCES);

@@ -1,8 +1,10 @@
 // Chooses the secrets and host files of an archive: those that the data runs with, and any newer ones that wait.
+import type { Desired } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import {
   hasInputs,
   ignoreUnreadable,
+  listUnreadRefs,
   type RunningSecret,
   readSources,
   recallRunningInputs,
@@ -43,19 +45,37 @@ export async function readRunningInputs(
   const { deps } = ctx;
   const { name } = subject.stack;
   const today = await readSources(deps, subject);
-  const deployed = deps.store.applied(name)?.desired.digest;
-  if (deployed === undefined) return mergeInputs(today, today);
+  const deployed = deps.store.applied(name)?.desired;
+  const merge = (running: SecretInputs): RunningInputs => {
+    const merged = mergeInputs(running, today);
+    for (const ref of listUnreadRefs(subject, merged))
+      note(`warning: cannot read ${ref}, so the archive lacks its value`);
+    return merged;
+  };
+  if (deployed === undefined) return merge(today);
+  const isReadable = subject.obstacle === undefined && listUnreadRefs(subject, today).length === 0;
   // A change that needs no deploy, as of a secret that only a job reads, is in force already.
-  if (subject.obstacle === undefined && (await isStillDeployed(ctx, subject, deployed))) {
+  if (isReadable && (await isStillDeployed(ctx, subject, deployed.digest))) {
     await recordRunningInputs(deps, subject);
-    return mergeInputs(today, today);
+    return merge(today);
   }
   const recorded = await recallRunningInputs(deps, name);
-  if (recorded || !hasInputs(subject)) return mergeInputs(recorded ?? today, today);
+  const live = listLiveMounts(deployed, subject.resolved.desired);
+  if (recorded)
+    return merge({ ...recorded, files: recorded.files.filter(({ hostPath }) => !live.includes(hostPath ?? '')) });
+  if (!hasInputs(subject)) return merge(today);
   const inferred = await inferRunningInputs(ctx, subject, today);
   if (inferred.secrets.length < today.secrets.length || today.files.length > 0)
     note(`warning: the last deploy of ${name} recorded no secrets or host files, so the archive may hold newer ones`);
-  return mergeInputs(inferred, today);
+  return merge(inferred);
+}
+
+/** Lists the bound files that were not replaced. A container sees what is written into those, without a deploy. */
+function listLiveMounts(deployed: Desired, today: Desired): readonly string[] {
+  const listBinds = ({ services }: Desired) =>
+    services.flatMap(({ mounts }) => mounts.filter(({ kind }) => kind === 'bind'));
+  const digests = new Map(listBinds(deployed).map(({ source, digest }) => [source, digest]));
+  return listBinds(today).flatMap(({ source, digest }) => (digests.get(source) === digest ? source : []));
 }
 
 /** Resolves the stack again, because a source may have changed while the backup's hooks ran. */

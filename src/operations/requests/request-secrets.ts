@@ -16,6 +16,7 @@ import {
   listChangedFiles,
   listHostFiles,
   listSecretNames,
+  listWaitingNames,
   nameHostFile,
 } from '../restore/rotated-secrets.ts';
 
@@ -65,9 +66,15 @@ export async function reviewRequestSecrets(
       `these secrets differ from the archive, and get their archived values back: ${describe(returning)}${help}`,
     );
   }
+  const changing = (await listWaitingNames(ctx.deps, manifest, signal)).filter((name) => returning.includes(name));
+  if (changing.length > 0)
+    lines.push(
+      `the archive was made during a change of ${changing.join(', ')}: keep today's if the data already had the new value, as with a password that was first set in the database`,
+    );
+  const cure = request.only ? '. A restore without --only brings them back' : '';
   if (staying.length > 0)
     lines.push(
-      `these secrets keep today's values, although the archived data ran with others and may need them: ${describe(staying)}`,
+      `these secrets keep today's values, although the archived data ran with others and may need them: ${describe(staying)}${cure}`,
     );
   const hasSecrets = keepable.length > 0 || returning.length > 0;
   return request.only || !hasSecrets ? { lines } : { lines, returning };

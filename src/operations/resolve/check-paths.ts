@@ -1,6 +1,7 @@
 // Checks that every path that the model mounts or builds from will hold what a checkout would hold there.
 
 import { relative } from 'node:path';
+import { isRefValue } from '../../core/archive/sealed-path.ts';
 import { type ComposeProject, parseProject } from '../../core/compose/project.ts';
 import { isWithin } from '../../core/paths.ts';
 import { parseDockerignore } from '../../core/render/mounts/dockerignore.ts';
@@ -78,7 +79,7 @@ async function checkRepositoryPath(
   }
   const files = tracked.list(path);
   if (stack.layout.kind === 'compose' && !isWithin(path, getProjectPath(stack))) {
-    const inGit = snapshot.listing.entries.filter((entry) => isWithin(entry.path, path));
+    const inGit = snapshot.listing.entries.filter((entry) => isWithin(entry.path, path) && !isRefValue(entry));
     if (problems.length === 0 && inGit.length > files.length) return resolution.block(describeUntraced(path));
     const isEmpty = files.every((entry) => /^\.(?:git)?(?:keep|ignore)$/.test(basename(entry.path)));
     if (used.kind === 'bind' && !isSwarm(resolution) && (isEmpty || (used.isWritable && !tracked.get(path))))

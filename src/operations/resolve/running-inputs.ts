@@ -50,12 +50,18 @@ const listOwnSecrets = ({ stack, resolved }: Subject): readonly SecretRef[] =>
 export const hasInputs = (subject: Subject): boolean =>
   listOwnSecrets(subject).length > 0 || subject.resolved.hostFiles.length > 0;
 
-async function readSecret(deps: Dependencies, { snapshot }: Subject, secret: SecretRef): Promise<RunningSecret[]> {
+async function readSecret(
+  deps: Dependencies,
+  { snapshot }: Subject,
+  secret: SecretRef,
+  deployed?: string,
+): Promise<RunningSecret[]> {
   const { ref, key, scheme, scopes } = secret;
   for (const scope of scopes) {
     const value = await deps.vault?.find(key, [scope]);
-    if (value) return [{ ref, key, scope, value }];
+    if (value) return [{ ref, key, scope, value: deployed ?? value }];
   }
+  if (deployed !== undefined) return [{ ref, key, scope: scopes[0] ?? null, value: deployed }];
   if (scheme === 'vault') return [];
   // A stack whose reference no longer resolves is still backed up.
   const opened = await openSecrets(deps, snapshot.listing, [secret], { mint: false }).catch(ignoreFault);
@@ -92,21 +98,27 @@ export async function readFilesOnHost(
   }
 }
 
-export async function readSources(deps: Dependencies, subject: Subject): Promise<SecretInputs> {
+/** The values of a deploy's `model` take precedence, because a source may have changed or gone during the deploy. */
+export async function readSources(deps: Dependencies, subject: Subject, model?: Model): Promise<SecretInputs> {
   const secrets: RunningSecret[] = [];
-  for (const secret of listOwnSecrets(subject)) secrets.push(...(await readSecret(deps, subject, secret)));
-  return { secrets, files: await readFilesOnHost(deps, subject.resolved.hostFiles) };
+  for (const secret of listOwnSecrets(subject))
+    secrets.push(...(await readSecret(deps, subject, secret, model?.openedRefs?.get(secret.ref))));
+  const files = await readFilesOnHost(deps, subject.resolved.hostFiles);
+  return {
+    secrets,
+    files: files.map((file) => ({ ...file, bytes: model?.hostContents?.get(file.hostPath ?? '') ?? file.bytes })),
+  };
 }
+
+export const listUnreadRefs = (subject: Subject, { secrets }: SecretInputs): readonly string[] =>
+  listOwnSecrets(subject).flatMap(({ ref }) => (secrets.some((read) => read.ref === ref) ? [] : ref));
 
 export function ignoreUnreadable(error: unknown): null {
   if (error instanceof InvalidStack || error instanceof Fault) return null;
   throw error;
 }
 
-/**
- * Records the values of the version that runs. A deploy passes its model, whose values take precedence, because a
- * source may have changed during the deploy. A failure stops no deploy, and the next reconcile tries again.
- */
+/** Records all values of the version that runs, or none. A failure stops no deploy, and the next reconcile tries again. */
 export async function recordRunningInputs(
   deps: Dependencies,
   subject: Subject,
@@ -119,14 +131,11 @@ export async function recordRunningInputs(
   const { enclosed, isolated } = source.variant(subject.snapshot.revision.commit) ?? {};
   if (enclosed || isolated || !isDeployed()) return;
   try {
-    const model = await loadModel?.();
-    const { secrets, files } = await readSources(deps, subject);
+    const inputs = await readSources(deps, subject, await loadModel?.());
+    if (listUnreadRefs(subject, inputs).length > 0) return;
     const stored: StoredInputs = {
-      secrets: secrets.map((secret) => ({ ...secret, value: model?.openedRefs?.get(secret.ref) ?? secret.value })),
-      files: files.map(({ bytes, ...file }) => ({
-        ...file,
-        base64: Buffer.from(model?.hostContents?.get(file.hostPath ?? '') ?? bytes).toString('base64'),
-      })),
+      secrets: inputs.secrets,
+      files: inputs.files.map(({ bytes, ...file }) => ({ ...file, base64: Buffer.from(bytes).toString('base64') })),
     };
     const sealed = await envelope.seal([await envelope.recipient()], JSON.stringify(stored));
     if (isDeployed()) state.stack.runningInputs.put(stack, { digest, sealed });

@@ -64,10 +64,6 @@ function addRemark(journal: RestoreJournal, remark: string): void {
   journal.save({ secretRemarks: [...new Set([...(journal.record.secretRemarks ?? []), remark])] });
 }
 
-/** Whether the stack comes back to a controller that may know nothing newer than the archive. */
-const isRecovered = ({ plan }: RestoreJournal): boolean =>
-  plan.live === null && getProjectName(plan.target) === getProjectName(plan.stack) && !plan.made.enclosed;
-
 /** Runs before the write, so that no crash loses a value. The safety archive is optional, and so cannot serve for this. */
 async function keepNewerValues(
   journal: RestoreJournal,
@@ -90,12 +86,13 @@ async function keepNewerValues(
       journal,
       `secret ${key} has its archived value, and \`windlass vault rm ${key} ${flag} --yes\` returns to the shared one`,
     );
-  if (waiting && waiting !== current && plan.target === plan.stack && isRecovered(journal))
-    await keep('waiting', waiting);
+  // The data may already have had the waiting value, which by now only the archive holds.
+  if (waiting && waiting !== current && plan.target === plan.stack) await keep('waiting', waiting);
 }
 
 async function mentionWaitingFiles(journal: RestoreJournal): Promise<void> {
-  if (!isRecovered(journal)) return;
+  const { made, stack, target } = journal.plan;
+  if (made.enclosed || getProjectName(target) !== getProjectName(stack)) return;
   const { id, manifest } = await readArchive(requireArchiveTools(journal.ctx.deps).archives, journal.plan.archive);
   if (!listSealedFiles(manifest).some(({ path }) => path.startsWith(WAITING_PREFIX))) return;
   const command = `windlass backups extract ${id.slice(0, 12)} ${WAITING_PREFIX.slice(0, -1)} --to waiting`;

@@ -78,12 +78,8 @@ export async function compareSecrets(
     (value === null ? removed : rotated).add(key);
     if (value !== null && !waiting && (await isVaultBehind(deps, manifest, key, owner))) outdated.add(key);
   }
-  for (const { ref, archived, current } of await readReferences(deps, manifest, signal)) {
-    // A command in a shell lacks the controller's variables, so it compares with the deployed value.
-    const value =
-      current ?? (await recallRunningInputs(deps, owner))?.secrets.find((secret) => secret.ref === ref)?.value;
-    if (value !== archived) (value === undefined ? removed : rotated).add(ref);
-  }
+  for (const { ref, archived, current } of await readReferences(deps, manifest, owner, signal))
+    if (current !== archived) (current === undefined ? removed : rotated).add(ref);
   return { rotated: [...rotated], removed: [...removed], outdated: [...outdated] };
 }
 
@@ -99,21 +95,37 @@ export const listSecretNames = (manifest: Manifest): readonly string[] => [
   ...listSealedFiles(manifest).flatMap(({ path }) => findRefOf(path) ?? []),
 ];
 
+/** Lists the secrets and host files for which a newer value waited to be deployed when the archive was made. */
+export async function listWaitingNames(
+  deps: Dependencies,
+  manifest: Manifest,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const keys = (await openVaultValues(deps, manifest, signal)).flatMap(({ key, waiting }) => (waiting ? key : []));
+  const paths = listSealedFiles(manifest).flatMap(({ path }) =>
+    path.startsWith(WAITING_PREFIX) ? path.slice(WAITING_PREFIX.length) : [],
+  );
+  return [...keys, ...paths.map((path) => findRefOf(path) ?? nameHostFile(path))];
+}
+
 async function openSealedFile(deps: Dependencies, { path, blob }: FileRecord, signal: AbortSignal): Promise<Buffer> {
   const { store } = requireArchiveTools(deps).archives;
   return (await openContent(deps, path, await readArchiveBlob(store, blob.digest, blob.sizeBytes, signal))).bytes;
 }
 
 /** Reads both values of each reference. A controller without the archive's key can still use today's values. */
-async function readReferences(deps: Dependencies, manifest: Manifest, signal: AbortSignal) {
-  const references: { ref: string; archived: string; current: string | null }[] = [];
+async function readReferences(deps: Dependencies, manifest: Manifest, owner: string, signal: AbortSignal) {
+  const references: { ref: string; archived: string; current: string | undefined; isReadable: boolean }[] = [];
   for (const file of listSealedFiles(manifest)) {
     const ref = findRefOf(file.path) ?? '';
     const { scheme, path = '' } = parseRef(ref) ?? {};
     if (scheme !== 'env' && scheme !== 'file' && scheme !== 'store') continue;
     const archived = await openSealedFile(deps, file, signal).catch(ignoreCodes('VAULT_KEY_WRONG'));
-    const current = await deps.providers?.[scheme]?.read(path, NO_FILES).catch(ignoreFault);
-    if (archived) references.push({ ref, archived: archived.toString(), current: current ?? null });
+    const read = (await deps.providers?.[scheme]?.read(path, NO_FILES).catch(ignoreFault)) ?? null;
+    // A store may be away, and a shell lacks the controller's variables. The deployed value then counts as today's.
+    const current =
+      read ?? (await recallRunningInputs(deps, owner))?.secrets.find((secret) => secret.ref === ref)?.value;
+    if (archived) references.push({ ref, archived: archived.toString(), current, isReadable: read !== null });
   }
   return references;
 }
@@ -122,13 +134,13 @@ async function readReferences(deps: Dependencies, manifest: Manifest, signal: Ab
 export async function selectArchivedFiles(
   deps: Dependencies,
   manifest: Manifest,
-  { secrets, currentSecrets, keepSecrets = [] }: RestoreRequest,
+  { stack, secrets, currentSecrets, keepSecrets = [] }: RestoreRequest,
   signal: AbortSignal,
 ): Promise<FileRecord[]> {
-  const references = secrets === 'mint' ? [] : await readReferences(deps, manifest, signal);
-  const restored = references.filter(
-    ({ ref, archived, current }) =>
-      current === null || (current !== archived && (currentSecrets?.except.includes(ref) ?? true)),
+  const references =
+    secrets === 'mint' ? [] : await readReferences(deps, manifest, currentSecrets?.owner ?? stack, signal);
+  const restored = references.filter(({ ref, archived, current = archived, isReadable }) =>
+    current === archived ? !isReadable : (currentSecrets?.except.includes(ref) ?? true),
   );
   const isRestored = (path: string): boolean =>
     findRefOf(path) === null

@@ -113,7 +113,9 @@ export async function planVaultWrites(
     const found: (string | null)[] = [];
     for (const nearerScope of nearerScopes) found.push(await readAndRemember(key, nearerScope));
     const effective = [...found, current].find((candidate) => candidate !== null) ?? value;
-    if (effective !== value) writes.push({ scope: targetScope, key, value, isShared: false, copyOf: scope });
+    const lost = waiting === effective ? undefined : waiting;
+    if (effective !== value)
+      writes.push({ scope: targetScope, key, value, waiting: lost, isShared: false, copyOf: scope });
   }
   const annotate = (entry: PreviousVaultValue): PreviousVaultValue => {
     const write = writes.find(({ scope, key }) => scope === entry.scope && key === entry.key);

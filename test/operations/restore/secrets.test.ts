@@ -2,7 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { listArchiveRoots, selectRoots } from '../../../src/core/archive/archive-tree.ts';
 import type { Restore } from '../../../src/core/spec/kinds/request.ts';
+import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
@@ -34,7 +36,8 @@ async function deployShop() {
   sim.useOverlay(overlay);
   world.restart();
   let values = toValues('old');
-  sim.deps = { ...sim.deps, providers: { env: { read: async () => values.TOKEN } } };
+  const source = { isAway: (): boolean => false };
+  sim.deps = { ...sim.deps, providers: { env: { read: async () => (source.isAway() ? null : values.TOKEN) } } };
   sim.ctx = new OperationContext(sim.deps);
   const rotate = (age: string): void => {
     values = toValues(age);
@@ -48,6 +51,7 @@ async function deployShop() {
   const plan = (request: Restore) => sim.run(planRequestOperation(sim.ctx, request, never));
   return {
     world,
+    source,
     rotate,
     deploy,
     plan,
@@ -121,4 +125,69 @@ it('keeps a replaced value that was never deployed, even without a safety archiv
   expect(world.secrets.get('stack/shop KEY')).toBe('old-key');
   const [, command = ''] = /`windlass (vault get .*?) \|/.exec(outcome) ?? [];
   expect((await windlass(world.sim, command.split(' '))).out.trim()).toBe('newer-key');
+});
+
+it('waits for the source of a kept secret instead of taking the archived value', async () => {
+  const { source, rotate, deploy, backUp, plan, restore, readEnvironment } = await deployShop();
+  const request = { ...(await backUp()), keepSecrets: ['ref+env://TOKEN'] };
+  rotate('newer');
+  await deploy();
+  source.isAway = () => true;
+  expect(await plan(request)).toMatchObject({ kind: 'wait' });
+  source.isAway = () => false;
+  await restore(request);
+  expect(await readEnvironment()).toMatchObject({ KEY: 'old-key', TOKEN: 'newer-token' });
+});
+
+it('archives a deployed value whose source went away during the deploy', async () => {
+  const { world, source, rotate, deploy, backUp, restore, readEnvironment } = await deployShop();
+  const listIds = () => [...world.sim.world.engine.containers.values()].map(({ id }) => id).join();
+  const before = listIds();
+  rotate('newer');
+  source.isAway = () => listIds() !== before;
+  await deploy();
+  const request = await backUp();
+  source.isAway = () => false;
+  rotate('newest');
+  await restore(request);
+  expect(await readEnvironment()).toMatchObject(toValues('newer'));
+});
+
+it('offers the value that waited in an archive, after the secret has changed again', async () => {
+  const { world, rotate, backUp, restore } = await deployShop();
+  const { sim } = world;
+  rotate('newer');
+  const request = await backUp();
+  rotate('newest');
+  const { lines } = await sim.run(reviewRequestSecrets(sim.ctx, request, never));
+  expect(lines[1]).toContain('KEY, ref+env://TOKEN, shop/.env');
+  const [spare] = /KEY\.waiting-\w+/.exec(await restore(request)) ?? [];
+  expect(world.secrets.get(`stack/shop ${spare}`)).toBe('newer-key');
+
+  const roots = listArchiveRoots((await sim.run(readArchive(sim.deps.archives!, request.archive))).manifest);
+  expect(selectRoots(roots, '').filter(({ path }) => path.includes('.windlass-secrets'))).toEqual([]);
+  expect(selectRoots(roots, '.windlass-waiting')).toHaveLength(2);
+});
+
+it("writes no archived value into a mount of the repository's root", async () => {
+  const { world, rotate, deploy, backUp, restore, readEnvironment } = await deployShop();
+  world.sim.source.push({ 'shop/compose.yaml': FILES['shop/compose.yaml'].replace('["', '["..:/www:ro", "') });
+  await deploy();
+  const request = await backUp();
+  rotate('newer');
+  await restore(request);
+  expect(await readEnvironment()).toMatchObject({ TOKEN: 'old-token' });
+  expect(Object.keys(world.sim.deps.store.written('shop')).join()).not.toContain('.windlass-secrets');
+});
+
+it('archives a bound file as its container sees it, while another secret waits', async () => {
+  const { world, deploy, backUp } = await deployShop();
+  const { sim } = world;
+  const file = join(sim.dir, 'overlay/shop/keyring');
+  writeFileSync(file, 'one key');
+  sim.source.push({ 'shop/compose.yaml': FILES['shop/compose.yaml'].replace('["', '["./keyring:/keyring:ro", "') });
+  await deploy();
+  writeFileSync(file, 'two keys');
+  world.secrets.set('stack/shop KEY', 'newer-key');
+  expect((await sim.run(reviewRequestSecrets(sim.ctx, await backUp(), never))).returning).toEqual(['KEY']);
 });

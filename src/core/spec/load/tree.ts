@@ -1,5 +1,6 @@
 // Indexes the files of a commit by path and folder. It relies on the listing being sorted, which keeps folders
 // contiguous.
+import { isRefValue } from '../../archive/sealed-path.ts';
 import { isWithin } from '../../paths.ts';
 import type { Listing, TreeEntry } from '../../state/listing.ts';
 import { dirname } from '../repository-path.ts';
@@ -40,9 +41,7 @@ export class Tree {
     const range = this.#ranges.get(folder);
     if (!range) return [];
     const entries = this.listing.entries.slice(range.from, range.to);
-    return entries.every((entry) => isWithin(entry.path, folder))
-      ? entries
-      : entries.filter((entry) => isWithin(entry.path, folder));
+    return entries.filter((entry) => isWithin(entry.path, folder) && !isRefValue(entry));
   }
 
   /** Identifies a path's content by mode and object ID. Returns an empty string if the path does not exist. */
