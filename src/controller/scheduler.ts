@@ -11,8 +11,9 @@ import { DueLoop, type DueWork } from './schedules/due-loop.ts';
 import { scheduleImageChecks } from './schedules/image-checks.ts';
 import { followJobs, scheduleJobs } from './schedules/jobs.ts';
 import { schedulePageChecks } from './schedules/page-checks.ts';
+import { schedulePasswordChecks } from './schedules/password-checks.ts';
 
-export type WorkKind = 'runningJobs' | 'backups' | 'jobs' | 'imageChecks' | 'pageChecks' | 'drills';
+export type WorkKind = 'runningJobs' | 'backups' | 'jobs' | 'imageChecks' | 'pageChecks' | 'passwordChecks' | 'drills';
 
 const RECORD_MS = 60_000;
 
@@ -34,6 +35,7 @@ export class Scheduler {
       jobs: scheduleJobs(node, { isAvailable, refresh }),
       imageChecks: scheduleImageChecks(scope),
       pageChecks: schedulePageChecks(scope, isAvailable),
+      passwordChecks: schedulePasswordChecks(scope, isAvailable),
       drills: scheduleDrills(scope),
     };
   }

@@ -44,6 +44,15 @@ describe('skipping the rehearsal', () => {
     expect(listOutcomes(fleet, commit)).toEqual(version === 3 ? [] : ['succeeded']);
   });
 
+  it('is not recorded after a declined prompt', async () => {
+    const fleet = await SlowWorkFleet.deploy(GATE);
+    fleet.release(3);
+    vi.spyOn(fleet.call, 'confirm').mockRejectedValueOnce(new Error('declined'));
+    await expect(skip(fleet, 'apply')).rejects.toThrow('declined');
+    expect(fleet.sim.deps.state.stack.rehearsalSkips.get(stack)).toBeNull();
+    expect(fleet.runs(2)).toBe(true);
+  });
+
   it('is the next step after a failure and its log, and obeys a freeze', async () => {
     const fleet = await SlowWorkFleet.deploy(GATE);
     const { sim, commands, call } = fleet;
@@ -155,6 +164,23 @@ it.each(['PASSWORD', 'LOGIN'])('holds a mistyped %s, although the old version is
   fleet.world.data.set('shop_data', 'tulip');
   expect(await goesLive(4, `${name}: tilup`)).toBe(false);
   expect(await goesLive(5, `${name}: tulip`)).toBe(true);
+});
+
+it('deploys a password that is set in the database only after the gate has held it', async () => {
+  const { fleet, goesLive } = await deploySite((definition, isCopy) => {
+    const [, rows] = [...fleet.world.data].findLast(([volume]) => volume.includes('drill') === isCopy);
+    return definition.includes('tulip') === (rows === 'tulip') ? 200 : 500;
+  });
+  expect(await goesLive(3, 'PASSWORD: tulip')).toBe(false);
+  await fleet.startController('RehearsalFailed');
+  const backups = fleet.listRuns('backup').length;
+  await fleet.sim.run(fleet.sim.clock.sleep(40_000));
+  expect(fleet.listRuns('backup')).toHaveLength(backups);
+  fleet.world.data.set('shop_data', 'tulip');
+  vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
+    yield { stream: 'stderr', text: 'Access denied for user shop' };
+  });
+  await fleet.until(() => fleet.runs(3));
 });
 
 it('expects no page of later copies once a version that needs the internet has gone live', async () => {

@@ -14,8 +14,8 @@ export type PasswordChange = 'likely' | 'possible' | 'none';
 const CARRIERS = /^(?:environment|command|entrypoint|secrets|configs|build\.args|healthcheck\.test|pre_start)\b/;
 /** A login such as `app:secret@tcp(db)/shop`. */
 const LOGIN = /\w:[^\s/@]+@(?!sha256:)/;
-/** Versions, counts and switches. */
-const SETTING = /^(?:.{0,3}|v?\d+(?:\.\d+)+|true|false)$/i;
+/** Versions, counts, switches and the names of flags. */
+const SETTING = /^(?:.{0,3}|v?\d+(?:\.\d+)+|true|false|--[a-z-]+)$/i;
 
 /** What database servers and their clients print about a wrong password. */
 export const REFUSED_LOGIN =

@@ -52,8 +52,8 @@ export async function readFirstAnswers(
         return found?.answers ?? [];
       } catch (error) {
         if (!(error instanceof Fault) && !question.signal.aborted) throw error;
-        // An engine that stalls once must not let an update pass unasked. One that refuses may never allow the question.
-        if (error instanceof Fault && error.code !== 'ENGINE_REFUSED' && isPassingFailure(error)) throw error;
+        // An engine that fails for a while must not let an update pass unasked.
+        if (error instanceof Fault && isPassingFailure(error)) throw error;
         if (error instanceof Fault) obstacles.set(service.name, copy.ctx.deps.redact(error.message));
         return [];
       }

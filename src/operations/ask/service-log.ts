@@ -36,10 +36,11 @@ export async function readLoggedErrors(
   stack: LoadedStack,
   services: readonly { readonly name: string }[],
   signal: AbortSignal,
+  pattern: RegExp = ERROR_LINE,
 ): Promise<readonly string[]> {
   const reading = services.map(async ({ name }) => {
     const log = await readServiceLog(asked, stack, name, signal);
-    return log.filter((line) => ERROR_LINE.test(line)).map((line) => `${name}: ${line}`);
+    return log.filter((line) => pattern.test(line)).map((line) => `${name}: ${line}`);
   });
   return (await Promise.all(reading)).flat();
 }

@@ -38,6 +38,7 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
       // Undoing a failed rollback would bring back the release that was rejected.
       !facts.isRollback &&
       !['LOCK_HELD', 'UPGRADE_REQUIRED'].includes(fault.code) &&
+      fault.data['cause'] !== 'ARCHIVE_NO_SPACE' &&
       !isGateCode(fault.code),
     healApplied: policy.healsWhileBlocked && !facts.isDrift,
     // A partial heal has no retry with a backoff. The engine events of its failure would repeat it without a pause.

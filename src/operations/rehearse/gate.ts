@@ -169,7 +169,7 @@ async function listSuspectArchives(gate: Gate, result: Rehearsal, old: readonly 
 /** Whether the update may have failed only because the archived data lacks a password that the live data has. */
 async function mayLackPassword({ ctx, update, options, passwordChange }: Gate, result: Rehearsal): Promise<boolean> {
   if (!hasUpdateFailed(result) || ['plan', 'pull', 'build'].includes(result.step ?? '')) return false;
-  if (passwordChange !== 'none' || result.log.some((line) => REFUSED_LOGIN.test(line))) return true;
+  if (passwordChange !== 'none' || logsRefusedLogin(result)) return true;
   return (await reloadDeployedVersion(ctx, update, options.signal))?.hasNewValues === true;
 }
 
@@ -182,7 +182,7 @@ function judge(gate: Gate, result: Rehearsal, backups: readonly Backup[]): Rehea
   const message = [...problems, result.message].join('; ');
   const cause = findPassingCause(result, backups);
   if (cause) {
-    const code = isOutageCode(cause) ? cause : 'REHEARSAL_INCONCLUSIVE';
+    const code = isOutageCode(cause) || cause === 'ARCHIVE_NO_SPACE' ? cause : 'REHEARSAL_INCONCLUSIVE';
     throw new Fault(code, `the update cannot be rehearsed for now: ${message}`, { data: { stack, cause } });
   }
   rememberVerdict(gate, result, backups);
@@ -204,14 +204,19 @@ function rememberVerdict({ ctx: { deps }, passwordChange }: Gate, result: Rehear
   const { passwordChanges } = deps.state.stack;
   if (hasUpdateFailed(result)) {
     const stored = listRehearsals(deps, stack).find((one) => one.result.revision === revision);
-    if (stored) storeRehearsal(deps, { ...stored, isFinal: true });
+    const awaitsPassword = passwordChange === 'likely' || logsRefusedLogin(result);
+    if (stored) storeRehearsal(deps, { ...stored, isFinal: true, awaitsPassword });
   } else if (passwordChange === 'likely' || (passwordChange === 'possible' && followsFailure(deps, result)))
     passwordChanges.put(stack, deps.clock.nowMs());
   else if (!haveFailed(backups)) passwordChanges.delete(stack);
 }
 
+const logsRefusedLogin = ({ log }: Rehearsal): boolean => log.some((line) => REFUSED_LOGIN.test(line));
+
 const followsFailure = ({ store }: OperationContext['deps'], { stack, revision }: Rehearsal): boolean =>
-  store.runs({ stack, outcome: 'failed', limit: 1 }).some((run) => run.revision === revision);
+  store
+    .runs({ stack, operations: ['deploy', 'rehearsal'], outcome: 'failed', limit: 1 })
+    .some((run) => run.revision === revision);
 
 /**
  * The archive from just before a new password's deploy has the old password beside data that wants the new one. The

@@ -11,6 +11,8 @@ export interface StoredRehearsal {
   readonly basis?: string;
   /** Set by the gate on a failure that newer archives would not change. */
   readonly isFinal?: true;
+  /** Whether such a failure may end once the update's password is set in the live database. */
+  readonly awaitsPassword?: boolean;
 }
 
 /** An operator's decision to deploy a commit without its rehearsal. */

@@ -260,12 +260,12 @@ describe('a rehearsal', () => {
     expect(result.notExercised).toContain('service web was not asked for a page: no bash');
   });
 
-  it('is inconclusive if only the new version cannot be asked', async () => {
+  it.each([2, 3])('is inconclusive if the engine fails to ask version %i', async (failing) => {
     const fleet = await deploy(({ version }) => {
-      if (version === 3) throw new Fault('ENGINE_REFUSED', 'no exec');
+      if (version === failing) throw new Fault('ENGINE_REFUSED', 'no exec');
       return OK;
     });
-    expect(await rehearseRelease(fleet)).toMatchObject({ outcome: 'inconclusive', step: 'ask' });
+    expect(await rehearseRelease(fleet)).toMatchObject({ outcome: 'inconclusive', code: 'ENGINE_REFUSED' });
   });
 });
 

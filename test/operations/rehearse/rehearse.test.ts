@@ -366,7 +366,7 @@ describe('the gate', () => {
     vi.spyOn(world.sim.deps.archives.store, 'putManifest').mockRejectedValue(new Fault(code, 'no backup'));
     world.sim.source.push(declare({ version: 2, settings, more }));
     const fault = await apply(world);
-    expect(fault?.data.cause ?? fault?.code).toBe(failure);
+    expect(fault?.code).toBe(failure);
   });
 
   it('ends its rehearsal at a graceful stop', async () => {

@@ -1,10 +1,12 @@
 // `windlass apply`: shows the plan, asks for confirmation and deploys. A stale saved plan is rejected.
+
 import { readFile, stat } from 'node:fs/promises';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import { STACK_ADDRESS } from '../../../core/state/stack-address.ts';
 import { UsageError } from '../../../core/usage-error.ts';
+import { identifyCaller } from '../../caller.ts';
 import { type Command, listFlag, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../../exit-codes.ts';
@@ -42,7 +44,7 @@ export const command: Command = {
     verbose: VERBOSE_FLAG,
   },
   isFileArgument: async (arg) => (await readPlan(arg).catch(() => null)) !== null,
-  async run({ io, json, flags, args, openApp, stop, call }) {
+  async run({ io, json, flags, args, openApp, stop, call, env }) {
     const targets = await parseTargets(args, listFlag(flags, 'stack'));
     const node = textFlag(flags, 'node');
     if (targets.saved && node !== undefined)
@@ -70,6 +72,7 @@ export const command: Command = {
       },
       {
         ...call,
+        user: identifyCaller(env),
         progress: await createProgressObserver(io, flags),
         // With -o, stdout is reserved for JSON, so the plan goes to stderr.
         onPreview: (plan) =>

@@ -3,6 +3,7 @@
 import type { LocalReconcile } from '../../../app/deployments/reconcile.ts';
 import { Fault } from '../../../core/fault.ts';
 import { UsageError } from '../../../core/usage-error.ts';
+import { identifyCaller } from '../../caller.ts';
 import { type Command, durationFlag } from '../../command.ts';
 import { EXIT, getApplyExitCode, toExitCode } from '../../exit-codes.ts';
 import { FAIL_FAST_FLAG, formatFailure } from '../../fail-fast.ts';
@@ -37,7 +38,7 @@ export const command: Command = {
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args: stacks, openServices, call }) {
+  async run({ io, json, flags, args: stacks, openServices, call, env }) {
     if (stacks.length === 0 && !flags['all']) throw new UsageError('specify a stack or --all');
     if (stacks.length > 0 && flags['all']) throw new UsageError('specify either a stack or --all, not both');
     const failFast = flags['fail-fast'] === true;
@@ -58,6 +59,7 @@ export const command: Command = {
     const app = await openServices('state');
     const { result, details } = await app.deployments.reconcile(input, {
       ...call,
+      user: identifyCaller(env),
       progress: await createProgressObserver(io, flags),
       onPreview: (plan) => io.log(formatPlan(io.stderrPainter, plan, { showsDigest: flags['verbose'] === true })),
     });

@@ -70,7 +70,8 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
           reusesFailure,
           isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
         }).catch((error: unknown) => {
-          if (rehearsal?.onFailure !== 'continue' || !(error instanceof Fault) || !isGateCode(error.code)) throw error;
+          const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
+          if (rehearsal?.onFailure !== 'continue' || !isOfGate) throw error;
           note(`warning: ${error.message}`);
         });
         if (!result) return;
