@@ -11,6 +11,11 @@ const WEB = `image: ${BUSYBOX}, command: [sleep, 1d], stop_signal: SIGKILL`;
 const DB = `image: ${POSTGRES}, volumes: ["data:/data"], environment: { POSTGRES_USER: app, POSTGRES_PASSWORD: for-the-test, PGDATA: /data/pgdata }`;
 const placeOn = (node: string): string =>
   `deploy: { endpoint_mode: dnsrr, update_config: { monitor: 1s }, placement: { constraints: [node.hostname == ${node}] } }`;
+const WIKI = `services:
+  web: { ${WEB}, volumes: ["uploads:/uploads"], ${placeOn('node1')} }
+  db: { ${DB}, ${placeOn('node2')} }
+volumes: { data: {}, uploads: {} }
+`;
 
 let swarm: TestSwarm<'node1' | 'node2'>;
 let fleet: RemoteFleet;
@@ -30,11 +35,7 @@ beforeAll(async () => {
 volumes: { data: {} }
 `,
     'wiki/stack.yaml': `${HEAD}runtime: swarm\nnode: cluster\n`,
-    'wiki/compose.yaml': `services:
-  web: { ${WEB}, volumes: ["uploads:/uploads"], ${placeOn('node1')} }
-  db: { ${DB}, ${placeOn('node2')} }
-volumes: { data: {}, uploads: {} }
-`,
+    'wiki/compose.yaml': WIKI,
   });
   await fleet.initTrust();
   fleet.startController();
@@ -85,3 +86,23 @@ it.each([
     expect(await readStartTime('db')).toBe(db);
   },
 );
+
+it('migrates an older database on Swarm with a hook, and archives the uploads on the other node', { timeout: 1_800_000 }, async () => {
+  const stack = 'wiki@cluster';
+  const psql = (host: string, sql: string) => `until pg_isready -qh ${host}; do sleep 1; done; PGPASSWORD=for-the-test psql -h ${host} -qtAXU app -c "${sql}"`;
+  const query = async (sql: string) => (await swarm.execInService('wiki_db', 'sh', '-c', psql('127.0.0.1', sql))).trim();
+  await query("CREATE TABLE notes AS SELECT 'archived' AS title");
+  const archive = await backUp(fleet, stack);
+  const job = { service: 'db', volumes: [], script: psql('db', 'ALTER TABLE notes ADD version int DEFAULT 2') };
+  const update = fleet.push({
+    'wiki/stack.yaml': `${HEAD}runtime: swarm\nnode: cluster\nsafeUpdates: false\nhooks: { pre_update: [{ job: migrate }] }\n`,
+    'wiki/migrate.job.yaml': JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Job', ...job }),
+    'wiki/compose.yaml': WIKI.replace('1d', '2d'),
+  });
+  await fleet.waitForReady(update, stack);
+  await query("UPDATE notes SET title = 'today'");
+
+  const safety = await restoreOnly(fleet, stack, archive, 'db');
+  expect(await query('TABLE notes')).toBe('archived|2');
+  expect(await fleet.readJson('backups', 'show', safety)).toMatchObject({ manifest: { payloads: [{ name: 'data' }, { name: 'uploads' }] } });
+});
