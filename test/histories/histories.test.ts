@@ -13,11 +13,12 @@ const describeSettings = (seed: number): string =>
 
 /**
  * The default seeds are those of CI: they have a move, a takeover, hooks, a rollback, lost state and deleted volumes.
+ * The shop's seed restores across a hook's migration and across a change of its key.
  * Only seed 9109 has the settings of `protect`, because the gate makes each update several times as slow.
  */
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '9114' },
-  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '87' },
+  { subject: 'the shop', variant: SHOP_VARIANT, variable: 'WINDLASS_SHOP_SEEDS', byDefault: '1503' },
   { subject: 'one node', variant: createProjectVariant(1), variable: 'WINDLASS_SEEDS', byDefault: '9109' },
 ] as const;
 

@@ -5,7 +5,7 @@ import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Alert } from './alerts.ts';
 import type { Decision, Decisions } from './decisions.ts';
 import { OrderTracker, PARTS } from './orders.ts';
-import { ATTEMPTS, type Defect, getAttemptMark, type Release, SECRET } from './release.ts';
+import { ATTEMPTS, DATA_KEY, type Defect, getAttemptMark, type Release, SECRET } from './release.ts';
 import type { ShopWorld, Version } from './world.ts';
 
 /** A step may build, migrate and start five services twice. This is still far below the deploy's ten minutes. */
@@ -191,6 +191,9 @@ export class ShopJudge {
       );
       if (missing.length > 0) throw new Violation('G2', `acknowledged ${kind} are gone: ${missing.join(', ')}`);
     }
+    await expect('the app has the key of its uploads', () =>
+      this.#world.runIn('app', `grep -x "$${DATA_KEY.variable}" ${DATA_KEY.file}`),
+    );
     const order = client.acknowledged.at(-1)!;
     await expect('the worker ships the order', async () => (await client.list('shipped')).includes(order));
   }

@@ -70,6 +70,9 @@ export const RESTORE_HOOK = { begun: '/tmp/warming-up', fail: '/tmp/cache-is-bro
 export const TEST_HOOK = { begun: '/tmp/testing', pass: '/tmp/tested' };
 /** The variable of the app, the worker and the one-shot that holds a secret from the vault. */
 export const SECRET = 'MAIL_PASSWORD';
+/** The app's variable with the key of the uploads, and the file that names the only key which can read them. */
+export const DATA_KEY = { variable: 'UPLOAD_KEY', file: '/uploads/.key' };
+export const ENCRYPT = `echo $${DATA_KEY.variable} >/uploads/.new-key && mv /uploads/.new-key ${DATA_KEY.file}`;
 
 export const refusesNewerSchema = ({ hasStrictTool, migration }: Release): boolean =>
   hasStrictTool && migration === 'one-shot';
@@ -113,7 +116,7 @@ export function renderRelease(name: string, release: Release): Record<string, st
     ...(release.rollsBack && { onFailure: 'rollback' }),
     ...(release.isFrozen && { windows: [FREEZE] }),
     ...(release.needsStock && { dependsOn: [getStockName(name)] }),
-    vars: { [SECRET]: 'ref+vault://mail' },
+    vars: { [SECRET]: 'ref+vault://mail', [DATA_KEY.variable]: 'ref+vault://upload-key' },
     hooks: {
       ...renderBackupHooks(release),
       post_restore: [WARM_UP],
@@ -125,7 +128,8 @@ export function renderRelease(name: string, release: Release): Record<string, st
   files['nginx.conf'] = files['nginx.conf']!.replace('listen 80;', `$& ${limit}`);
   const format = `[ "$(cat /uploads/.format || echo 1)" -le ${release.uploadFormat} ] || exit 1`;
   const convert = `echo ${release.uploadFormat} >/uploads/.next && mv /uploads/.next /uploads/.format`;
-  files['app/bin/serve'] = `${format}\n${convert}\n${files['app/bin/serve']}`;
+  files['app/bin/serve'] =
+    `${format}\n${convert}\n[ -e ${DATA_KEY.file} ] || { ${ENCRYPT}; }\n${files['app/bin/serve']}`;
   if (refusesNewerSchema(release)) files['app/bin/migrate'] += REFUSAL;
   const script = `until [ -e ${END_OF_JOB} ]; do sleep 1; done`;
   files['export.job.yaml'] = toJob({ service: 'app', manual: true, timeout: '1h', script });
@@ -155,6 +159,7 @@ function editCompose({ services }: ShopCompose, release: Release): void {
   if (release.isStartFirst) app.deploy = { update_config: { order: 'start-first' } };
   for (const service of Object.values(services))
     if (service.build) service.environment = { ...service.environment, [SECRET]: `\${${SECRET}:?}` };
+  app.environment = { ...app.environment, [DATA_KEY.variable]: `\${${DATA_KEY.variable}:?}` };
   if (defect === 'invalid file') app.enviroment = {};
   const setting = defect === 'database typo' ? 'max_conections' : 'max_connections';
   db.command = ['postgres', '-c', `${setting}=${release.connections}`];

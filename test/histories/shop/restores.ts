@@ -8,13 +8,13 @@ import { RESTORE_HOOK, SLOW_RESTORE } from './release.ts';
 import { isReady, isServing, push, pushAny, type Scene, type Step } from './step.ts';
 
 /** Requests the restore of the model's archive. */
-async function requestRestore({ model, world, note }: Scene): Promise<void> {
+async function requestRestore({ model, world, note }: Scene, ...options: readonly string[]): Promise<void> {
   const { windlass, repository } = world;
   const { id: archive, release } = model.archive!;
   note(`restore version ${release.version}`);
   const id = `restore-${world.versions.length}`;
   const flags = ['--archive', archive, '--id', id, '--reason', 'a test', '--allow-unknown', '--approve', '--yes'];
-  await windlass.runIn(repository.path, 'request', 'restore', world.stack, ...flags);
+  await windlass.runIn(repository.path, 'request', 'restore', world.stack, ...flags, ...options);
   world.versions.push({ ...world.head, commit: await repository.readHead() });
   world.restores.push(id);
 }
@@ -34,7 +34,7 @@ async function waitForRestore(
   });
 }
 
-async function restore(scene: Scene): Promise<void> {
+export async function restore(scene: Scene): Promise<void> {
   const { model, world, judge } = scene;
   const { client } = world;
   const { release, orders, lastOrder } = model.archive!;
@@ -49,6 +49,28 @@ async function restore(scene: Scene): Promise<void> {
   for (const part of PARTS)
     if ((await client.list(part)).some((order) => order > lastOrder && order <= lastReplacedOrder))
       throw new Violation('G7', `the restored ${part} are not those of the archive`);
+}
+
+/** The app refuses to start on the archived schema, so it serves only if the restore has migrated the rows. */
+async function restoreAcrossMigration(scene: Scene): Promise<void> {
+  const { model, world, judge } = scene;
+  const { client } = world;
+  await takeBackup(scene);
+  await push(scene, 'release with a migration');
+  await judge.expectReady();
+  const { orders, lastOrder } = model.archive!;
+  const lastReplacedOrder = client.lastId;
+  await requestRestore(scene, '--only', world.head.release.database);
+  await waitForRestore(scene, 'the restore succeeds', /failed/, (state) => state === 'succeeded');
+  await client.stop();
+  const uploaded = [...client.acknowledged];
+  judge.orders.displaceAllBut(orders);
+  await judge.expectReady();
+  const uploads = await client.list('uploads');
+  if (uploaded.some((order) => !uploads.includes(order)))
+    throw new Violation('G2', 'the restore of the database has taken uploads back');
+  if ((await client.list('orders')).some((order) => order > lastOrder && order <= lastReplacedOrder))
+    throw new Violation('G7', 'the restored orders are not those of the archive');
 }
 
 async function failLate(scene: Scene, choices: Choices): Promise<void> {
@@ -116,6 +138,7 @@ export const RESTORE_STEPS: readonly Step[] = [
       await restore(scene);
     },
   },
+  { name: 'restore the database across a migration', weight: 25, isPossible: isReady, run: restoreAcrossMigration },
   { name: 'restore that fails late', weight: 14, isPossible: isServing, run: failLate },
   { name: 'back up a failed release', weight: 18, isPossible: isReady, run: backUpFailedRelease },
 ];

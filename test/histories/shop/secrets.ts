@@ -1,9 +1,31 @@
-// The step that rotates the shop's secret, which must reach the version that runs, and bring no other.
+// The steps that rotate the shop's secret, which must reach the version that runs, and the key that its data depends on.
+
 import { requireSuccess, runCommand } from '../steps/step.ts';
+import { takeBackup } from './data.ts';
+import { DATA_KEY, ENCRYPT } from './release.ts';
 import { prepareRollback, rollBack } from './remedies.ts';
-import { isReady, isServing, type Step } from './step.ts';
+import { restore } from './restores.ts';
+import { isReady, isServing, type Scene, type Step } from './step.ts';
+
+/** The backup is taken while the new key waits to be deployed, so its data can only be read with the old key. */
+async function restoreAcrossKeyChange(scene: Scene): Promise<void> {
+  const { world, judge } = scene;
+  requireSuccess(await runCommand(world, 'suspend', world.stack));
+  await world.rotateKey();
+  await takeBackup(scene);
+  requireSuccess(await runCommand(world, 'resume', world.stack));
+  await judge.waitForStatus('G1', 'the app gets the new key, and encrypts its uploads with it', () =>
+    world.runIn('app', `[ $${DATA_KEY.variable} = ${world.key} ] && ${ENCRYPT}`).then(
+      () => true,
+      () => false,
+    ),
+  );
+  await judge.expectReady();
+  await restore(scene);
+}
 
 export const SECRET_STEPS: readonly Step[] = [
+  { name: 'restore across a change of the key', weight: 25, isPossible: isReady, run: restoreAcrossKeyChange },
   {
     name: 'rotate the secret',
     weight: 18,

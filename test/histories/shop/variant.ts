@@ -10,7 +10,7 @@ import { Decisions } from './decisions.ts';
 import { INCIDENT_STEPS } from './incidents.ts';
 import { ShopJudge } from './judge.ts';
 import { expectStock, REHEARSAL_STEPS } from './rehearsals.ts';
-import { type Release, SECRET } from './release.ts';
+import { DATA_KEY, type Release, SECRET } from './release.ts';
 import { REMEDY_STEPS } from './remedies.ts';
 import { RESTORE_STEPS } from './restores.ts';
 import { SECRET_STEPS } from './secrets.ts';
@@ -51,7 +51,10 @@ const drawRelease = (choices: Choices): Release => ({
 async function startWithCompose({ world, judge }: Scene): Promise<void> {
   const { release } = world.head;
   const compose = (...args: string[]) =>
-    run(['docker', 'compose', ...args], join(world.overlay, world.stack), { [SECRET]: world.secret });
+    run(['docker', 'compose', ...args], join(world.overlay, world.stack), {
+      [SECRET]: world.secret,
+      [DATA_KEY.variable]: world.key,
+    });
   if (release.migration === 'hook') await compose('run', '--rm', 'app', 'sh', 'bin/migrate');
   await compose('up', '--detach');
   await judge.expectService(release);

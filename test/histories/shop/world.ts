@@ -40,6 +40,8 @@ export class ShopWorld {
   stockVersion = 1;
   /** The newest value of the shop's secret. */
   secret = '';
+  /** The newest key of the uploads. */
+  key = '';
   readonly #stockRepository = new Repository(this.repository.path, this.stock);
   readonly #images = new AppImages(this.stack, this.folder);
   #shop: Shop | undefined;
@@ -74,6 +76,7 @@ export class ShopWorld {
     const notify = [{ url: await this.alerts.listen() }];
     this.windlass.configure({ sources, overlay, notify, archives: { directory: join(folder, 'archives') } }, anchor);
     await this.rotateSecret();
+    await this.rotateKey();
   }
 
   /** Commits a new version of the second stack, which leaves the shop's release as it is. */
@@ -86,12 +89,21 @@ export class ShopWorld {
   }
 
   async rotateSecret(): Promise<void> {
+    this.secret = await this.#setRandomSecret('mail');
+  }
+
+  async rotateKey(): Promise<void> {
+    this.key = await this.#setRandomSecret('upload-key');
+  }
+
+  async #setRandomSecret(name: string): Promise<string> {
     const file = join(this.folder, 'secret');
-    this.secret = randomBytes(8).toString('hex');
-    writeFileSync(file, this.secret);
+    const value = randomBytes(8).toString('hex');
+    writeFileSync(file, value);
     // A restore may give the stack its own copy of the fleet's secret.
     const scope = this.restores.length > 0 ? `stack/${this.stack}` : 'fleet';
-    requireSuccess(await this.windlass.tryCommand('vault', 'set', 'mail', '--scope', scope, '--from-file', file));
+    requireSuccess(await this.windlass.tryCommand('vault', 'set', name, '--scope', scope, '--from-file', file));
+    return value;
   }
 
   async commit(release: Release, message: string): Promise<void> {
