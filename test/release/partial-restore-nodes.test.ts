@@ -87,10 +87,14 @@ it.each([
   },
 );
 
-it('migrates an older database on Swarm with a hook, and archives the uploads on the other node', { timeout: 1_800_000 }, async () => {
+it('migrates an older database on Swarm with a hook, and archives the uploads on the other node', {
+  timeout: 1_800_000,
+}, async () => {
   const stack = 'wiki@cluster';
-  const psql = (host: string, sql: string) => `until pg_isready -qh ${host}; do sleep 1; done; PGPASSWORD=for-the-test psql -h ${host} -qtAXU app -c "${sql}"`;
-  const query = async (sql: string) => (await swarm.execInService('wiki_db', 'sh', '-c', psql('127.0.0.1', sql))).trim();
+  const psql = (host: string, sql: string) =>
+    `until pg_isready -qh ${host}; do sleep 1; done; PGPASSWORD=for-the-test psql -h ${host} -qtAXU app -c "${sql}"`;
+  const query = async (sql: string) =>
+    (await swarm.execInService('wiki_db', 'sh', '-c', psql('127.0.0.1', sql))).trim();
   await query("CREATE TABLE notes AS SELECT 'archived' AS title");
   const archive = await backUp(fleet, stack);
   const job = { service: 'db', volumes: [], script: psql('db', 'ALTER TABLE notes ADD version int DEFAULT 2') };
@@ -104,5 +108,7 @@ it('migrates an older database on Swarm with a hook, and archives the uploads on
 
   const safety = await restoreOnly(fleet, stack, archive, 'db');
   expect(await query('TABLE notes')).toBe('archived|2');
-  expect(await fleet.readJson('backups', 'show', safety)).toMatchObject({ manifest: { payloads: [{ name: 'data' }, { name: 'uploads' }] } });
+  expect(await fleet.readJson('backups', 'show', safety)).toMatchObject({
+    manifest: { payloads: [{ name: 'data' }, { name: 'uploads' }] },
+  });
 });
