@@ -118,7 +118,7 @@ export interface ChosenPart {
   readonly name: string;
   /** The volume's name on the engine, or the absolute path that is mounted. */
   readonly source: string;
-  /** Set for a part that stays. Its database is archived as files, because a complete safety archive has no dumps. */
+  /** Set for a part that stays. The safety archive then holds the databases as files. */
   readonly stays?: true;
 }
 

@@ -31,16 +31,16 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
   const { move, isNested = false, untilMs, onTransfer } = plan.options;
   const { signal } = plan.waits;
   const { services } = subject.resolved.desired;
-  const stays = (source: string) => plan.options.only?.some((part) => part.stays && part.source === source);
   const isInScope = (service: string): boolean =>
     !plan.options.only ||
     plan.capture.locations.some(
-      ({ verdict, mounts, source }) =>
-        verdict?.status === 'captured' && !stays(source) && listWriters(mounts).includes(service),
+      ({ verdict, mounts }) => verdict?.status === 'captured' && listWriters(mounts).includes(service),
     );
-  // A move needs no dumps: it stops the servers, so their files are consistent.
+  // A move needs no dumps: it stops the servers, so their files are consistent. So does a safety archive with data that
+  // stays, which would fall behind that data while a dump is being proven.
+  const takesDumps = move === undefined && !plan.options.only?.some(({ stays }) => stays);
   const databases = settings.databases.filter(
-    ({ service }) => move === undefined && services.some(({ name }) => name === service) && isInScope(service),
+    ({ service }) => takesDumps && services.some(({ name }) => name === service) && isInScope(service),
   );
   const proofs = new BackupProofs(ctx, subject.resolved, { signal, note, onStep, isNested, untilMs });
   const dumps = await dumpDatabases(ctx, databases, {
