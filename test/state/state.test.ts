@@ -339,6 +339,8 @@ describe('clearStack', () => {
         'backup-needs/',
         'watched-data/',
         'restored-provider/',
+        'password-change/',
+        'rehearsal-skip/',
         ...prefixes,
       ]
         .map((prefix) => toKey(prefix, 'shop'))

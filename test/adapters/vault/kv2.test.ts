@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Kv2Input, openKv2 } from '../../../src/adapters/vault/kv2.ts';
 import type { MintPolicy } from '../../../src/core/spec/ref.ts';
 import { openSecrets } from '../../../src/operations/resolve/secrets.ts';
-import { copyMissingSecrets } from '../../../src/operations/restore/vault-values.ts';
+import { copySecrets } from '../../../src/operations/restore/vault-values.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { Scope, Vault } from '../../../src/ports/vault.ts';
 import { type Kv2Double, type Misbehave, startKv2 } from './kv2-double.ts';
@@ -79,7 +79,7 @@ describe('reading and writing', () => {
     await vault.put('db', 'stack/new', 'kept');
     let misses = 1;
     const find: Vault['find'] = async (...args) => (args[0] === 'db' && misses-- > 0 ? null : vault.find(...args));
-    await copyMissingSecrets({ ...vault, find }, 'stack/old', 'stack/new');
+    await copySecrets({ ...vault, find }, 'stack/old', 'stack/new', false);
     expect(await vault.find('db', ['stack/new'])).toBe('kept');
     expect(await vault.find('smtp', ['stack/new'])).toBe('moved');
   });
