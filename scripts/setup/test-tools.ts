@@ -8,11 +8,11 @@ const PACKAGES: Readonly<Record<string, string>> = {
   git: 'git',
   gpg: 'gpg',
   'gpg-agent': 'gpg-agent',
-  'mkfs.btrfs': 'btrfs-progs',
-  'mkfs.ext4': 'e2fsprogs',
   openssl: 'openssl',
   ps: 'procps',
   'ssh-keygen': 'openssh-client',
+  // Only root can mount the disks that these make.
+  ...(process.getuid?.() === 0 && { 'mkfs.btrfs': 'btrfs-progs', 'mkfs.ext4': 'e2fsprogs' }),
 };
 
 const isOnPath = (program: string): boolean =>
