@@ -191,3 +191,21 @@ it('archives a bound file as its container sees it, while another secret waits',
   world.secrets.set('stack/shop KEY', 'newer-key');
   expect((await sim.run(reviewRequestSecrets(sim.ctx, await backUp(), never))).returning).toEqual(['KEY']);
 });
+
+it('names a SOPS file that git has changed since the archive', async () => {
+  const { world, deploy, backUp } = await deployShop();
+  const { sim } = world;
+  const push = (data: string) => {
+    const value = `ENC[AES256_GCM,data:${data},iv:aXY=,tag:dGFn,type:str]`;
+    sim.source.push({
+      'shop/keys.yaml': `key: ${value}\nsops:\n  mac: ${value}\n  version: 3.9.0\n`,
+      'shop/compose.yaml': FILES['shop/compose.yaml'].replace('{ KEY', `{ VERSION: ${data}, KEY`),
+    });
+  };
+  push('b2xk');
+  await deploy();
+  const request = await backUp();
+  push('bmV3');
+  await deploy();
+  expect((await sim.run(reviewRequestSecrets(sim.ctx, request, never))).returning).toEqual(['shop/keys.yaml']);
+});
