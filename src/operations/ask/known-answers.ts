@@ -45,6 +45,16 @@ export function rememberMoves(
   if (answers) state.stack.answers.put(stack, answers.map(update));
 }
 
+/** After an update that has repaired a page, only the updated copy has shown that the page can work. */
+export function rememberRepairs(state: State, stack: string, ofCopy: readonly ServiceAnswer[]): void {
+  const known = state.stack.answers.get(stack) ?? [];
+  const repaired = ofCopy.filter(
+    (now) => isWorking(now.answer) && !known.some((one) => one.service === now.service && isWorking(one.answer)),
+  );
+  const others = known.filter((one) => !repaired.some((now) => isSameRequest(one, now)));
+  if (repaired.length > 0) state.stack.answers.put(stack, [...others, ...repaired.map(toLastingAnswer)]);
+}
+
 /**
  * A later copy has other data. A new word in its title may be the subject of the newest post, and a generated style may
  * be among the files that the copy leaves out.

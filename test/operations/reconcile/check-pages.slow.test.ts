@@ -62,3 +62,15 @@ it('asks once after a rollback without a controller', async () => {
   expect(fleet.runs(1)).toBe(true);
   expect(readHealthy()).toBe('False');
 });
+
+it('knows a page that has worked only on the copy of an update', async () => {
+  const fleet = await SlowWorkFleet.deploy('safeUpdates: when-possible');
+  const { sim, world, archive } = fleet;
+  sim.world.serve = ({ name, spec }) => {
+    const status = /VERSION\W+3/.test(JSON.stringify(spec.settings)) ? 200 : 500;
+    return name.includes('-web-') ? { 80: () => ({ status, location: null, html: '' }) } : {};
+  };
+  fleet.release(3);
+  await sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+  expect(await execute(world, await planWork(world, { archive }))).toContain('answered 500');
+});

@@ -6,6 +6,7 @@ import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import { rememberRepairs } from '../../ask/known-answers.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { warnAboutHiddenFiles } from '../../images/hidden-files.ts';
 import { recordUnpinnedImages } from '../../images/needed-images.ts';
@@ -119,6 +120,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;
       if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(run.ctx, evaluated);
+      rememberRepairs(state, payload.stack, store.attempt(payload.stack)?.answers?.ofCopy ?? []);
       openPageCheck(run.deps, payload.stack, operation);
       recordSettled(run.deps, payload.stack, operation === 'heal');
       // The new status is stored only after another observation. The old error must not show again until then.
