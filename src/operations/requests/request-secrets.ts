@@ -41,9 +41,12 @@ export async function reviewRequestSecrets(
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, request.archive);
   const target = getRequestTarget(request);
   const { rotated, removed } = await compareSecrets(ctx.deps, manifest, target, signal);
-  const files = await listChangedFiles(ctx, manifest, target, signal);
+  const applied = ctx.deps.store.applied(target);
+  // Deleting a file revokes it too. A stack that still runs from an archive needs no files on the host.
+  const readsHost = applied !== null && !ctx.deps.source.variant(applied.revision);
+  const files = await listChangedFiles(ctx, manifest, target, signal, readsHost);
   // A new stack has no secrets yet, so none of them can have been revoked.
-  const revoked = target === manifest.stack || ctx.deps.store.applied(target) ? removed : [];
+  const revoked = target === manifest.stack || applied ? removed : [];
   const differing = [...rotated, ...revoked, ...files.map(({ name }) => name)];
   const keepable = listKeepable(manifest).filter((name) => !removed.includes(name));
   assertKeepable(request, keepable);

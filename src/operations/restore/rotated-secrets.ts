@@ -219,6 +219,7 @@ export async function listChangedFiles(
   manifest: Manifest,
   target: string,
   signal: AbortSignal,
+  includesMissing = false,
 ): Promise<readonly ChangedFile[]> {
   if (!ctx.nodeNames.includes(getNodeName(target))) return [];
   const { deps } = ctx.forStack(target);
@@ -227,9 +228,12 @@ export async function listChangedFiles(
   for (const file of listHostFiles(manifest)) {
     const { path } = file;
     const location = findHostPathOf(path) ?? (hostFiles.overlay && join(hostFiles.overlay, path));
-    // The deploy from git reports a file that is missing or unreadable.
     const current = location && (await hostFiles.read(location, MAX_PROJECT_FILE_BYTES).catch(ignoreFault));
-    if (!current) continue;
+    if (!current) {
+      if (location && includesMissing)
+        changed.push({ name: nameHostFile(path), label: `${location}, which is missing or unreadable today` });
+      continue;
+    }
     const bytes = await openSealedFile(deps, file, signal);
     if (bytes.equals(current)) continue;
     // Name variables only in env files. In any other file, what looks like a name may be a part of the secret.

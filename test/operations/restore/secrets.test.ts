@@ -1,5 +1,5 @@
 // An archive holds the secrets that its data ran with, and a restore takes none back unannounced.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { listArchiveRoots, selectRoots } from '../../../src/core/archive/archive-tree.ts';
@@ -115,6 +115,13 @@ it('takes back no secret that changes after the signing or the planning', async 
   await restore(request, () => world.secrets.set('stack/shop KEY', 'newer-key'));
   expect(await readEnvironment()).toMatchObject({ KEY: 'newer-key' });
   expect(await plan(request)).toMatchObject({ kind: 'wait', why: expect.stringContaining('--archived-secret KEY') });
+});
+
+it('brings no deleted host file back unannounced', async () => {
+  const { world, backUp, plan } = await deployShop();
+  const request = { ...(await backUp()), archivedSecrets: [] };
+  rmSync(join(world.sim.dir, 'overlay/shop/.env'));
+  expect(await plan(request)).toMatchObject({ why: expect.stringContaining('--archived-secret shop/.env') });
 });
 
 it('keeps a replaced value that was never deployed, even without a safety archive', async () => {
