@@ -12,6 +12,7 @@ import { type Answer, type ComparedAnswer, describeAnswer } from '../../core/ask
 import { LOCALHOST } from '../../core/ask/requests.ts';
 import type { AskedService } from '../../core/ask/settings.ts';
 import { Fault } from '../../core/fault.ts';
+import { formatDuration } from '../../core/spec/duration.ts';
 import { type AskedStack, type ServiceClient, withClient } from './service-client.ts';
 import { Patience } from './waiting.ts';
 
@@ -73,7 +74,10 @@ async function askUntilGood(
   service: AskedService,
   { ofCopy, timeoutMs, signal, note, ...question }: LaterQuestion,
 ): Promise<readonly ComparedAnswer[]> {
-  const patience = new Patience(ctx.deps.clock, signal, () => note?.(`waiting for ${service.name} to answer`));
+  const patience = new Patience(ctx.deps.clock, signal, (limitMs) => {
+    const failures = comparison.answers.filter(hasFailed).map(describeAnswer);
+    note?.([`waiting up to ${formatDuration(limitMs)} for ${service.name} to answer`, ...failures].join('; '));
+  });
   const before = selectAnswers(question.before, service);
   const known = selectAnswers(ofCopy ?? before, service).map(({ answer }) => answer);
   const askLive = async (): Promise<Comparison> => {

@@ -12,9 +12,9 @@ export class Patience {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
   readonly #startedAtMs: number;
-  #onLongWait: (() => void) | null;
+  #onLongWait: ((limitMs: number) => void) | null;
 
-  constructor(clock: Clock, signal: AbortSignal, onLongWait: () => void) {
+  constructor(clock: Clock, signal: AbortSignal, onLongWait: (limitMs: number) => void) {
     this.#clock = clock;
     this.#signal = signal;
     this.#startedAtMs = clock.nowMs();
@@ -26,7 +26,7 @@ export class Patience {
     const waitedMs = this.#clock.nowMs() - this.#startedAtMs;
     if (limitMs === 0 || waitedMs >= limitMs) return false;
     if (waitedMs >= QUIET_MS) {
-      this.#onLongWait?.();
+      this.#onLongWait?.(limitMs);
       this.#onLongWait = null;
     }
     const pauseMs = Math.min(Math.max(waitedMs / 4, MIN_PAUSE_MS), MAX_PAUSE_MS, limitMs - waitedMs);

@@ -77,7 +77,7 @@ async function passGate(gate: Gate): Promise<Rehearsal> {
   backups.push(...(await takeBackups(gate, suspects)));
   // Compose reports a bad definition and a slip of the engine alike, and only a second try tells them apart.
   const mayDiffer = suspects.length > 0 || first.code === 'COMPOSE_FAILED';
-  return judge(gate, mayDiffer && !haveFailed(backups) ? await runRehearsal(gate, backups) : first, backups);
+  return judge(gate, mayDiffer && !haveFailed(backups) ? await runRehearsal(gate, backups, true) : first, backups);
 }
 
 /** Lists the stacks that need a backup before the rehearsal. */
@@ -93,7 +93,7 @@ async function takeBackups({ ctx, neighbours, options }: Gate, stacks: readonly 
   const { signal, note, turn } = options;
   const backups: Backup[] = [];
   for (const stack of stacks) {
-    note(`backing up ${stack}, which has no archive that the rehearsal can use`);
+    note(`backing up ${stack}, because the rehearsal needs a current archive`);
     const isEarlier = neighbours.find((other) => other.stack === stack)?.isDeclared ?? true;
     await turn.take();
     try {
@@ -129,7 +129,7 @@ async function findReusableResult(
   return earlier;
 }
 
-function runRehearsal(gate: Gate, backups: readonly Backup[]): Promise<Rehearsal> {
+function runRehearsal(gate: Gate, backups: readonly Backup[], isCareful = false): Promise<Rehearsal> {
   const { ctx, update } = gate;
   const { signal, note, timeoutMs, turn, isUrgent } = gate.options;
   const subject: RehearsalSubject = {
@@ -140,7 +140,14 @@ function runRehearsal(gate: Gate, backups: readonly Backup[]): Promise<Rehearsal
     hasNewArchive: isRenewed(backups, update.name),
   };
   return turn.leave(() =>
-    rehearse(ctx, subject, { signal, note, timeoutMs, trigger: 'deploy', turn: isUrgent ? 'first' : 'wait' }),
+    rehearse(ctx, subject, {
+      signal,
+      note,
+      timeoutMs,
+      isCareful,
+      trigger: 'deploy',
+      turn: isUrgent ? 'first' : 'wait',
+    }),
   );
 }
 

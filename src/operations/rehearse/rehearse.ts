@@ -28,6 +28,8 @@ export interface RehearseOptions extends CopyOptions {
   readonly turn: 'first' | 'wait' | 'yield';
   /** Replaces the time limit of the settings. */
   readonly timeoutMs?: number | null;
+  /** Waits out every settle time at once, so that a failure needs no second copy. */
+  readonly isCareful?: boolean;
 }
 
 const RESULTS = {
@@ -99,9 +101,9 @@ async function runRehearsal(
     return runTrial(true);
   };
   const findVerdict = async () => {
-    const first = await runTrial(false);
+    const first = await runTrial(options.isCareful ?? false);
     if (!first.isDoubtful) return first;
-    let last = await repeatTrial('the copy has failed');
+    let last = await repeatTrial(`the copy has failed: ${first.result.message}`);
     if (!hasUpdateFailed(first.result)) return last;
     // One pass does not outweigh one failure, because the update may fail only now and then.
     if (last.result.step === null) last = await repeatTrial('one copy has failed and one has worked');

@@ -33,9 +33,9 @@ async function deployShop(common = {}) {
   push(2);
   await sim.apply();
   sim.deps.settings.settleMs = SETTLE_MS;
-  const tryUpdate = (change = {}, { version = 3, note = (_line) => {} } = {}) => {
+  const tryUpdate = (change = {}, { version = 3, isCareful = false, note = (_line) => {} } = {}) => {
     const subject = createSubject(ctx, 'shop', push(version, change));
-    return sim.run(rehearse(ctx, subject, { signal: never, trigger: 'test', turn: 'wait', note }));
+    return sim.run(rehearse(ctx, subject, { signal: never, trigger: 'test', turn: 'wait', note, isCareful }));
   };
   return { sim, ctx, backUp, tryUpdate };
 }
@@ -81,6 +81,15 @@ describe('the stages before the update', () => {
     const result = await tryUpdate({ environment: { FLAKY: '1' } }, { note });
     expect(result.outcome).toBe(outcome);
     expect(result.message).toContain('500');
+  });
+
+  it('are not repeated in the second rehearsal of a gate, which says what it waits for', async () => {
+    const { sim, tryUpdate } = await deployShop();
+    const note = vi.fn();
+    sim.world.serve = ({ spec }) => answer(JSON.stringify(spec).includes('BROKEN') ? 500 : 200);
+    expect((await tryUpdate({ environment: { BROKEN: '1' } }, { note, isCareful: true })).outcome).toBe('failed');
+    const waits = note.mock.calls.flat().filter((line) => line.startsWith('waiting up to'));
+    expect(waits).toEqual([expect.stringContaining('1m for app to answer; app:80 answered 500')]);
   });
 
   it('do not let the errors of a version that is still loading excuse the update', async () => {
