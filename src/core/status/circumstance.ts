@@ -38,13 +38,15 @@ const PASSING_CODES: ReadonlySet<string> = new Set<FaultCode>([
 /** How the engine refuses a definition, or a proxy or plugin forbids a call, which it would do every time. */
 const LASTING_REFUSAL =
   /does not exist|pool overlaps|executable file not found|no such file|unable to find user|invalid |forbidden|authorization denied/i;
+/** How a container is refused the namespace of another that has crashed, which is no trouble of the engine. */
+const CRASHED_PEER = /cannot join|is restarting|shares the network/i;
 /** How Compose reports an engine that is overloaded or restarting. */
 const ENGINE_TROUBLE =
   /deadline exceeded|connection reset|broken pipe|\bEOF\b|i\/o timeout|internal server error|bad gateway|unavailable/i;
 
 /** Whether the engine or a store has failed in a way that may be over at the next try. */
 export function isPassingFailure({ code, message }: { readonly code: string; readonly message: string }): boolean {
-  if (code === 'ENGINE_REFUSED') return !LASTING_REFUSAL.test(message);
+  if (code === 'ENGINE_REFUSED') return !LASTING_REFUSAL.test(message) && !CRASHED_PEER.test(message);
   if (code === 'COMPOSE_FAILED') return ENGINE_TROUBLE.test(message);
   return isOutageCode(code as FaultCode) || PASSING_CODES.has(code);
 }
