@@ -193,19 +193,18 @@ function Signatures({ request }: Props) {
 }
 
 function getLossTitle(request: RequestReview): string {
-  if (request.storage?.length) return 'What happens to the data';
+  if (request.storage?.length && !request.discards?.length) return 'What happens to the data';
   if (isOpen(request)) return 'What will be lost';
   return request.state === 'succeeded' ? 'What was lost' : 'Data that it targeted';
 }
 
 function Losses({ request }: Props) {
   const { discards, storage, state } = request;
-  if (storage?.length)
+  const notes = storage?.map((line) => <li key={line}>{line}</li>);
+  if (notes?.length && !discards?.length)
     return (
       <ul className="ruled-list request-losses" data-tone="neutral">
-        {storage.map((line) => (
-          <li key={line}>{line}</li>
-        ))}
+        {notes}
       </ul>
     );
   // Nothing is recorded for a finished request that replaced no data, nor when measuring the data failed.
@@ -225,6 +224,7 @@ function Losses({ request }: Props) {
           </div>
         </li>
       ))}
+      {notes}
     </ul>
   );
 }
