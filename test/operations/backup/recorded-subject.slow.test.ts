@@ -1,10 +1,12 @@
 // Backups of a stack whose deployed revision cannot be resolved any more, on the simulator.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { openContent } from '../../../src/operations/archive/sealed-content.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
@@ -40,7 +42,11 @@ async function deploy(web, overlayFiles, files = {}) {
     const { archive } = await sim.run(backup(ctx, 'shop', { signal, note: (line) => notes.push(line) }));
     return (await new ArchiveCatalog(sim.deps).show(archive)).read.manifest;
   }
-  return { sim, notes, backUp, inOverlay: (path) => join(overlay, 'shop', path) };
+  async function openFile({ path, blob }) {
+    const sealed = await buffer(sim.deps.archives.store.readBlob(blob.digest));
+    return String((await openContent({ ...sim.deps, envelope }, path, sealed)).bytes);
+  }
+  return { sim, notes, backUp, openFile, inOverlay: (path) => join(overlay, 'shop', path) };
 }
 
 it('archives the data and the last saved env file after that file was deleted, and runs no job', async () => {
@@ -53,7 +59,12 @@ it('archives the data and the last saved env file after that file was deleted, a
 
   const after = await t.backUp();
   expect(after.payloads).toMatchObject([{ kind: 'volume', name: 'data' }]);
-  expect(after.files).toEqual(before.files);
+  const sealed = after.files.at(-1);
+  expect(after.files).toEqual(before.files.with(-1, { ...before.files.at(-1), blob: sealed.blob }));
+  expect(await t.openFile(sealed)).toBe('TOKEN=not-in-git\n');
+  // A deploy by an earlier release recorded nothing, so the file comes from the last archive.
+  t.sim.deps.state.stack.runningInputs.delete('shop');
+  expect((await t.backUp()).files).toEqual(after.files);
   expect(after.mounts).toEqual(before.mounts);
   expect(t.notes).toContainEqual(expect.stringContaining('app.env'));
   expect(t.sim.deps.store.runs({ stack: 'shop', limit: 1 })[0].hooks).toEqual([]);
