@@ -752,7 +752,10 @@ describe('a restore of an app', () => {
     const password = world.secrets.get('stack/pg password');
     expect(await resolvedOf(world, 'site')).toEqual({ HOST: 'pg', PASSWORD: password, TITLE: 'plain', KEY: key });
     expect(world.readMount('site-site-1', '/data')).toBe('old data');
-    expect([...world.secrets.keys()].sort()).toEqual(['stack/pg password', 'stack/pg2 password', 'stack/site key']);
+    const keys = [...world.secrets.keys()].sort();
+    const spare = expect.stringMatching(/^stack\/site key\.replaced-/);
+    expect(keys).toEqual(['stack/pg password', 'stack/pg2 password', 'stack/site key', spare]);
+    expect(world.secrets.get(keys.at(-1)!)).toBe('another');
 
     const request = { stack: 'site', target: 'site2', archive, integrate: { db: 'pg2' }, vars: { title: 'mine' } };
     await run(world, await planned(world, request), 'r2');
