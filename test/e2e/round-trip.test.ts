@@ -293,9 +293,16 @@ beforeAll(async () => {
   );
 }, 400_000);
 
+/** Containers have given files to other users, which only root could remove. */
+function reclaim(folder: string): void {
+  const chown = ['chown', '-hR', String(process.getuid!()), '/folder'];
+  docker('run', '--rm', '--network', 'none', '-v', `${folder}:/folder`, 'windlass-test/busybox:1', ...chown);
+}
+
 afterAll(async () => {
   await stop();
   destroy(ALL);
+  reclaim(people.file('.'));
   people.close();
 });
 
@@ -317,6 +324,7 @@ describe('the round trip', () => {
     copyFileSync(`${machine}/age.key`, people.file('age.key'));
     await stop();
     destroy(ALL);
+    reclaim(machine);
     rmSync(machine, { recursive: true, force: true });
   }, 400_000);
 
