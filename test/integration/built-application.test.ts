@@ -1,4 +1,5 @@
 // Follows the image of a built application's first release, from the takeover until retention removes its backup.
+// Only the full sweep rehearses the releases and goes on to the retention.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -7,12 +8,14 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-built-app';
 const FOLDER = `stacks/${STACK}`;
 const LABEL = `label=${STACK}`;
 const DECLARATION = 'apiVersion: windlass/v1\nkind: Stack\nadopt: true\n';
+const UNREHEARSED = `${DECLARATION}safeUpdates: false\n`;
 const COMPOSE = `services:
   app: { build: app, command: sleep 1d, stop_grace_period: 0s, depends_on: [db] }
   db:
@@ -67,13 +70,13 @@ async function restoreArchive(archive: string): Promise<void> {
   }
 }
 
-// This one test has five releases, three rehearsals and two drills, which others would spread over several tests.
+// In a full sweep, this one test has five releases, three rehearsals and two drills.
 it('keeps the image of a release while a rollback or a backup needs it', { timeout: 1_800_000 }, async () => {
   fleet.owns(STACK, `${STACK}-boot1`, `${STACK}-drill`, `${STACK}-drill-boot1`);
   fleet.removeLeftovers();
   fleet.push({
     [`${FOLDER}/compose.yaml`]: COMPOSE,
-    [`${FOLDER}/stack.yaml`]: DECLARATION,
+    [`${FOLDER}/stack.yaml`]: IS_FULL_SWEEP ? DECLARATION : UNREHEARSED,
     [`${FOLDER}/app/Dockerfile`]: `FROM windlass-test/busybox:1\nLABEL ${STACK}=1\nCOPY version /\n`,
     [`${FOLDER}/app/version`]: '0',
   });
@@ -83,8 +86,9 @@ it('keeps the image of a release while a rollback or a backup needs it', { timeo
 
   // The first release brings the settings of `protect`.
   const first = await release('1');
+  // A rehearsed update backs up the first release by itself.
+  if (!IS_FULL_SWEEP) await run('backup', STACK);
   const second = await release('2');
-  // The settings of `protect` have backed up the first release before its update.
   const [archive = ''] = await listArchives();
   sql("update orders set item = 'coffee'");
   await release('3');
@@ -96,7 +100,8 @@ it('keeps the image of a release while a rollback or a backup needs it', { timeo
   expect(readImage()).toBe(second);
 
   // A drill takes the newest backup.
-  await run('backups', 'remove', ...(await listArchives()).filter((id) => id !== archive), '--yes');
+  const others = (await listArchives()).filter((id) => id !== archive);
+  if (others.length > 0) await run('backups', 'remove', ...others, '--yes');
   const drilled = JSON.parse(await run('backups', 'drill', STACK, '-o', 'json'));
   expect(drilled).toMatchObject({ archive, outcome: 'verified' });
   expect(drilled.message).not.toContain('new build');
@@ -104,16 +109,18 @@ it('keeps the image of a release while a rollback or a backup needs it', { timeo
   expect(readImage()).toBe(first);
   expect(sql('select item from orders')).toBe('tea');
 
-  // After two more releases, only the backup needs the image. They skip their rehearsals to save time.
-  fleet.push({ [`${FOLDER}/stack.yaml`]: `${DECLARATION}safeUpdates: false\nbackup: { keep: { last: 1 } }\n` });
-  await run('resume', STACK);
-  const latest = [await release('4'), await release('5')];
-  expect(listImages()).toEqual(new Set([first, ...latest]));
-  await run('backup', STACK);
-  // Retention spares the newest backup that has passed a drill.
-  await run('backups', 'drill', STACK);
-  await run('backups', 'prune', STACK, '--yes');
-  expect(await listArchives()).not.toContain(archive);
-  await run('run', '--once');
-  expect(listImages()).toEqual(new Set(latest));
+  if (IS_FULL_SWEEP) {
+    // After two more releases, only the backup needs the image. They skip their rehearsals to save time.
+    fleet.push({ [`${FOLDER}/stack.yaml`]: `${UNREHEARSED}backup: { keep: { last: 1 } }\n` });
+    await run('resume', STACK);
+    const latest = [await release('4'), await release('5')];
+    expect(listImages()).toEqual(new Set([first, ...latest]));
+    await run('backup', STACK);
+    // Retention spares the newest backup that has passed a drill.
+    await run('backups', 'drill', STACK);
+    await run('backups', 'prune', STACK, '--yes');
+    expect(await listArchives()).not.toContain(archive);
+    await run('run', '--once');
+    expect(listImages()).toEqual(new Set(latest));
+  }
 });

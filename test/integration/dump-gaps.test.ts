@@ -11,7 +11,13 @@ import { listLostTables } from '../../src/core/databases/extension-tables.ts';
 import { DatabaseServer } from '../../src/operations/databases/server.ts';
 import { docker, until } from '../e2e/fleet.ts';
 import { sweep } from '../sweep.ts';
-import { ensurePostgres14Image, ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
+import { ensureImage } from './app-images/debian-image.ts';
+import {
+  ensurePostgres14Image,
+  ensurePostgresImages,
+  POSTGRES,
+  POSTGRES_15_IMAGE,
+} from './app-images/postgres-images.ts';
 import { listExtensionFiles } from './databases/extension-files.ts';
 
 const PASSWORD = 'only-for-the-test';
@@ -61,7 +67,8 @@ describe.each(sweep([15, 14, 18], (major) => major === 15))('PostgreSQL %i', (ma
   }
 
   beforeAll(async () => {
-    await (major === 14 ? ensurePostgres14Image() : ensurePostgresImages());
+    if (major === 15) await ensureImage(POSTGRES_15_IMAGE);
+    else await (major === 14 ? ensurePostgres14Image() : ensurePostgresImages());
     live = startServer('--network=none');
     fresh = startServer(`--network=container:${live.containerId}`, '--env=PGPORT=5433');
     await Promise.all([live.waitUntilReady(), fresh.waitUntilReady()]);

@@ -5,6 +5,7 @@ import { stringify } from 'yaml';
 import type { Manifest } from '../../src/core/archive/manifest.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const STACK = 'wlt-proof';
 const SERVER = `${STACK}-db-1`;
@@ -90,21 +91,23 @@ it('replays the first dump apart from the live server, and removes what a killed
   ).toEqual([]);
 });
 
-it('trusts a dump with new rows and a new partition', async () => {
-  sql('CREATE TABLE orders_2 PARTITION OF orders FOR VALUES IN (2)');
-  sql("SET shop.import = 'on'; INSERT INTO orders (year, amount) VALUES (2, -5)");
-  const backup = await backUp();
-  expect(backup.err).not.toContain(REPLAY);
-  expect(backup.hasDump).toBe(true);
-});
+if (IS_FULL_SWEEP)
+  it('trusts a dump with new rows and a new partition', async () => {
+    sql('CREATE TABLE orders_2 PARTITION OF orders FOR VALUES IN (2)');
+    sql("SET shop.import = 'on'; INSERT INTO orders (year, amount) VALUES (2, -5)");
+    const backup = await backUp();
+    expect(backup.err).not.toContain(REPLAY);
+    expect(backup.hasDump).toBe(true);
+  });
 
-it('archives the files after a drill has failed on a row, for as long as that row exists', async () => {
-  expect((await fleet.windlass('backups', 'drill', STACK)).err).toContain('REPLAY_FAILED');
-  expect(await backUp()).toMatchObject({ hasDump: false, wasStopped: true });
-  const second = await backUp();
-  expect(second.hasDump).toBe(false);
-  expect(second.err).toContain('violates check constraint');
+if (IS_FULL_SWEEP)
+  it('archives the files after a drill has failed on a row, for as long as that row exists', async () => {
+    expect((await fleet.windlass('backups', 'drill', STACK)).err).toContain('REPLAY_FAILED');
+    expect(await backUp()).toMatchObject({ hasDump: false, wasStopped: true });
+    const second = await backUp();
+    expect(second.hasDump).toBe(false);
+    expect(second.err).toContain('violates check constraint');
 
-  sql('DELETE FROM orders WHERE amount < 0');
-  expect(await backUp()).toMatchObject({ hasDump: true, wasStopped: false });
-});
+    sql('DELETE FROM orders WHERE amount < 0');
+    expect(await backUp()).toMatchObject({ hasDump: true, wasStopped: false });
+  });

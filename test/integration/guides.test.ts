@@ -2,7 +2,7 @@
 // guides/steps.ts says which code blocks count, and guides/terminal.ts what is replaced in them.
 
 import { beforeAll, describe, expect, it } from 'vitest';
-import { sweep } from '../sweep.ts';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 import { ensurePostgresImages } from './app-images/postgres-images.ts';
 import { performStep } from './guides/perform-step.ts';
 import { findDifference, readSteps } from './guides/steps.ts';
@@ -33,10 +33,11 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];
 
-const SAMPLE = /getting-started|restore\.md|protect-all|apps-repository|not-ready/;
+const SAMPLE = /getting-started|restore\.md/;
 
 describe('a reader can follow', () => {
-  beforeAll(() => ensurePostgresImages(), 900_000);
+  // No guide of the sample runs PostgreSQL.
+  if (IS_FULL_SWEEP) beforeAll(() => ensurePostgresImages(), 900_000);
 
   // They run side by side, because each mostly waits for its deploys to settle.
   for (const path of sweep(PATHS, (pages) => SAMPLE.test(pages.at(-1)!)))

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { findServerProgram, REGISTRY_PASSWORD, type RunningServer, startRegistry } from '../servers.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-images';
 /** Three consecutive name lengths cover every kind of base64 padding. */
@@ -71,7 +72,7 @@ describe('an image of a private registry', () => {
     return { image, digest };
   }
 
-  it.each(USERS)('is pulled with the `docker login` credentials of user %s', async (user) => {
+  it.each(sweep(USERS, ['bot']))('is pulled with the `docker login` credentials of user %s', async (user) => {
     logIn(user);
     expect(await deploy({ web: `image: "${publish(user).image}"` })).toBe(user);
   });

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { openInBackground, readPage } from '../e2e/opened-backup.ts';
 import { PROTECTED } from '../protect.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const [SHOP, OTHER] = ['wlt-rh-shop', 'wlt-rh-other'];
 const COPY = `${SHOP}-drill`;
@@ -173,29 +174,30 @@ it('runs the new build on the archived data, and reaches no live service, volume
   expect(readFileSync(join(hostFolder, 'updates'), 'utf8')).toBe('2\n');
 });
 
-it('leaves nothing behind when its controller is killed', async () => {
-  const files = declare(2, 'echo changed >/host/file || true; sleep 3600');
-  const compose = files[`stacks/${SHOP}/compose.yaml`].replace('sleep 3600', 'sleep 3601');
-  await succeed('backup', SHOP);
-  const before = containersOf(SHOP);
-  fleet.push({ ...files, [`stacks/${SHOP}/compose.yaml`]: compose });
-  const killed = fleet.start();
-  const findJob = () =>
-    docker('ps', '-q', '--filter', `label=com.docker.compose.project=${COPY}`, '--filter', 'label=dev.windlass.job');
-  await expect.poll(findJob, { timeout: 300_000, interval: 500 }).not.toBe('');
-  await killed.kill('SIGKILL');
-  const containers = [findJob(), `${COPY}-app-1`, `${COPY}-worker-1`].map(inspect);
-  expect(containers.map(({ HostConfig }) => HostConfig.Memory)).toEqual(Array(3).fill(2 * 1024 ** 3));
-  expect(containers[1].Config.Labels).not.toHaveProperty('traefik.enable');
-  const anonymous = containers.flatMap(({ Mounts }) => Mounts.filter(({ Destination }) => Destination === '/cache'));
-  expect(anonymous).toHaveLength(3);
+if (IS_FULL_SWEEP)
+  it('leaves nothing behind when its controller is killed', async () => {
+    const files = declare(2, 'echo changed >/host/file || true; sleep 3600');
+    const compose = files[`stacks/${SHOP}/compose.yaml`].replace('sleep 3600', 'sleep 3601');
+    await succeed('backup', SHOP);
+    const before = containersOf(SHOP);
+    fleet.push({ ...files, [`stacks/${SHOP}/compose.yaml`]: compose });
+    const killed = fleet.start();
+    const findJob = () =>
+      docker('ps', '-q', '--filter', `label=com.docker.compose.project=${COPY}`, '--filter', 'label=dev.windlass.job');
+    await expect.poll(findJob, { timeout: 300_000, interval: 500 }).not.toBe('');
+    await killed.kill('SIGKILL');
+    const containers = [findJob(), `${COPY}-app-1`, `${COPY}-worker-1`].map(inspect);
+    expect(containers.map(({ HostConfig }) => HostConfig.Memory)).toEqual(Array(3).fill(2 * 1024 ** 3));
+    expect(containers[1].Config.Labels).not.toHaveProperty('traefik.enable');
+    const anonymous = containers.flatMap(({ Mounts }) => Mounts.filter(({ Destination }) => Destination === '/cache'));
+    expect(anonymous).toHaveLength(3);
 
-  fleet.push(declare(2));
-  const restarted = fleet.start();
-  await restarted.line(/interrupted drill/, 300_000);
-  const waited = await fleet.windlass('wait', SHOP, '--timeout', '5m');
-  await restarted.kill('SIGTERM');
-  const volumes = docker('volume', 'ls', '-q');
-  expect([listLeftovers(), anonymous.filter(({ Name }) => volumes.includes(Name))]).toEqual(['', []]);
-  expect([waited.code, containersOf(SHOP), readFileSync(hostFile, 'utf8')]).toEqual([0, before, 'host']);
-});
+    fleet.push(declare(2));
+    const restarted = fleet.start();
+    await restarted.line(/interrupted drill/, 300_000);
+    const waited = await fleet.windlass('wait', SHOP, '--timeout', '5m');
+    await restarted.kill('SIGTERM');
+    const volumes = docker('volume', 'ls', '-q');
+    expect([listLeftovers(), anonymous.filter(({ Name }) => volumes.includes(Name))]).toEqual(['', []]);
+    expect([waited.code, containersOf(SHOP), readFileSync(hostFile, 'utf8')]).toEqual([0, before, 'host']);
+  });

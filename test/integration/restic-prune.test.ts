@@ -20,6 +20,7 @@ import {
   measureFolder,
   readArchivedFile,
 } from '../adapters/restic/store-fixture.ts';
+import { sweep } from '../sweep.ts';
 
 const MIB = 1024 * 1024;
 
@@ -128,21 +129,24 @@ async function expireFirst({ store, repository, backUp }: ReturnType<typeof setU
   return { kept, listOwn: (folder: string) => own.filter((path) => path.startsWith(repository + folder)) };
 }
 
-it.each(['away', 'wrong'] as const)('deletes no pack while the trees of a kept archive are %s', async (trouble) => {
-  const world = setUp();
-  const { store, repository, check } = world;
-  const { kept, listOwn } = await expireFirst(world);
-  const packs = listFiles(join(repository, 'data'));
-  const end = TROUBLES[trouble](listOwn('data')[1]!);
-  await expect(store.collect()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED', data: { archive: kept.id } });
-  await world.backUp({ changing: 20 });
-  end();
-  expect(listFiles(repository)).toEqual(expect.arrayContaining(packs));
-  expect(await readArchivedFile(store, kept, 'changing')).toHaveLength(100_000);
-  await store.collect();
-  expect(measureFolder(repository)).toBeLessThan(MIB / 2);
-  check();
-});
+it.each(sweep(['away', 'wrong'], ['away']))(
+  'deletes no pack while the trees of a kept archive are %s',
+  async (trouble) => {
+    const world = setUp();
+    const { store, repository, check } = world;
+    const { kept, listOwn } = await expireFirst(world);
+    const packs = listFiles(join(repository, 'data'));
+    const end = TROUBLES[trouble](listOwn('data')[1]!);
+    await expect(store.collect()).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED', data: { archive: kept.id } });
+    await world.backUp({ changing: 20 });
+    end();
+    expect(listFiles(repository)).toEqual(expect.arrayContaining(packs));
+    expect(await readArchivedFile(store, kept, 'changing')).toHaveLength(100_000);
+    await store.collect();
+    expect(measureFolder(repository)).toBeLessThan(MIB / 2);
+    check();
+  },
+);
 
 it('prunes once a damaged archive is given up, also after its snapshot file has returned', async () => {
   const world = setUp();
@@ -160,16 +164,19 @@ it('prunes once a damaged archive is given up, also after its snapshot file has 
   check();
 });
 
-it.each(['away', 'wrong'] as const)('rebuilds a snapshot and an index that are %s, and prunes', async (trouble) => {
-  const world = setUp();
-  const { store, repository, check } = world;
-  const { kept, listOwn } = await expireFirst(world);
-  for (const folder of ['snapshots', 'index']) TROUBLES[trouble](listOwn(folder)[0]!);
-  await store.collect();
-  expect(measureFolder(repository)).toBeLessThan(MIB / 2);
-  expect(await readArchivedFile(store, kept, 'changing')).toHaveLength(100_000);
-  check();
-});
+it.each(sweep(['away', 'wrong'], ['wrong']))(
+  'rebuilds a snapshot and an index that are %s, and prunes',
+  async (trouble) => {
+    const world = setUp();
+    const { store, repository, check } = world;
+    const { kept, listOwn } = await expireFirst(world);
+    for (const folder of ['snapshots', 'index']) TROUBLES[trouble](listOwn(folder)[0]!);
+    await store.collect();
+    expect(measureFolder(repository)).toBeLessThan(MIB / 2);
+    expect(await readArchivedFile(store, kept, 'changing')).toHaveLength(100_000);
+    check();
+  },
+);
 
 it('keeps a pack that reads wrong until its replacement reads right', async () => {
   const { store, repository, backUp, check } = setUp();

@@ -7,7 +7,7 @@ import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
 import { PROTECTED, VARIANTS } from '../protect.ts';
-import { sweep } from '../sweep.ts';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 
 const STACK = 'wlt-rkill';
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 10);
@@ -159,34 +159,38 @@ describe.each(sweep(VARIANTS, [PROTECTED]))('a killed restore with $name setting
     );
   });
 
-  it(
-    'completes a renamed recovery and leaves the original untouched',
-    async () => {
-      write('running');
-      const names = Array.from({ length: RECOVERS + 1 }, (_, nth) => `${STACK}-${nth}`);
-      for (const name of names) fleet.owns(name);
-      const original = inspect(`${STACK}-web-1`).Id;
-      const complete = await runRestore('recover-whole', { target: `${STACK}-0` });
-      expect([complete.signal, readContents(`${STACK}-0`)], complete.err).toEqual([null, ['archived']]);
-      expect(complete.calls).toBeGreaterThan(RECOVERS);
-      const points = select(pickKillPoints(RECOVERS, complete.calls, 13), (_, nth) => nth === Math.floor(RECOVERS / 2));
-      for (const [nth, at] of points.entries()) {
-        const target = `${STACK}-${nth + 1}`;
-        const id = `recover-${nth}`;
-        const killed = await runRestore(id, { at, target });
-        expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
-        const resumed = await runRestore(id, { target });
-        const deps = await openDependencies({
-          stateDir: fleet.state,
-          source: { name: 'main', url: fleet.bare, ref: 'main' },
-        });
-        const outcome = deps.state.request.recoveries.get(id)?.outcomes[target]?.state;
-        await deps.close();
-        expect([at, outcome, readContents(target)], resumed.err).toEqual([at, 'done', ['archived']]);
-        expect([inspect(`${STACK}-web-1`).Id, readContents()]).toEqual([original, ['running']]);
-      }
-      console.log(`of ${complete.calls} calls of a recover, killed before ${points.join(', ')}`);
-    },
-    600_000 + RECOVERS * 90_000,
-  );
+  if (IS_FULL_SWEEP)
+    it(
+      'completes a renamed recovery and leaves the original untouched',
+      async () => {
+        write('running');
+        const names = Array.from({ length: RECOVERS + 1 }, (_, nth) => `${STACK}-${nth}`);
+        for (const name of names) fleet.owns(name);
+        const original = inspect(`${STACK}-web-1`).Id;
+        const complete = await runRestore('recover-whole', { target: `${STACK}-0` });
+        expect([complete.signal, readContents(`${STACK}-0`)], complete.err).toEqual([null, ['archived']]);
+        expect(complete.calls).toBeGreaterThan(RECOVERS);
+        const points = select(
+          pickKillPoints(RECOVERS, complete.calls, 13),
+          (_, nth) => nth === Math.floor(RECOVERS / 2),
+        );
+        for (const [nth, at] of points.entries()) {
+          const target = `${STACK}-${nth + 1}`;
+          const id = `recover-${nth}`;
+          const killed = await runRestore(id, { at, target });
+          expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
+          const resumed = await runRestore(id, { target });
+          const deps = await openDependencies({
+            stateDir: fleet.state,
+            source: { name: 'main', url: fleet.bare, ref: 'main' },
+          });
+          const outcome = deps.state.request.recoveries.get(id)?.outcomes[target]?.state;
+          await deps.close();
+          expect([at, outcome, readContents(target)], resumed.err).toEqual([at, 'done', ['archived']]);
+          expect([inspect(`${STACK}-web-1`).Id, readContents()]).toEqual([original, ['running']]);
+        }
+        console.log(`of ${complete.calls} calls of a recover, killed before ${points.join(', ')}`);
+      },
+      600_000 + RECOVERS * 90_000,
+    );
 });
