@@ -23,7 +23,7 @@ type Project =
 const ROOT = resolve(import.meta.dirname, '../..');
 
 /** The engine tests of `npm test`. */
-const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'backup'].map((name) => `test/e2e/${name}.test.ts`);
+const MAIN_PATHS: readonly string[] = ['round-trip', 'controller'].map((name) => `test/e2e/${name}.test.ts`);
 
 /**
  * The longest files of the other suites. Only the release suite runs them, so that CI takes under 65 minutes on a slow
