@@ -19,5 +19,11 @@ export const everyNth =
   (_item: unknown, index: number): boolean =>
     index % step === 0;
 
+/** A sample for `sweep`: the rows of a table whose first column is one of `names`. */
+export const named =
+  (...names: readonly unknown[]) =>
+  ([name]: readonly unknown[]): boolean =>
+    names.includes(name);
+
 /** Returns the numbers from 1 to `last`, such as those of the calls at which a process can crash. */
 export const countTo = (last: number): readonly number[] => Array.from({ length: last }, (_, index) => index + 1);

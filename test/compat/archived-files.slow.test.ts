@@ -2,21 +2,22 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { expect, it } from 'vitest';
+import { everyNth, sweep } from '../sweep.ts';
 import { Installation, LATER_RELEASES } from './release.ts';
 
-it.each(LATER_RELEASES)(
+it.each(sweep(LATER_RELEASES, everyNth(4)))(
   'extracts the data and a sealed file of release $name',
   { timeout: 240_000 },
   async (release) => {
     await using installation = await Installation.unpack(release);
     const { id } = release.readGolden('backups-show-overlay').output;
-    const files: { path: string; type: string; sizeBytes: number }[] = await installation.runJson([
+    const files: { path: string; type: string; sizeBytes: number }[] = await installation.callJson([
       'backups',
       'ls',
       id,
     ]);
     const extract = async (path: string) => {
-      await installation.run([
+      await installation.call([
         'backups',
         'extract',
         id,

@@ -1,6 +1,7 @@
 // A kit that a release wrote, and its backup in the replica, bring the controller back with the current program.
 import { readFileSync, rmSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
+import { sweep } from '../sweep.ts';
 import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
@@ -10,7 +11,7 @@ import {
   THIRD_RELEASE,
 } from './release.ts';
 
-it.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
+it.each(sweep([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE], [THIRD_RELEASE, SIXTH_RELEASE]))(
   'restores the controller of release $name from its kit',
   { timeout: 240_000 },
   async (release) => {

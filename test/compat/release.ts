@@ -17,6 +17,7 @@ import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { PROGRAM } from '../program.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 import { startReceiver } from './receiver.ts';
 
 export class Release {
@@ -153,6 +154,30 @@ export class Installation {
       cwd: this.pathOf(cwd),
     });
     return stdout.trim();
+  }
+
+  /**
+   * Like `run`, but in this process unless the sweep is full. It sets the working directory and the clock, so calls must
+   * not overlap.
+   */
+  async call(args: readonly string[], cwd = '.'): Promise<string> {
+    if (IS_FULL_SWEEP) return this.run(args, cwd);
+    const { runAsInShell } = await import('../e2e/in-process.ts');
+    const { now } = Date;
+    const offsetMs = this.#release.recordedAtMs - now();
+    Date.now = () => now() + offsetMs;
+    try {
+      const { code, out, err } = await runAsInShell(args, this.pathOf(cwd));
+      if (code !== 0)
+        throw Object.assign(new Error(`${args.join(' ')} failed: ${err}`), { code, stdout: out, stderr: err });
+      return out.trim();
+    } finally {
+      Date.now = now;
+    }
+  }
+
+  async callJson(args: readonly string[], cwd = '.') {
+    return JSON.parse(await this.call([...args, '-o', 'json'], cwd));
   }
 
   async runJson(args: readonly string[], cwd = '.') {

@@ -11,6 +11,7 @@ import { readRecord } from '../../src/bootstrap/settings/record.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
 import { listRehearsals } from '../../src/state/rehearsal-results.ts';
 import { State } from '../../src/state/state.ts';
+import { sweep } from '../sweep.ts';
 import {
   ENGINE_GOLDENS,
   FIFTH_RELEASE,
@@ -44,7 +45,7 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
     // `backups show` says where the restic repositories are now, and the installation has moved since the recording.
     const moved = JSON.parse(JSON.stringify(output).replaceAll(RECORDED_FOLDER, installation.folder));
     const expected = name.startsWith('backups-show-restic') ? { ...moved, manifest: output.manifest } : output;
-    expect(await installation.runJson(args, cwd)).toMatchObject(expected);
+    expect(await installation.callJson(args, cwd)).toMatchObject(expected);
   });
 
   it('decrypts the vault', async () => {
@@ -53,13 +54,13 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
 
   it('imports the exported archive and verifies every archive', async () => {
     const ids = listIds(release.readGolden('backups-list').output);
-    await expect(installation.run(['backups', 'verify', ...ids])).resolves.toEqual(expect.any(String));
+    await expect(installation.call(['backups', 'verify', ...ids])).resolves.toEqual(expect.any(String));
 
     await using damaged = await Installation.unpack(release);
     rmSync(damaged.pathOf('state/archives/blobs'), { recursive: true });
-    await expect(damaged.run(['backups', 'verify', ids.at(-1)!])).rejects.toMatchObject({ code: 1 });
-    await damaged.run(['backups', 'import', release.pathOf('pin-shop.bak')]);
-    await damaged.run(['backups', 'verify', ids.at(-1)!]);
+    await expect(damaged.call(['backups', 'verify', ids.at(-1)!])).rejects.toMatchObject({ code: 1 });
+    await damaged.call(['backups', 'import', release.pathOf('pin-shop.bak')]);
+    await damaged.call(['backups', 'verify', ids.at(-1)!]);
   });
 });
 
@@ -76,14 +77,14 @@ describe.each([
     const ids = listIds(archives);
     const packed = archives.find(({ stack }) => stack === 'pin-site')!.id;
     rmSync(installation.pathOf('state/archives'), { recursive: true });
-    await installation.run(['backups', 'verify', ...ids, '--store', 'offsite']);
-    await installation.run(['backups', 'fetch', packed, '--from', 'offsite']);
-    const listed = await installation.runJson(['backups', 'list']);
+    await installation.call(['backups', 'verify', ...ids, '--store', 'offsite']);
+    await installation.call(['backups', 'fetch', packed, '--from', 'offsite']);
+    const listed = await installation.callJson(['backups', 'list']);
     expect(listed.filter(({ store }) => store !== 'offsite')).toMatchObject([{ id: packed }]);
     // The sixth release records what a replica holds, and so also lists the archives that the main store has lost.
     expect(listIds(listed)).toEqual(release === SIXTH_RELEASE ? ids : [packed]);
 
-    const withoutKey = installation.run(['backups', 'show', packed, '--store', 'offsite', '--state', 'other-state']);
+    const withoutKey = installation.call(['backups', 'show', packed, '--store', 'offsite', '--state', 'other-state']);
     await expect(withoutKey).rejects.toMatchObject({ stderr: expect.stringContaining('ARCHIVE_KEY_WRONG') });
   });
 
@@ -101,7 +102,7 @@ describe.each([
   });
 });
 
-describe.each([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])(
+describe.each(sweep([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE], [SECOND_RELEASE, FIFTH_RELEASE]))(
   'release $name',
   { timeout: 60_000 },
   (release) => {
@@ -125,7 +126,7 @@ it('reads the safety archive of a partial restore by release 8e99bf17', { timeou
   await using installation = await Installation.unpack(SIXTH_RELEASE);
   const { id, manifest } = SIXTH_RELEASE.readGolden('backups-show-partial').output;
   expect(manifest).toMatchObject({ version: 10, purpose: 'safety', only: [expect.stringContaining('data')] });
-  await installation.run(['backups', 'extract', id, 'data/note', '--to', 'rescued']);
+  await installation.call(['backups', 'extract', id, 'data/note', '--to', 'rescued']);
   expect(readFileSync(installation.pathOf('rescued/note'), 'utf8')).toBe('damaged');
 });
 
@@ -148,7 +149,7 @@ describe.each([FOURTH_RELEASE, FIFTH_RELEASE])('release $name', { timeout: 60_00
     await using installation = await Installation.unpack(release);
     const { id, manifest } = release.readGolden('backups-show-dump').output;
     expect(manifest.version).toBe(7);
-    await installation.run(['backups', 'extract', id, 'db.sql', '--to', 'rescued']);
+    await installation.call(['backups', 'extract', id, 'db.sql', '--to', 'rescued']);
     expect(readFileSync(installation.pathOf('rescued/db.sql'), 'utf8')).toContain('3\tarchived');
   });
 

@@ -16,6 +16,7 @@ import {
 import { S3Double } from '../adapters/archive/s3/s3-double.ts';
 import { SftpDouble } from '../adapters/archive/sftp/sftp-double.ts';
 import { createS3Config, createSftpConfig } from '../adapters/archive/store-fixture.ts';
+import { named, sweep } from '../sweep.ts';
 import { type Harness, pathOf, testArchiveStore } from './archive-store-contract.ts';
 
 async function corruptFile(path: string, how: 'gone' | 'changed'): Promise<void> {
@@ -113,4 +114,7 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
   },
 };
 
-describe.each(Object.entries(STORES))('the archive store %s', (_name, make) => testArchiveStore(make));
+describe.each(sweep(Object.entries(STORES), named('dir behind a repository', 'encrypted s3', 'sftp')))(
+  'the archive store %s',
+  (_name, make) => testArchiveStore(make),
+);

@@ -20,6 +20,7 @@ import { readEarliestNowMs } from '../../src/state/watched-clock.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -38,6 +39,8 @@ afterEach(async () => {
 async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/stack.yaml': stack(HOURLY) }) {
   const sim = new SimEnvironment();
   cleanups.push(async () => sim.dispose());
+  // A controller's idle time costs CPU, so the tests begin shortly before the first scheduled time.
+  sim.clock.jump(sim.clock.nowMs() + 50 * MINUTE);
   const archives = new SimArchives(sim);
   for (const name of ['shop', 'blog']) archives.volumes.set(`${name}_data`, { file: `of ${name}` });
   sim.source.push({ 'stacks/shop/compose.yaml': compose, ...files });
@@ -54,7 +57,7 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
     return controller;
   };
   const controller = await start();
-  // After this, the stack is deployed and it is a few minutes past the hour.
+  // After this, the stack is deployed and it is 00:55.
   await sim.clock.advance(5 * MINUTE);
   const archiveHours = async (name = 'shop'): Promise<readonly number[]> =>
     (await new ArchiveCatalog(sim.deps).list(name))
@@ -72,7 +75,7 @@ describe('a schedule', () => {
   it('creates a backup at each scheduled time and applies the retention policy', async () => {
     const { sim, archiveHours, backups } = await setUp();
     expect(await archiveHours()).toEqual([]);
-    await sim.clock.advance(HOUR);
+    await sim.clock.advance(10 * MINUTE);
     expect(await archiveHours()).toEqual([1]);
     await sim.clock.advance(3 * HOUR);
     expect(backups().map((run) => `${run.trigger} ${run.outcome}`)).toEqual(Array(4).fill('schedule succeeded'));
@@ -81,23 +84,24 @@ describe('a schedule', () => {
     for (const run of backups()) expect(run.startedAtMs % HOUR).toBeLessThan(1.5 * MINUTE);
   });
 
-  it('can come from the app, with overrides from the stack', async () => {
-    const files = {
-      'apps/kept/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
-      'apps/kept/compose.yaml': compose,
-      'apps/kept/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nschedule: "0 * * * *"\nkeep: { last: 1 }\n',
-      'stacks/blog.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: kept\nbackup: { keep: { last: 3 } }\n',
-    };
-    const { sim, archiveHours } = await setUp(files);
-    await sim.clock.advance(4 * HOUR);
-    expect(await archiveHours('blog')).toEqual([2, 3, 4]);
-    expect(await archiveHours('shop')).toEqual([]);
-  });
+  if (IS_FULL_SWEEP)
+    it('can come from the app, with overrides from the stack', async () => {
+      const files = {
+        'apps/kept/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
+        'apps/kept/compose.yaml': compose,
+        'apps/kept/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nschedule: "0 * * * *"\nkeep: { last: 1 }\n',
+        'stacks/blog.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: kept\nbackup: { keep: { last: 3 } }\n',
+      };
+      const { sim, archiveHours } = await setUp(files);
+      await sim.clock.advance(190 * MINUTE);
+      expect(await archiveHours('blog')).toEqual([2, 3, 4]);
+      expect(await archiveHours('shop')).toEqual([]);
+    });
 
   it('catches up once on the runs missed while no controller was running', async () => {
     const { sim, controller, start, archiveHours, backups } = await setUp();
     await sim.run(controller.stop());
-    await sim.clock.advance(6 * HOUR);
+    await sim.clock.advance(310 * MINUTE);
     expect(await archiveHours()).toEqual([]);
     await start();
     await sim.clock.advance(10 * MINUTE);
@@ -108,10 +112,9 @@ describe('a schedule', () => {
 
   it('is satisfied by a manual backup after the scheduled time, but not before it', async () => {
     const { sim, start, controller, backups } = await setUp();
-    await sim.clock.advance(40 * MINUTE);
     const backUpManually = () => sim.run(backup(sim.ctx, 'shop', { signal: new AbortController().signal }));
     await backUpManually();
-    await sim.clock.advance(25 * MINUTE);
+    await sim.clock.advance(15 * MINUTE);
     expect(backups().map((run) => run.trigger)).toEqual(['cli', 'schedule']);
     await sim.run(controller.stop());
     await sim.clock.advance(HOUR);
@@ -134,7 +137,7 @@ describe('a schedule', () => {
       await sim.clock.sleep(2 * MINUTE);
       running--;
     };
-    await sim.clock.advance(HOUR + 5 * MINUTE);
+    await sim.clock.advance(15 * MINUTE);
     expect([await archiveHours('shop'), await archiveHours('blog')]).toEqual([[1], [1]]);
     expect(maxRunning).toBe(1);
   });
@@ -146,7 +149,7 @@ describe('a schedule', () => {
       isReading = true;
       await sim.clock.sleep(5_000);
     };
-    await sim.clock.advance(54 * MINUTE);
+    await sim.clock.advance(4 * MINUTE);
     while (!isReading) await sim.clock.advance(1_000);
     expect((await windlass(sim, ['stack', 'cancel', 'shop'])).code).toBe(0);
     await sim.clock.advance(5 * MINUTE);
@@ -156,7 +159,6 @@ describe('a schedule', () => {
 
   it('waits while another process holds the lease', async () => {
     const { sim, archiveHours, backups, log } = await setUp();
-    await sim.clock.advance(50 * MINUTE);
     const { store, clock } = sim.deps;
     store.acquire(leaseName('shop'), 'somebody', 20 * MINUTE, clock.nowMs());
     await sim.clock.advance(15 * MINUTE);
@@ -171,7 +173,7 @@ describe('a schedule', () => {
 describe('a scheduled backup that fails', () => {
   it('is reported once, retried with backoff and shown in the status, and removes no archive', async () => {
     const { sim, archives, archiveHours, backups } = await setUp();
-    await sim.clock.advance(2 * HOUR);
+    await sim.clock.advance(70 * MINUTE);
     expect(await archiveHours()).toEqual([1, 2]);
     archives.broken.set('shop_data', new Fault('PAYLOAD_FAILED', 'file: permission denied'));
     await sim.clock.advance(95 * MINUTE);
@@ -213,28 +215,30 @@ describe('a scheduled backup that fails', () => {
     archives.volumes.set('wiki_data', { file: 'of wiki' });
     for (const name of ['blog_data', 'shop_data']) archives.broken.set(name, new Fault('PAYLOAD_FAILED', 'no'));
     archives.during = (name) => (archives.broken.has(name) ? sim.clock.sleep(5 * MINUTE) : undefined);
-    await sim.clock.advance(70 * MINUTE);
+    await sim.clock.advance(20 * MINUTE);
     expect(await archiveHours('wiki')).toEqual([1]);
   });
 
-  it('on a full store stops the service once for each scheduled time', async () => {
-    const { sim, archives, backups } = await setUp();
-    sim.deps.archives!.store.freeBytes = async () => null;
-    archives.broken.set('shop_data', new Fault('ARCHIVE_NO_SPACE', 'full'));
-    await sim.clock.advance(130 * MINUTE);
-    expect(backups().map(({ outcome }) => outcome)).toEqual(['failed', 'failed']);
-  });
+  if (IS_FULL_SWEEP)
+    it('on a full store stops the service once for each scheduled time', async () => {
+      const { sim, archives, backups } = await setUp();
+      sim.deps.archives!.store.freeBytes = async () => null;
+      archives.broken.set('shop_data', new Fault('ARCHIVE_NO_SPACE', 'full'));
+      await sim.clock.advance(80 * MINUTE);
+      expect(backups().map(({ outcome }) => outcome)).toEqual(['failed', 'failed']);
+    });
 
-  it('does not keep the stack from being deployed', async () => {
-    const { sim, archives } = await setUp();
-    archives.volumes.delete('shop_data');
-    await sim.clock.advance(HOUR);
-    sim.source.push({ 'stacks/shop/compose.yaml': compose.replace(IMAGE, 'windlass-test/web:1') });
-    await sim.clock.advance(75 * MINUTE);
-    expect(sim.world.containersOf('shop').map((container) => `${container.spec.image} ${container.state}`)).toEqual([
-      'windlass-test/web:1 running',
-    ]);
-  });
+  if (IS_FULL_SWEEP)
+    it('does not keep the stack from being deployed', async () => {
+      const { sim, archives } = await setUp();
+      archives.volumes.delete('shop_data');
+      await sim.clock.advance(10 * MINUTE);
+      sim.source.push({ 'stacks/shop/compose.yaml': compose.replace(IMAGE, 'windlass-test/web:1') });
+      await sim.clock.advance(75 * MINUTE);
+      expect(sim.world.containersOf('shop').map((container) => `${container.spec.image} ${container.state}`)).toEqual([
+        'windlass-test/web:1 running',
+      ]);
+    });
 
   it('because the controller stops restarts the services and is repeated by the next controller', async () => {
     const { sim, archives, controller, start, archiveHours, backups } = await setUp();
@@ -248,7 +252,7 @@ describe('a scheduled backup that fails', () => {
       reading();
       await sim.clock.sleep(10 * MINUTE);
     };
-    await sim.clock.advance(56 * MINUTE);
+    await sim.clock.advance(6 * MINUTE);
     await begun;
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['exited']);
     await sim.run(controller.stop());

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { IS_FULL_SWEEP, named, sweep } from '../sweep.ts';
 import { compose, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 const GATE = 'safeUpdates: when-possible';
@@ -15,34 +16,40 @@ const listOutcomes = (fleet: SlowWorkFleet, commit: string) =>
   fleet.listRuns('rehearsal').flatMap(({ revision, outcome }) => (revision === commit ? outcome : []));
 
 describe('skipping the rehearsal', () => {
-  it.each(['reconcile', 'apply'])('with %s ends the running one, backs up, and is recorded', async (command) => {
-    const fleet = await SlowWorkFleet.deploy(GATE);
-    await fleet.startController();
-    const backups = fleet.listRuns('backup').length;
-    fleet.slowStep = 'write';
-    const commit = fleet.release(3);
-    await fleet.until(() => fleet.isHanging);
-    await skip(fleet, command);
-    await fleet.until(() => fleet.runs(3) && !fleet.isLocked);
-    expect(listOutcomes(fleet, commit)).toEqual(['cancelled']);
-    expect(fleet.listRuns('backup')).toHaveLength(backups + 1);
-    expect(fleet.listRuns('deploy')[0].message).toContain('anna');
-    expect(fleet.sim.deps.state.stack.rehearsalSkips.get(stack)).toBeNull();
-  });
+  it.each(sweep(['reconcile', 'apply'], ['reconcile']))(
+    'with %s ends the running one, backs up, and is recorded',
+    async (command) => {
+      const fleet = await SlowWorkFleet.deploy(GATE);
+      await fleet.startController();
+      const backups = fleet.listRuns('backup').length;
+      fleet.slowStep = 'write';
+      const commit = fleet.release(3);
+      await fleet.until(() => fleet.isHanging);
+      await skip(fleet, command);
+      await fleet.until(() => fleet.runs(3) && !fleet.isLocked);
+      expect(listOutcomes(fleet, commit)).toEqual(['cancelled']);
+      expect(fleet.listRuns('backup')).toHaveLength(backups + 1);
+      expect(fleet.listRuns('deploy')[0].message).toContain('anna');
+      expect(fleet.sim.deps.state.stack.rehearsalSkips.get(stack)).toBeNull();
+    },
+  );
 
-  it.each([3, 4])('obeys a hold, outlives its process, and counts for one commit (version %i)', async (version) => {
-    const fleet = await SlowWorkFleet.deploy(GATE);
-    const { sim, commands, call } = fleet;
-    await sim.run(commands.stacks.suspend({ stack, reason: '', untilMs: 0 }, call));
-    const skipped = fleet.release(3);
-    await skip(fleet);
-    const commit = version === 3 ? skipped : fleet.release(version);
-    await fleet.startController('Suspended');
-    expect(fleet.runs(2)).toBe(true);
-    await sim.run(commands.stacks.resume({ stack }, call));
-    await fleet.until(() => fleet.runs(version));
-    expect(listOutcomes(fleet, commit)).toEqual(version === 3 ? [] : ['succeeded']);
-  });
+  it.each(sweep([3, 4], [4]))(
+    'obeys a hold, outlives its process, and counts for one commit (version %i)',
+    async (version) => {
+      const fleet = await SlowWorkFleet.deploy(GATE);
+      const { sim, commands, call } = fleet;
+      await sim.run(commands.stacks.suspend({ stack, reason: '', untilMs: 0 }, call));
+      const skipped = fleet.release(3);
+      await skip(fleet);
+      const commit = version === 3 ? skipped : fleet.release(version);
+      await fleet.startController('Suspended');
+      expect(fleet.runs(2)).toBe(true);
+      await sim.run(commands.stacks.resume({ stack }, call));
+      await fleet.until(() => fleet.runs(version));
+      expect(listOutcomes(fleet, commit)).toEqual(version === 3 ? [] : ['succeeded']);
+    },
+  );
 
   it('is not recorded after a declined prompt', async () => {
     const fleet = await SlowWorkFleet.deploy(GATE);
@@ -53,35 +60,41 @@ describe('skipping the rehearsal', () => {
     expect(fleet.runs(2)).toBe(true);
   });
 
-  it('is the next step after a failure and its log, and obeys a freeze', async () => {
-    const fleet = await SlowWorkFleet.deploy(GATE);
-    const { sim, commands, call } = fleet;
-    await fleet.startController();
-    sim.source.push({
-      'shop/compose.yaml': compose(3),
-      'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${GATE}\nhooks: { test: [{ job: look }] }\nwindows: [{ deny: "20 0 * * *", duration: 1m }]`,
-      'shop/look.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: db\nscript: echo no orders; exit 1\n',
+  if (IS_FULL_SWEEP)
+    it('is the next step after a failure and its log, and obeys a freeze', async () => {
+      const fleet = await SlowWorkFleet.deploy(GATE);
+      const { sim, commands, call } = fleet;
+      await fleet.startController();
+      sim.source.push({
+        'shop/compose.yaml': compose(3),
+        'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${GATE}\nhooks: { test: [{ job: look }] }\nwindows: [{ deny: "20 0 * * *", duration: 1m }]`,
+        'shop/look.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: db\nscript: echo no orders; exit 1\n',
+      });
+      await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+      const text = formatStatus({ paint: (_, plain) => plain }, await sim.run(commands.stacks.get({ stack }, call)), 0);
+      expect(text.split('the rehearsal failed')).toHaveLength(2);
+      expect(text).toMatch(/the rehearsal failed.*\n\| no orders\n.*`windlass reconcile shop --skip-rehearsal`/);
+      const events = sim.deps.store.events({ limit: 50 }).filter(({ reason }) => reason === 'RehearsalFailed');
+      expect(events).toMatchObject([{ level: 'error' }]);
+      sim.clock.jump(Date.UTC(2026, 0, 1, 0, 20));
+      await fleet.within(6_000, () => false);
+      await skip(fleet);
+      await fleet.until(() => fleet.status.reason === 'OutsideWindow');
+      expect(fleet.getContainer('web').spec.labels.version).toBe('2');
+      await fleet.until(() => fleet.runs(3));
     });
-    await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
-    const text = formatStatus({ paint: (_, plain) => plain }, await sim.run(commands.stacks.get({ stack }, call)), 0);
-    expect(text.split('the rehearsal failed')).toHaveLength(2);
-    expect(text).toMatch(/the rehearsal failed.*\n\| no orders\n.*`windlass reconcile shop --skip-rehearsal`/);
-    const events = sim.deps.store.events({ limit: 50 }).filter(({ reason }) => reason === 'RehearsalFailed');
-    expect(events).toMatchObject([{ level: 'error' }]);
-    sim.clock.jump(Date.UTC(2026, 0, 1, 0, 20));
-    await fleet.within(6_000, () => false);
-    await skip(fleet);
-    await fleet.until(() => fleet.status.reason === 'OutsideWindow');
-    expect(fleet.getContainer('web').spec.labels.version).toBe('2');
-    await fleet.until(() => fleet.runs(3));
-  });
 });
 
-it.each([
-  ['payloads', 'write', 'ENGINE_TIMEOUT'],
-  ['engine', 'up', 'ENGINE_REFUSED'],
-  ['payloads', 'read', 'PAYLOAD_FAILED'],
-])('retries after a passing failure of %s.%s, and lets nothing through', async (port, method, code) => {
+it.each(
+  sweep(
+    [
+      ['payloads', 'write', 'ENGINE_TIMEOUT'],
+      ['engine', 'up', 'ENGINE_REFUSED'],
+      ['payloads', 'read', 'PAYLOAD_FAILED'],
+    ],
+    named('engine'),
+  ),
+)('retries after a passing failure of %s.%s, and lets nothing through', async (port, method, code) => {
   const fleet = await SlowWorkFleet.deploy(`${GATE}\noneShotAttempts: 1\nonFailure: rollback`);
   const { sim } = fleet;
   await fleet.startController();
@@ -119,23 +132,24 @@ it('deploys a password under an unknown name after a second rehearsal', async ()
   expect(fleet.runs(3)).toBe(true);
 });
 
-it('stops services ever more rarely for a backup that keeps failing, but at once for a new commit', async () => {
-  const fleet = await SlowWorkFleet.deploy(GATE);
-  const { sim } = fleet;
-  await fleet.startController();
-  const failing = vi.spyOn(sim.deps.payloads, 'read').mockImplementation(() => {
-    throw new Fault('PAYLOAD_FAILED', 'bad sector');
+if (IS_FULL_SWEEP)
+  it('stops services ever more rarely for a backup that keeps failing, but at once for a new commit', async () => {
+    const fleet = await SlowWorkFleet.deploy(GATE);
+    const { sim } = fleet;
+    await fleet.startController();
+    const failing = vi.spyOn(sim.deps.payloads, 'read').mockImplementation(() => {
+      throw new Fault('PAYLOAD_FAILED', 'bad sector');
+    });
+    const stop = vi.spyOn(sim.deps.engine, 'stop');
+    fleet.release(3);
+    await sim.run(sim.clock.sleep(50_000));
+    expect(stop).toHaveBeenCalledTimes(3);
+    expect(fleet.status.message).toContain('bad sector');
+    await fleet.until(() => stop.mock.calls.length === 4 && !fleet.isLocked);
+    failing.mockRestore();
+    fleet.release(4);
+    expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
   });
-  const stop = vi.spyOn(sim.deps.engine, 'stop');
-  fleet.release(3);
-  await sim.run(sim.clock.sleep(50_000));
-  expect(stop).toHaveBeenCalledTimes(3);
-  expect(fleet.status.message).toContain('bad sector');
-  await fleet.until(() => stop.mock.calls.length === 4 && !fleet.isLocked);
-  failing.mockRestore();
-  fleet.release(4);
-  expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
-});
 
 /** Deploys versions of `web` with one more variable. `getStatus` gets its container's definition, and whether it is a copy. */
 async function deploySite(getStatus: (definition: string, isCopy: boolean) => number) {
@@ -154,17 +168,20 @@ async function deploySite(getStatus: (definition: string, isCopy: boolean) => nu
   return { fleet, goesLive };
 }
 
-it.each(['PASSWORD', 'LOGIN'])('holds a mistyped %s, although the old version is locked out too', async (name) => {
-  const { fleet, goesLive } = await deploySite((definition, isCopy) => {
-    const [, password] = [...fleet.world.data].findLast(([volume]) => volume.includes('drill') === isCopy);
-    const isAccepted = password === 'rows' ? !/tulip|tilup/.test(definition) : definition.includes(password);
-    return isAccepted ? 200 : 500;
-  });
-  expect(await goesLive(3, `${name}: daisy`)).toBe(true);
-  fleet.world.data.set('shop_data', 'tulip');
-  expect(await goesLive(4, `${name}: tilup`)).toBe(false);
-  expect(await goesLive(5, `${name}: tulip`)).toBe(true);
-});
+it.each(sweep(['PASSWORD', 'LOGIN'], ['PASSWORD']))(
+  'holds a mistyped %s, although the old version is locked out too',
+  async (name) => {
+    const { fleet, goesLive } = await deploySite((definition, isCopy) => {
+      const [, password] = [...fleet.world.data].findLast(([volume]) => volume.includes('drill') === isCopy);
+      const isAccepted = password === 'rows' ? !/tulip|tilup/.test(definition) : definition.includes(password);
+      return isAccepted ? 200 : 500;
+    });
+    expect(await goesLive(3, `${name}: daisy`)).toBe(true);
+    fleet.world.data.set('shop_data', 'tulip');
+    expect(await goesLive(4, `${name}: tilup`)).toBe(false);
+    expect(await goesLive(5, `${name}: tulip`)).toBe(true);
+  },
+);
 
 it('deploys a password that is set in the database only after the gate has held it', async () => {
   const { fleet, goesLive } = await deploySite((definition, isCopy) => {
@@ -183,13 +200,14 @@ it('deploys a password that is set in the database only after the gate has held 
   await fleet.until(() => fleet.runs(3));
 });
 
-it('expects no page of later copies once a version that needs the internet has gone live', async () => {
-  const { fleet, goesLive } = await deploySite((definition, isCopy) =>
-    isCopy && definition.includes('192.0.2.1') ? 500 : 200,
-  );
-  vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
-    yield* Array(2).fill({ stream: 'stderr', text: 'cannot reach 192.0.2.1' });
+if (IS_FULL_SWEEP)
+  it('expects no page of later copies once a version that needs the internet has gone live', async () => {
+    const { fleet, goesLive } = await deploySite((definition, isCopy) =>
+      isCopy && definition.includes('192.0.2.1') ? 500 : 200,
+    );
+    vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
+      yield* Array(2).fill({ stream: 'stderr', text: 'cannot reach 192.0.2.1' });
+    });
+    expect(await goesLive(3, 'API_HOST: 192.0.2.1')).toBe(true);
+    expect(await goesLive(4, 'API_HOST: 192.0.2.1, PASSWORD: tulip')).toBe(true);
   });
-  expect(await goesLive(3, 'API_HOST: 192.0.2.1')).toBe(true);
-  expect(await goesLive(4, 'API_HOST: 192.0.2.1, PASSWORD: tulip')).toBe(true);
-});

@@ -1,5 +1,6 @@
 // Tests what may stop an update after its rehearsal, and whose work the fix of a stack that is down may overtake.
 import { describe, expect, it } from 'vitest';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 import { compose, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 const HEAD = 'apiVersion: windlass/v1\n';
@@ -43,50 +44,57 @@ describe('after its rehearsal, an update', () => {
     expect(countRehearsals(fleet, commit)).toBe(1);
   });
 
-  it.each(['the controller', 'a local reconcile'])('obeys a freeze that has begun, in %s', async (who) => {
-    const fleet = await SlowWorkFleet.deploy(`${GATE}\n${FREEZE}`);
-    fleet.sim.clock.jump(Date.UTC(2026, 0, 1, 0, 59));
-    if (who === 'the controller') await fleet.startController();
-    fleet.slowStep = 'write';
-    const commit = fleet.release(3);
-    const { confirm: _confirm, ...unconfirmed } = fleet.call;
-    if (who !== 'the controller')
-      fleet.start(fleet.commands.deployments.reconcile({ stacks: [], timeoutMs: MINUTE_MS }, unconfirmed));
-    await fleet.until(() => fleet.isHanging);
-    await fleet.within(MINUTE_MS, () => false);
+  it.each(sweep(['the controller', 'a local reconcile'], ['the controller']))(
+    'obeys a freeze that has begun, in %s',
+    async (who) => {
+      const fleet = await SlowWorkFleet.deploy(`${GATE}\n${FREEZE}`);
+      fleet.sim.clock.jump(Date.UTC(2026, 0, 1, 0, 59));
+      if (who === 'the controller') await fleet.startController();
+      fleet.slowStep = 'write';
+      const commit = fleet.release(3);
+      const { confirm: _confirm, ...unconfirmed } = fleet.call;
+      if (who !== 'the controller')
+        fleet.start(fleet.commands.deployments.reconcile({ stacks: [], timeoutMs: MINUTE_MS }, unconfirmed));
+      await fleet.until(() => fleet.isHanging);
+      await fleet.within(MINUTE_MS, () => false);
+      fleet.slowStep = null;
+      await fleet.until(() => fleet.status.reason === 'OutsideWindow');
+      expect(fleet.runs(2)).toBe(true);
+      if (who !== 'the controller') await fleet.startController('OutsideWindow');
+      await expectHeal(fleet);
+      await fleet.until(() => fleet.runs(3));
+      expect(countRehearsals(fleet, commit)).toBe(1);
+    },
+  );
+
+  if (IS_FULL_SWEEP)
+    it('goes on if only another stack has changed', async () => {
+      const { fleet } = await startRehearsal();
+      fleet.sim.source.push({ 'blog/compose.yaml': compose(1) });
+      await fleet.until(() => fleet.sim.deps.store.applied('blog'));
+      fleet.slowStep = null;
+      await fleet.until(() => fleet.runs(3));
+      expect(fleet.listRuns('deploy').map(({ outcome }) => outcome)).not.toContain('superseded');
+    });
+});
+
+it.each(sweep(['a commit', 'a reconcile'], ['a commit']))(
+  'keeps a cancelled rehearsal cancelled until %s',
+  async (end) => {
+    const { fleet, commit } = await startRehearsal('safeUpdates: when-possible');
+    await fleet.sim.run(fleet.commands.stacks.cancel({ stack }, fleet.call));
     fleet.slowStep = null;
-    await fleet.until(() => fleet.status.reason === 'OutsideWindow');
-    expect(fleet.runs(2)).toBe(true);
-    if (who !== 'the controller') await fleet.startController('OutsideWindow');
+    await fleet.until(() => fleet.status.reason === 'RehearsalInconclusive');
+    await fleet.sim.run(fleet.commands.backups.create({ stack }, fleet.call));
     await expectHeal(fleet);
+    expect(await fleet.within(2 * MINUTE_MS, () => countRehearsals(fleet, commit) > 1)).toBe(false);
+    expect(fleet.status.reason).toBe('RehearsalInconclusive');
+    expect(fleet.status.message).toContain('push a commit or run `windlass reconcile');
+    if (end === 'a commit') fleet.sim.source.push({ 'README.md': 'more' });
+    else fleet.start(fleet.commands.deployments.reconcile({ stacks: [stack], timeoutMs: MINUTE_MS }, fleet.call));
     await fleet.until(() => fleet.runs(3));
-    expect(countRehearsals(fleet, commit)).toBe(1);
-  });
-
-  it('goes on if only another stack has changed', async () => {
-    const { fleet } = await startRehearsal();
-    fleet.sim.source.push({ 'blog/compose.yaml': compose(1) });
-    await fleet.until(() => fleet.sim.deps.store.applied('blog'));
-    fleet.slowStep = null;
-    await fleet.until(() => fleet.runs(3));
-    expect(fleet.listRuns('deploy').map(({ outcome }) => outcome)).not.toContain('superseded');
-  });
-});
-
-it.each(['a commit', 'a reconcile'])('keeps a cancelled rehearsal cancelled until %s', async (end) => {
-  const { fleet, commit } = await startRehearsal('safeUpdates: when-possible');
-  await fleet.sim.run(fleet.commands.stacks.cancel({ stack }, fleet.call));
-  fleet.slowStep = null;
-  await fleet.until(() => fleet.status.reason === 'RehearsalInconclusive');
-  await fleet.sim.run(fleet.commands.backups.create({ stack }, fleet.call));
-  await expectHeal(fleet);
-  expect(await fleet.within(2 * MINUTE_MS, () => countRehearsals(fleet, commit) > 1)).toBe(false);
-  expect(fleet.status.reason).toBe('RehearsalInconclusive');
-  expect(fleet.status.message).toContain('push a commit or run `windlass reconcile');
-  if (end === 'a commit') fleet.sim.source.push({ 'README.md': 'more' });
-  else fleet.start(fleet.commands.deployments.reconcile({ stacks: [stack], timeoutMs: MINUTE_MS }, fleet.call));
-  await fleet.until(() => fleet.runs(3));
-});
+  },
+);
 
 describe('another stack', () => {
   const SLOW_GATE = 'hooks: { pre_update: [{ rehearse: true }], test: [{ job: slow }] }';
@@ -124,10 +132,15 @@ describe('another stack', () => {
   const isTesting = ({ sim }: SlowWorkFleet) =>
     sim.world.containersOf('shop-drill').some(({ name }) => /slow/.test(name));
 
-  it.each([
-    [true, ['succeeded', 'cancelled']],
-    [false, ['succeeded']],
-  ])('takes the node from a rehearsal, which runs again, only if it is down (%s)', async (isDown, outcomes) => {
+  it.each(
+    sweep(
+      [
+        [true, ['succeeded', 'cancelled']],
+        [false, ['succeeded']],
+      ],
+      ([isDown]) => isDown,
+    ),
+  )('takes the node from a rehearsal, which runs again, only if it is down (%s)', async (isDown, outcomes) => {
     const blog = await deployBlog(GATE);
     const { fleet } = blog;
     fleet.sim.source.push(slowRelease);
@@ -162,16 +175,19 @@ describe('another stack', () => {
     'is being rehearsed': (fleet) => fleet.sim.source.push(slowRelease),
   };
 
-  it.each(Object.keys(HOLDS))('waits for a healthy dependency that %s only until it is down itself', async (hold) => {
-    const blog = await deployBlog('dependsOn: [shop]');
-    const { fleet } = blog;
-    await HOLDS[hold](fleet);
-    await fleet.until(() => fleet.status.reason !== 'Succeeded');
-    blog.release();
-    await fleet.until(() => blog.readReady().reason === 'DependencyNotReady');
-    fleet.sim.world.setHealth('blog-web-1', 'unhealthy');
-    expect(await fleet.within(MINUTE_MS, blog.isUpdated)).toBe(true);
-  });
+  it.each(sweep(Object.keys(HOLDS), ['has failed its rehearsal']))(
+    'waits for a healthy dependency that %s only until it is down itself',
+    async (hold) => {
+      const blog = await deployBlog('dependsOn: [shop]');
+      const { fleet } = blog;
+      await HOLDS[hold](fleet);
+      await fleet.until(() => fleet.status.reason !== 'Succeeded');
+      blog.release();
+      await fleet.until(() => blog.readReady().reason === 'DependencyNotReady');
+      fleet.sim.world.setHealth('blog-web-1', 'unhealthy');
+      expect(await fleet.within(MINUTE_MS, blog.isUpdated)).toBe(true);
+    },
+  );
 
   it('that is down does not wait for the rehearsal of a dependency that the same commit changes', async () => {
     const blog = await deployBlog('dependsOn: [shop]');

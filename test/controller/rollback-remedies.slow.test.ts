@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
+import { named, sweep } from '../sweep.ts';
 import { declare, READY } from './node-fleet.ts';
 import { NotifyFleet } from './notifications/notify-fleet.ts';
 import { ROLLED_BACK } from './release-fleet.ts';
@@ -138,12 +139,22 @@ describe("the old version's one-shot", () => {
   const AWAITED = { depends_on: { migrate: { condition: 'service_completed_successfully' } } };
   const migrate = (image: string, rest: object = {}) => ({ image, command: ['sh', '-c', 'exit 0'], ...rest });
 
-  it.each([
-    ['that the app waits for', {}, AWAITED, ''],
-    ['that restarts after a failure', { restart: 'on-failure' }, AWAITED, ''],
-    ['that nothing waits for', { restart: 'no' }, {}, ''],
-    ['on Swarm', { deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } } }, {}, 'runtime: swarm'],
-  ])('%s runs again, and its failure is only a warning', async (_, oneShot, dependent, runtime) => {
+  it.each(
+    sweep(
+      [
+        ['that the app waits for', {}, AWAITED, ''],
+        ['that restarts after a failure', { restart: 'on-failure' }, AWAITED, ''],
+        ['that nothing waits for', { restart: 'no' }, {}, ''],
+        [
+          'on Swarm',
+          { deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } } },
+          {},
+          'runtime: swarm',
+        ],
+      ],
+      named('that the app waits for'),
+    ),
+  )('%s runs again, and its failure is only a warning', async (_, oneShot, dependent, runtime) => {
     const incident = Incident.open();
     const { store } = incident.sim.deps;
     const settings = `${AUTOMATIC}\n${runtime}`;

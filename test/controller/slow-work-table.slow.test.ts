@@ -7,7 +7,7 @@ import { createSubject } from '../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../src/operations/rehearse/rehearse.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
-import { sweep } from '../sweep.ts';
+import { named, sweep } from '../sweep.ts';
 import { type SlowStep, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 /** Long enough for any arrival that does not wait. */
@@ -183,12 +183,20 @@ it('covers every slow activity and every arrival', () => {
   for (const { cells } of ROWS) expect(cells).toHaveLength(Object.keys(ARRIVALS).length);
 });
 
-/** CI runs these rows, and the rollback of every other. */
-const SAMPLED_ROWS = ['backup, db stopped', 'backup, storing', 'rehearsal of a deploy'];
+/** CI runs these cells, which include each arrival, and the rollback of every other row. */
+const SAMPLED_CELLS: Record<string, readonly string[]> = {
+  'backup, pre hook': ['cancel'],
+  'backup, copying': ['commit'],
+  'backup, db stopped': ['crash', 'rollback', 'restore'],
+  'backup, storing': ['restore'],
+  'backup, post hook': ['fix'],
+  drill: ['restart'],
+  job: ['slot'],
+};
 
 describe.each(ROWS)('during $name', ({ name, cells }) => {
   const columns = Object.keys(ARRIVALS).map((arrival, index) => [arrival, cells[index]]);
-  const sampled = sweep(columns, ([arrival]) => arrival === 'rollback' || SAMPLED_ROWS.includes(name));
+  const sampled = sweep(columns, named(...(SAMPLED_CELLS[name] ?? ['rollback'])));
   it.each(sampled)('a %s: %s', async (arrival, cell) => {
     const { settings, step = null, start, hasBegun = ({ isHanging }) => isHanging, operation } = ACTIVITIES[name];
     const { prepare, arrive } = ARRIVALS[arrival];

@@ -4,6 +4,7 @@ import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { faultOf } from '../sim/restore-world.ts';
+import { sweep } from '../sweep.ts';
 import { compose, type SlowStep, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 const ALWAYS = 'hooks: { post_backup: [{ job: tidy, always: true }] }';
@@ -41,7 +42,7 @@ describe('a backup that a rollback cancels', () => {
     expect(fleet.getContainer('db').state).toBe('running');
   });
 
-  it.each(['manifest', 'putBlob', 'putManifest', 'release'] as const)(
+  it.each(sweep(['manifest', 'putBlob', 'putManifest', 'release'] as const, ['putBlob']))(
     'does not hold up the rollback if the store never answers `%s`',
     async (method) => {
       const fleet = await SlowWorkFleet.deploy(ALWAYS);
@@ -173,26 +174,29 @@ describe('beside a backup', () => {
 });
 
 describe('a deploy that has rehearsed', () => {
-  it.each(['backup', 'job'])('waits for a %s that began meanwhile, and does not rehearse again', async (kind) => {
-    const fleet = await SlowWorkFleet.deploy(GATE);
-    await fleet.startController();
-    fleet.slowStep = 'write';
-    const commit = fleet.release(3);
-    await fleet.until(() => fleet.isHanging);
-    expect(fleet.isLocked).toBe(false);
-    fleet.slowStep = 'read';
-    const { commands, call } = fleet;
-    const work =
-      kind === 'job' ? commands.jobs.run({ stack, job: 'short' }, call) : commands.backups.create({ stack }, call);
-    fleet.start(work);
-    await fleet.until(() => fleet.listRuns('rehearsal')[0].outcome === 'succeeded');
-    expect(await fleet.within(10_000, () => fleet.runs(3))).toBe(false);
-    fleet.slowStep = null;
-    await fleet.sim.run(work);
-    await fleet.until(() => fleet.runs(3));
-    expect(fleet.listRuns('rehearsal').filter(({ revision }) => revision === commit)).toHaveLength(1);
-    expect(fleet.listRuns('deploy')[0].outcome).toBe('succeeded');
-  });
+  it.each(sweep(['backup', 'job'], ['backup']))(
+    'waits for a %s that began meanwhile, and does not rehearse again',
+    async (kind) => {
+      const fleet = await SlowWorkFleet.deploy(GATE);
+      await fleet.startController();
+      fleet.slowStep = 'write';
+      const commit = fleet.release(3);
+      await fleet.until(() => fleet.isHanging);
+      expect(fleet.isLocked).toBe(false);
+      fleet.slowStep = 'read';
+      const { commands, call } = fleet;
+      const work =
+        kind === 'job' ? commands.jobs.run({ stack, job: 'short' }, call) : commands.backups.create({ stack }, call);
+      fleet.start(work);
+      await fleet.until(() => fleet.listRuns('rehearsal')[0].outcome === 'succeeded');
+      expect(await fleet.within(10_000, () => fleet.runs(3))).toBe(false);
+      fleet.slowStep = null;
+      await fleet.sim.run(work);
+      await fleet.until(() => fleet.runs(3));
+      expect(fleet.listRuns('rehearsal').filter(({ revision }) => revision === commit)).toHaveLength(1);
+      expect(fleet.listRuns('deploy')[0].outcome).toBe('succeeded');
+    },
+  );
 });
 
 it('heals a stack while another process rehearses its update', async () => {

@@ -8,6 +8,7 @@ import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
+import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 import { declare, NodeFleet, READY } from './node-fleet.ts';
 import { ROLLED_BACK } from './release-fleet.ts';
 
@@ -100,36 +101,39 @@ class Shop extends NodeFleet {
   }
 }
 
-describe.each(Object.keys(SOURCES) as (keyof typeof SOURCES)[])('a new value outside git: %s', (source) => {
-  it.each(['manual', 'automatic'])('goes to the target of the %s rollback, and then to the fix', async (kind) => {
-    const shop = new Shop(source);
-    await shop.release([1], AUTOMATIC);
-    shop.declare(2, AUTOMATIC, kind === 'automatic' ? CRASH : {});
-    await shop.apply();
-    if (kind === 'manual') await shop.rollBack();
-    await shop.setValue('second-value');
-    expect(await shop.apply()).toMatchObject({ code: 0 });
-    expect(shop.readApp()).toBe('1 second-value');
-    expect(shop.readState('shop')).toBe(ROLLED_BACK);
-    shop.declare(3, AUTOMATIC);
-    await shop.apply();
-    expect(shop.readApp()).toBe('3 second-value');
-    expect(shop.readState('shop')).toBe(READY);
-  });
+describe.each(sweep(Object.keys(SOURCES) as (keyof typeof SOURCES)[], ['fleet secret', 'overlay']))(
+  'a new value outside git: %s',
+  (source) => {
+    it.each(['manual', 'automatic'])('goes to the target of the %s rollback, and then to the fix', async (kind) => {
+      const shop = new Shop(source);
+      await shop.release([1], AUTOMATIC);
+      shop.declare(2, AUTOMATIC, kind === 'automatic' ? CRASH : {});
+      await shop.apply();
+      if (kind === 'manual') await shop.rollBack();
+      await shop.setValue('second-value');
+      expect(await shop.apply()).toMatchObject({ code: 0 });
+      expect(shop.readApp()).toBe('1 second-value');
+      expect(shop.readState('shop')).toBe(ROLLED_BACK);
+      shop.declare(3, AUTOMATIC);
+      await shop.apply();
+      expect(shop.readApp()).toBe('3 second-value');
+      expect(shop.readState('shop')).toBe(READY);
+    });
 
-  it('ends a rollback that undid only such a value', async () => {
-    const shop = new Shop(source);
-    await shop.setValue('true');
-    shop.declare(1, AUTOMATIC, { image: 'windlass-test/busybox:1', command: ['sh', '-c', '$SMTP; sleep 99999'] });
-    expect(await shop.apply()).toMatchObject({ code: 0 });
-    await shop.setValue('exit 1');
-    expect(await shop.apply()).toMatchObject({ code: 1 });
-    expect(shop.sim.deps.state.stack.rollbacks.get('shop')).not.toBeNull();
-    await shop.setValue('echo fixed');
-    await shop.apply();
-    expect(shop.readState('shop')).toBe(READY);
-  });
-});
+    it('ends a rollback that undid only such a value', async () => {
+      const shop = new Shop(source);
+      await shop.setValue('true');
+      shop.declare(1, AUTOMATIC, { image: 'windlass-test/busybox:1', command: ['sh', '-c', '$SMTP; sleep 99999'] });
+      expect(await shop.apply()).toMatchObject({ code: 0 });
+      await shop.setValue('exit 1');
+      expect(await shop.apply()).toMatchObject({ code: 1 });
+      expect(shop.sim.deps.state.stack.rollbacks.get('shop')).not.toBeNull();
+      await shop.setValue('echo fixed');
+      await shop.apply();
+      expect(shop.readState('shop')).toBe(READY);
+    });
+  },
+);
 
 describe.each(['a freeze', 'a restore'])('a new secret that waits for the end of %s', (cause) => {
   it.each([
@@ -163,7 +167,7 @@ describe.each(['a freeze', 'a restore'])('a new secret that waits for the end of
 });
 
 describe('a rollback with a new secret', () => {
-  it.each(['', 'runtime: swarm'])(
+  it.each(sweep(['', 'runtime: swarm'], ['']))(
     'outlasts commits that do not change the stack, under a controller: %j',
     async (runtime) => {
       const shop = new Shop();
@@ -256,19 +260,20 @@ describe('a rollback with a new secret', () => {
     expect(shop.readState('shop')).toBe(ROLLED_BACK);
   });
 
-  it('goes further back the next time', async () => {
-    const shop = new Shop();
-    await shop.release([1, 2, 3]);
-    await shop.rollBack();
-    await shop.setValue('second-value');
-    await shop.apply();
-    await shop.rollBack();
-    expect(shop.readApp()).toBe('1 second-value');
-  });
+  if (IS_FULL_SWEEP)
+    it('goes further back the next time', async () => {
+      const shop = new Shop();
+      await shop.release([1, 2, 3]);
+      await shop.rollBack();
+      await shop.setValue('second-value');
+      await shop.apply();
+      await shop.rollBack();
+      expect(shop.readApp()).toBe('1 second-value');
+    });
 });
 
 describe('plan and apply', () => {
-  it.each([false, true])('name the rollback and the commit that waits: held %s', async (isHeld) => {
+  it.each(sweep([false, true], [true]))('name the rollback and the commit that waits: held %s', async (isHeld) => {
     const shop = new Shop();
     const [first = '', second = ''] = await shop.release([1, 2]);
     await shop.rollBack(...(isHeld ? ['--hold'] : []));
@@ -308,7 +313,7 @@ describe('the status', () => {
 });
 
 describe('after a force push', () => {
-  it.each([false, true])(
+  it.each(sweep([false, true], [true]))(
     'a rollback works, and stands once the push is accepted: controller %s',
     async (hasController) => {
       const shop = new Shop();
@@ -329,53 +334,57 @@ describe('after a force push', () => {
 describe('a commit that changes only a job', () => {
   const job = (script: string) => ({ 'stacks/shop/clean.job.yaml': `${JOB}manual: true\nscript: "${script}"\n` });
 
-  it.each([false, true])('is undone until the job changes again: controller %s', async (hasController) => {
-    const shop = new Shop();
-    shop.push(job('echo one'));
-    const [, second] = await shop.release([1, 2]);
-    if (hasController) await shop.start();
-    const deploy = async (files: Record<string, string>, state: string): Promise<string> => {
-      const commit = shop.push(files);
-      if (!hasController) await shop.apply();
-      await shop.until({ shop: state });
-      return commit;
-    };
-    await deploy(job('echo two'), READY);
-    await shop.rollBack();
-    expect(shop.readApplied()).toBe(second);
-    await shop.setValue('second-value');
-    await deploy({ 'stacks/shop/notes.md': 'no job reads this' }, ROLLED_BACK);
-    expect(shop.readApplied()).toBe(second);
-    const fix = await deploy(job('echo three'), READY);
-    expect(shop.readApplied()).toBe(fix);
-    expect(shop.sim.deps.state.stack.rollbacks.get('shop')).toBeNull();
-  });
-
-  it('is one step back, unlike a change that no job reads', async () => {
-    const shop = new Shop();
-    const tools = { tools: { image: 'windlass-test/busybox:1', profiles: ['jobs'] } };
-    const text = (script: string) =>
-      `apiVersion: windlass/v1\nkind: Job\nservice: tools\nmanual: true\nscript: "${script}"\n`;
-    await shop.setValue('first-value');
-    const commits: string[] = [];
-    for (const [release, script] of [
-      [1, 'echo a'],
-      [2, 'echo a'],
-      [2, 'echo b'],
-      [2, 'echo c'],
-    ] as const) {
-      shop.push({ 'stacks/shop/clean.job.yaml': text(script) });
-      shop.declare(release, '', {}, tools);
-      await shop.apply();
-      shop.declare(release, '# a comment', {}, tools);
-      await shop.apply();
-      commits.push(shop.readApplied() ?? '');
-    }
-    for (const expected of commits.slice(0, -1).reverse()) {
+  it.each(sweep([false, true], [false]))(
+    'is undone until the job changes again: controller %s',
+    async (hasController) => {
+      const shop = new Shop();
+      shop.push(job('echo one'));
+      const [, second] = await shop.release([1, 2]);
+      if (hasController) await shop.start();
+      const deploy = async (files: Record<string, string>, state: string): Promise<string> => {
+        const commit = shop.push(files);
+        if (!hasController) await shop.apply();
+        await shop.until({ shop: state });
+        return commit;
+      };
+      await deploy(job('echo two'), READY);
       await shop.rollBack();
-      expect(shop.readApplied()).toBe(expected);
-    }
-  });
+      expect(shop.readApplied()).toBe(second);
+      await shop.setValue('second-value');
+      await deploy({ 'stacks/shop/notes.md': 'no job reads this' }, ROLLED_BACK);
+      expect(shop.readApplied()).toBe(second);
+      const fix = await deploy(job('echo three'), READY);
+      expect(shop.readApplied()).toBe(fix);
+      expect(shop.sim.deps.state.stack.rollbacks.get('shop')).toBeNull();
+    },
+  );
+
+  if (IS_FULL_SWEEP)
+    it('is one step back, unlike a change that no job reads', async () => {
+      const shop = new Shop();
+      const tools = { tools: { image: 'windlass-test/busybox:1', profiles: ['jobs'] } };
+      const text = (script: string) =>
+        `apiVersion: windlass/v1\nkind: Job\nservice: tools\nmanual: true\nscript: "${script}"\n`;
+      await shop.setValue('first-value');
+      const commits: string[] = [];
+      for (const [release, script] of [
+        [1, 'echo a'],
+        [2, 'echo a'],
+        [2, 'echo b'],
+        [2, 'echo c'],
+      ] as const) {
+        shop.push({ 'stacks/shop/clean.job.yaml': text(script) });
+        shop.declare(release, '', {}, tools);
+        await shop.apply();
+        shop.declare(release, '# a comment', {}, tools);
+        await shop.apply();
+        commits.push(shop.readApplied() ?? '');
+      }
+      for (const expected of commits.slice(0, -1).reverse()) {
+        await shop.rollBack();
+        expect(shop.readApplied()).toBe(expected);
+      }
+    });
 
   it('does not end the rollback of a release', async () => {
     const shop = new Shop();

@@ -1,8 +1,9 @@
 // The releases' goldens that need Compose and an engine. The others are in test/compat.
 import { describe, expect, it } from 'vitest';
-import { ENGINE_GOLDENS, Installation, RELEASES } from '../compat/release.ts';
+import { ENGINE_GOLDENS, FIRST_RELEASE, Installation, RELEASES } from '../compat/release.ts';
+import { sweep } from '../sweep.ts';
 
-describe.each(RELEASES)('release $name', (release) => {
+describe.each(sweep(RELEASES, [FIRST_RELEASE, RELEASES.at(-1)!]))('release $name', (release) => {
   it.each(ENGINE_GOLDENS)('gave the same JSON for %s', async (name) => {
     await using installation = await Installation.unpack(release);
     const { args, output } = release.readGolden(name);

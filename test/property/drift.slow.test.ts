@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { DeployRun } from '../../src/operations/deploy/deploy-run.ts';
 import { deploySteps } from '../../src/operations/deploy/steps/registry.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const compose = `services:
   web: {image: windlass-test/web:1, networks: {default: {aliases: [www]}, back: {}}, mem_limit: 64m}
@@ -45,7 +46,7 @@ describe('drift', () => {
           sim.dispose();
         }
       }),
-      { numRuns: 40 },
+      { numRuns: IS_FULL_SWEEP ? 40 : 15 },
     );
   });
 

@@ -12,6 +12,7 @@ import { listServiceMounts } from '../../src/core/state/service-mounts.ts';
 import { listDefinedUses } from '../../src/core/storage/stack-uses.ts';
 import { SettleWatch } from '../../src/operations/runtime/compose/settle-watch.ts';
 import { deployNodes, stack } from '../operations/reconcile/node-fleet.ts';
+import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const SERVICE = {
   image: 'registry.invalid/nextcloud:1',
@@ -158,6 +159,11 @@ it.each(CHANGES)('plans and does the same for the change %j, whichever path is s
     fc.asyncProperty(situation, fc.constantFrom('nextcloud-files', 'mount-point'), async (facts, secret) => {
       expect(await decide({ ...facts, change }, secret)).toEqual(await decide({ ...facts, change }, 'unrelated-value'));
     }),
-    { seed: 43 + CHANGES.indexOf(change), numRuns: 4, examples: [[known, 'nextcloud-files']], endOnFailure: true },
+    {
+      seed: 43 + CHANGES.indexOf(change),
+      numRuns: IS_FULL_SWEEP ? 4 : 2,
+      examples: [[known, 'nextcloud-files']],
+      endOnFailure: true,
+    },
   );
 });

@@ -7,6 +7,7 @@ import { getTrustHelp } from '../../../src/core/trust/authorisation-codes.ts';
 import { hashFileBytes } from '../../../src/core/trust/policy/policy-file.ts';
 import { readRequest } from '../../../src/core/trust/request/request-file.ts';
 import { parseStatement } from '../../../src/core/trust/statement.ts';
+import { everyNth, IS_FULL_SWEEP, sweep } from '../../sweep.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 
 const ARCHIVE = 'ab12'.repeat(16);
@@ -65,12 +66,13 @@ describe('windlass request', () => {
     });
   });
 
-  it('generates a unique ID from the kind, stack and date', async () => {
-    const first = (await people.runAs('anna', ...purge())).json['id'];
-    const second = (await people.runAs('anna', ...purge('--expires', '2d'))).json['id'];
-    expect(first).toMatch(/^purge-shop-\d{8}-[0-9a-f]{4}$/);
-    expect(second).not.toBe(first);
-  });
+  if (IS_FULL_SWEEP)
+    it('generates a unique ID from the kind, stack and date', async () => {
+      const first = (await people.runAs('anna', ...purge())).json['id'];
+      const second = (await people.runAs('anna', ...purge('--expires', '2d'))).json['id'];
+      expect(first).toMatch(/^purge-shop-\d{8}-[0-9a-f]{4}$/);
+      expect(second).not.toBe(first);
+    });
 
   it('writes the flags of every request kind to the file', async () => {
     const createRequest = async (...argv: readonly string[]) => {
@@ -238,18 +240,19 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  it('shows the required git configuration if there is no signing key, and writes nothing', async () => {
-    people.signAs('anna');
-    people.git('config', '--unset', 'user.signingkey');
-    for (const format of ['ssh', 'openpgp', 'x509']) {
-      people.git('config', 'gpg.format', format);
-      const { code, err } = await people.windlass(purge('--yes'));
-      expect(code).toBe(3);
-      expect(err).toMatch(/git config gpg\.format ssh\n +git config user\.signingkey ~\/\.ssh\/id_ed25519\.pub/);
-      expect(err).toMatch(/git config user\.signingkey FINGERPRINT/);
-    }
-    expect(people.git('status', '--porcelain')).toBe('');
-  });
+  if (IS_FULL_SWEEP)
+    it('shows the required git configuration if there is no signing key, and writes nothing', async () => {
+      people.signAs('anna');
+      people.git('config', '--unset', 'user.signingkey');
+      for (const format of ['ssh', 'openpgp', 'x509']) {
+        people.git('config', 'gpg.format', format);
+        const { code, err } = await people.windlass(purge('--yes'));
+        expect(code).toBe(3);
+        expect(err).toMatch(/git config gpg\.format ssh\n +git config user\.signingkey ~\/\.ssh\/id_ed25519\.pub/);
+        expect(err).toMatch(/git config user\.signingkey FINGERPRINT/);
+      }
+      expect(people.git('status', '--porcelain')).toBe('');
+    });
 
   it('exits with 1 if signing fails, and creates neither commit nor branch', async () => {
     people.sh('ssh-keygen', '-q', '-p', '-N', 'secret words', '-f', people.file('anna'));
@@ -263,19 +266,20 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  it('signs through ssh-agent when only the public key is on disk', async () => {
-    const agent = people.sh('ssh-agent', '-s');
-    const pid = /SSH_AGENT_PID=(\d+)/.exec(agent)?.[1] ?? '';
-    try {
-      people.env['SSH_AUTH_SOCK'] = /SSH_AUTH_SOCK=([^;]+)/.exec(agent)?.[1] ?? '';
-      people.sh('ssh-add', '-q', people.file('anna'));
-      people.sh('mv', people.file('anna'), people.file('gone'));
-      const { code, json } = await people.runAs('anna', ...purge());
-      expect([code, json['counts']]).toEqual([0, true]);
-    } finally {
-      process.kill(Number(pid));
-    }
-  });
+  if (IS_FULL_SWEEP)
+    it('signs through ssh-agent when only the public key is on disk', async () => {
+      const agent = people.sh('ssh-agent', '-s');
+      const pid = /SSH_AGENT_PID=(\d+)/.exec(agent)?.[1] ?? '';
+      try {
+        people.env['SSH_AUTH_SOCK'] = /SSH_AUTH_SOCK=([^;]+)/.exec(agent)?.[1] ?? '';
+        people.sh('ssh-add', '-q', people.file('anna'));
+        people.sh('mv', people.file('anna'), people.file('gone'));
+        const { code, json } = await people.runAs('anna', ...purge());
+        expect([code, json['counts']]).toEqual([0, true]);
+      } finally {
+        process.kill(Number(pid));
+      }
+    });
 
   it('signs with an OpenPGP key that the policy names, in a way that git verifies', async () => {
     const { fingerprint, armored } = people.gpgKey('dora');
@@ -297,41 +301,50 @@ describe('windlass request', () => {
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
   });
 
-  it.each([
-    ['without a reason', ['request', 'purge', 'shop', '--volumes', 'all'], /--reason is missing/],
-    ['without volumes', ['request', 'purge', 'shop', '--reason', 'x'], /--volumes is missing/],
-    ['with a short archive', ['request', 'restore', 'shop', '--archive', 'ab12', '--reason', 'x'], /archive/],
-    [
-      'with an invalid stack name',
-      ['request', 'purge', 'Shop!', '--volumes', 'all', '--reason', 'x'],
-      /SPEC_INVALID[\s\S]*stack/,
-    ],
-    [
-      'to clone onto itself',
-      ['request', 'clone', 'shop', '--target', 'shop', '--reason', 'x'],
-      /REQUEST_INVALID.*itself/,
-    ],
-    ['to move without a destination', ['request', 'move', 'shop', '--reason', 'x'], /REQUEST_INVALID.*`target`/s],
-    [
-      'with an unknown --safety value',
-      ['request', 'restore', 'shop', '--archive', ARCHIVE, '--safety', 'yes', '--reason', 'x'],
-      /safety|archive, none/,
-    ],
-    ['with an invalid ID', purge('--id', '../x'), /--id \.\.\/x/],
-    ['with a time in the past', purge('--expires', '2020-01-01T00:00:00Z'), /not in the future/],
-    ['with an invalid time', purge('--expires', 'soon'), /takes a duration such as 7d/],
-    [
-      'with a hidden character in the reason',
-      ['request', 'purge', 'shop', '--volumes', 'all', '--reason', 'a\u202eb'],
-      /--reason .*invisible/,
-    ],
-    ['that may run only after it expires', purge('--expires', '1h', '--not-before', '2h'), /REQUEST_INVALID.*expires/],
-    [
-      'with a malformed --var',
-      ['request', 'restore', 'shop', '--archive', ARCHIVE, '--var', 'x', '--reason', 'x'],
-      /--var takes NAME=VALUE/,
-    ],
-  ])('rejects a request %s with exit code 3 and writes nothing', async (_, argv, expected) => {
+  it.each(
+    sweep(
+      [
+        ['without a reason', ['request', 'purge', 'shop', '--volumes', 'all'], /--reason is missing/],
+        ['without volumes', ['request', 'purge', 'shop', '--reason', 'x'], /--volumes is missing/],
+        ['with a short archive', ['request', 'restore', 'shop', '--archive', 'ab12', '--reason', 'x'], /archive/],
+        [
+          'with an invalid stack name',
+          ['request', 'purge', 'Shop!', '--volumes', 'all', '--reason', 'x'],
+          /SPEC_INVALID[\s\S]*stack/,
+        ],
+        [
+          'to clone onto itself',
+          ['request', 'clone', 'shop', '--target', 'shop', '--reason', 'x'],
+          /REQUEST_INVALID.*itself/,
+        ],
+        ['to move without a destination', ['request', 'move', 'shop', '--reason', 'x'], /REQUEST_INVALID.*`target`/s],
+        [
+          'with an unknown --safety value',
+          ['request', 'restore', 'shop', '--archive', ARCHIVE, '--safety', 'yes', '--reason', 'x'],
+          /safety|archive, none/,
+        ],
+        ['with an invalid ID', purge('--id', '../x'), /--id \.\.\/x/],
+        ['with a time in the past', purge('--expires', '2020-01-01T00:00:00Z'), /not in the future/],
+        ['with an invalid time', purge('--expires', 'soon'), /takes a duration such as 7d/],
+        [
+          'with a hidden character in the reason',
+          ['request', 'purge', 'shop', '--volumes', 'all', '--reason', 'a\u202eb'],
+          /--reason .*invisible/,
+        ],
+        [
+          'that may run only after it expires',
+          purge('--expires', '1h', '--not-before', '2h'),
+          /REQUEST_INVALID.*expires/,
+        ],
+        [
+          'with a malformed --var',
+          ['request', 'restore', 'shop', '--archive', ARCHIVE, '--var', 'x', '--reason', 'x'],
+          /--var takes NAME=VALUE/,
+        ],
+      ],
+      everyNth(2),
+    ),
+  )('rejects a request %s with exit code 3 and writes nothing', async (_, argv, expected) => {
     const before = people.git('rev-parse', 'HEAD');
     people.signAs('anna');
     const { code, err } = await people.windlass([...argv, '--yes']);
@@ -373,16 +386,17 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  it('works from a subdirectory of a linked work tree', async () => {
-    people.git('worktree', 'add', '-q', '-b', 'other', people.file('linked'));
-    people.signAs('anna');
-    const linked = () => openClone({ folder: people.file('linked/stacks/shop'), run, env: people.env });
-    const { code, json } = await people.windlass([...purge(), '--yes', '-o', 'json'], { clone: linked });
-    expect([code, json['counts']]).toEqual([0, true]);
-    expect(people.git('rev-parse', 'other')).toBe(json['commit']);
-    expect(people.sh('git', '-C', people.file('linked'), 'status', '--porcelain')).toBe('');
-    expect(people.git('status', '--porcelain')).toBe('');
-  });
+  if (IS_FULL_SWEEP)
+    it('works from a subdirectory of a linked work tree', async () => {
+      people.git('worktree', 'add', '-q', '-b', 'other', people.file('linked'));
+      people.signAs('anna');
+      const linked = () => openClone({ folder: people.file('linked/stacks/shop'), run, env: people.env });
+      const { code, json } = await people.windlass([...purge(), '--yes', '-o', 'json'], { clone: linked });
+      expect([code, json['counts']]).toEqual([0, true]);
+      expect(people.git('rev-parse', 'other')).toBe(json['commit']);
+      expect(people.sh('git', '-C', people.file('linked'), 'status', '--porcelain')).toBe('');
+      expect(people.git('status', '--porcelain')).toBe('');
+    });
 
   it('never overwrites an existing request, committed or not', async () => {
     await people.runAs('anna', ...purge('--id', 'one'));

@@ -104,24 +104,25 @@ it('sets everything up from flags, can be repeated, and replaces no anchor', asy
   ]);
 });
 
-it('names the file of an expired token, and replaces it only with one that works', async () => {
-  const accept = (token: string): void => {
-    server.options = { authorization: `Basic ${btoa(`x-access-token:${token}`)}` };
-  };
-  accept(TOKEN);
-  expect((await setUp(`--git-token-file=${save('token', TOKEN)}`)).code).toBe(0);
-  accept('the-next-token');
-  const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
-  const { err } = await people.windlass(['plan', ...places], {
-    installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}) },
+if (IS_FULL_SWEEP)
+  it('names the file of an expired token, and replaces it only with one that works', async () => {
+    const accept = (token: string): void => {
+      server.options = { authorization: `Basic ${btoa(`x-access-token:${token}`)}` };
+    };
+    accept(TOKEN);
+    expect((await setUp(`--git-token-file=${save('token', TOKEN)}`)).code).toBe(0);
+    accept('the-next-token');
+    const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
+    const { err } = await people.windlass(['plan', ...places], {
+      installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}) },
+    });
+    expect(err).toContain(people.file('etc/git-token'));
+    expect((await setUp(`--git-token-file=${save('token', 'a-mistyped-token')}`)).err).toContain('GIT_AUTH');
+    expect(read('etc/git-token')).toBe(`${TOKEN}\n`);
+    expect((await setUp(`--git-token-file=${save('token', 'the-next-token')}`)).code).toBe(0);
+    expect(read('etc/git-token')).toBe('the-next-token\n');
+    expect(read('etc/git-token.old')).toBe(`${TOKEN}\n`);
   });
-  expect(err).toContain(people.file('etc/git-token'));
-  expect((await setUp(`--git-token-file=${save('token', 'a-mistyped-token')}`)).err).toContain('GIT_AUTH');
-  expect(read('etc/git-token')).toBe(`${TOKEN}\n`);
-  expect((await setUp(`--git-token-file=${save('token', 'the-next-token')}`)).code).toBe(0);
-  expect(read('etc/git-token')).toBe('the-next-token\n');
-  expect(read('etc/git-token.old')).toBe(`${TOKEN}\n`);
-});
 
 it('writes nothing if an answer fails its test', async () => {
   for (const flags of [
@@ -167,14 +168,15 @@ it('trusts a policy from the repository only if the user identifies it', async (
   expect(readSettings().trust.anchor.policy).toBe(policy);
 });
 
-it('keeps the YAML for --verbose, and ends with a line that agrees with its warnings', async () => {
-  const { out, err } = await setUp();
-  expect(out).not.toContain('+ ');
-  expect(err).toMatch(/Nobody gets alerts.*\nSetup is complete, but read the warnings above\.\n$/s);
-  expect((await setUp('--verbose', `--offsite=${people.file('offsite')}`)).out).toMatch(
-    /yaml: archives\n.*\+ archives:/s,
-  );
-});
+if (IS_FULL_SWEEP)
+  it('keeps the YAML for --verbose, and ends with a line that agrees with its warnings', async () => {
+    const { out, err } = await setUp();
+    expect(out).not.toContain('+ ');
+    expect(err).toMatch(/Nobody gets alerts.*\nSetup is complete, but read the warnings above\.\n$/s);
+    expect((await setUp('--verbose', `--offsite=${people.file('offsite')}`)).out).toMatch(
+      /yaml: archives\n.*\+ archives:/s,
+    );
+  });
 
 it("accepts an unknown SFTP server's key only from a person or by its fingerprint, and never a changed one", async () => {
   const store = await SftpDouble.start();

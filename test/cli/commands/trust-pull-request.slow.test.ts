@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { run } from '../../../src/adapters/process/run.ts';
 import { CloneService } from '../../../src/app/clone/clone-service.ts';
+import { sweep } from '../../sweep.ts';
 import { type SignerName, SigningFixture } from '../signing-fixture.ts';
 
 const SECOND = 'trust/policy/v0002.yaml';
@@ -57,17 +58,20 @@ async function init(names: readonly SignerName[], ...more: readonly string[]) {
 const proposalBranch = () => onOrigin('for-each-ref', '--format=%(refname:short)', 'refs/heads/trust/');
 
 describe('windlass trust init', () => {
-  it.each(['squash', 'rebase'] as const)('prints a genesis that survives a %s of earlier commits', async (method) => {
-    people.commitFile('README.md', 'a fleet\n');
-    people.git('push', '-q', 'origin', 'main');
-    people.commitFile('unpushed.txt', 'on main, which turns out to be protected\n');
-    people.git('switch', '-qc', 'setup');
-    people.commitFile('keys.txt', 'keys\n');
-    const { genesis } = (await init(['anna'])).trust.anchor;
-    people.git('push', '-q', 'origin', 'setup');
-    merge('setup', method);
-    expect(onOrigin('rev-list', 'main').split('\n')).toContain(genesis);
-  });
+  it.each(sweep(['squash', 'rebase'] as const, ['squash']))(
+    'prints a genesis that survives a %s of earlier commits',
+    async (method) => {
+      people.commitFile('README.md', 'a fleet\n');
+      people.git('push', '-q', 'origin', 'main');
+      people.commitFile('unpushed.txt', 'on main, which turns out to be protected\n');
+      people.git('switch', '-qc', 'setup');
+      people.commitFile('keys.txt', 'keys\n');
+      const { genesis } = (await init(['anna'])).trust.anchor;
+      people.git('push', '-q', 'origin', 'setup');
+      merge('setup', method);
+      expect(onOrigin('rev-list', 'main').split('\n')).toContain(genesis);
+    },
+  );
 
   it('starts the deployed branch of an empty repository at the genesis with --pr', async () => {
     const { genesis } = (await init(['anna'], '--pr')).trust.anchor;
@@ -140,18 +144,21 @@ describe('windlass trust policy sign', () => {
     people.git('push', '-q', 'origin', 'main');
   });
 
-  it.each(['squash', 'rebase'] as const)('survives a %s, and simultaneous admins do not conflict', async (method) => {
-    const others = [cloneAs('bert'), cloneAs('cleo')];
-    const main = onOrigin('rev-parse', 'main');
-    expect((await propose()).json).toMatchObject({ missing: 1, published: true });
-    for (const result of await Promise.all(others.map((folder) => signIn(folder, '--push')))) {
-      expect(result.code, result.err).toBe(0);
-      expect(result.json).toMatchObject({ version: 2, inEffect: true, published: true });
-    }
-    expect([onOrigin('rev-parse', 'main'), gitIn(others[0]!)('rev-parse', 'HEAD')]).toEqual([main, main]);
-    expect(onOrigin('tag').split('\n')).toHaveLength(3);
-    expect(await versionIn(merge(proposalBranch(), method))).toBe(2);
-  });
+  it.each(sweep(['squash', 'rebase'] as const, ['rebase']))(
+    'survives a %s, and simultaneous admins do not conflict',
+    async (method) => {
+      const others = [cloneAs('bert'), cloneAs('cleo')];
+      const main = onOrigin('rev-parse', 'main');
+      expect((await propose()).json).toMatchObject({ missing: 1, published: true });
+      for (const result of await Promise.all(others.map((folder) => signIn(folder, '--push')))) {
+        expect(result.code, result.err).toBe(0);
+        expect(result.json).toMatchObject({ version: 2, inEffect: true, published: true });
+      }
+      expect([onOrigin('rev-parse', 'main'), gitIn(others[0]!)('rev-parse', 'HEAD')]).toEqual([main, main]);
+      expect(onOrigin('tag').split('\n')).toHaveLength(3);
+      expect(await versionIn(merge(proposalBranch(), method))).toBe(2);
+    },
+  );
 
   it('asks which of two proposals to sign', async () => {
     const bert = cloneAs('bert');

@@ -54,10 +54,9 @@ const STATES: Record<string, () => Promise<unknown>> = {
 };
 
 describe.each<Runtime>(['compose', 'swarm'])('on %s', (runtime) => {
-  // The sample has every state on one of the two runtimes, and a ready stack on both.
   const states = sweep(
     Object.keys(STATES),
-    (state, index) => state === 'ready' || index % 2 === Number(runtime === 'swarm'),
+    runtime === 'swarm' ? ['ready'] : ['held by a restore', 'rolled back', 'cut off from git'],
   );
 
   beforeEach(() => {

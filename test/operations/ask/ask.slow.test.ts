@@ -9,6 +9,7 @@ import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { compose, SlowWorkFleet, stack } from '../../controller/slow-work-fleet.ts';
 import { never } from '../../sim/restore-world.ts';
+import { IS_FULL_SWEEP, named, sweep } from '../../sweep.ts';
 
 const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
 const GATE = 'hooks: { pre_update: [{ rehearse: true }] }';
@@ -61,21 +62,30 @@ const listLiveRequests = (fleet) => fleet.sim.world.requests.filter(({ project }
 const listVerdicts = ({ evidence }) => evidence.answers.map(({ verdict }) => verdict);
 
 describe('a rehearsal', () => {
-  it.each([
-    ['a server error', OK, { 80: page(500) }],
-    ['a refusal', OK, { 80: page(403) }],
-    ['a circle of redirects', OK, { 80: redirect('/', page(200)) }],
-    ['an error page', OK, { 80: page(200, '<title>Internal Error</title>') }],
-    ['a page whose script is HTML', withScript(page(200, 'run()')), withScript(page(200, '<!doctype html>'))],
-    ['silence', OK, { 80: () => 'silent' }],
-    ['no listener', OK, {}],
-    ['an error behind a redirect', OK, { 80: redirect('/login', page(500)) }],
-    ['an installer', OK, { 80: redirect('/wp-admin/install.php', page(200)) }],
-    ['an error beside a metrics port', { ...OK, 9090: page(200) }, { 80: page(500), 9090: page(200) }],
-    ['an error after a slow first page', { 80: ({ isHttp }) => (isHttp ? page(200)() : 'silent') }, { 80: page(500) }],
-    ['silence beside a metrics port', { ...OK, 9090: page(200) }, { 80: () => 'silent', 9090: page(200) }],
-    ['an error on a new port', OK, { 8080: page(500) }],
-  ])('fails if a good answer turns into %s', async (_what, before, after) => {
+  it.each(
+    sweep(
+      [
+        ['a server error', OK, { 80: page(500) }],
+        ['a refusal', OK, { 80: page(403) }],
+        ['a circle of redirects', OK, { 80: redirect('/', page(200)) }],
+        ['an error page', OK, { 80: page(200, '<title>Internal Error</title>') }],
+        ['a page whose script is HTML', withScript(page(200, 'run()')), withScript(page(200, '<!doctype html>'))],
+        ['silence', OK, { 80: () => 'silent' }],
+        ['no listener', OK, {}],
+        ['an error behind a redirect', OK, { 80: redirect('/login', page(500)) }],
+        ['an installer', OK, { 80: redirect('/wp-admin/install.php', page(200)) }],
+        ['an error beside a metrics port', { ...OK, 9090: page(200) }, { 80: page(500), 9090: page(200) }],
+        [
+          'an error after a slow first page',
+          { 80: ({ isHttp }) => (isHttp ? page(200)() : 'silent') },
+          { 80: page(500) },
+        ],
+        ['silence beside a metrics port', { ...OK, 9090: page(200) }, { 80: () => 'silent', 9090: page(200) }],
+        ['an error on a new port', OK, { 8080: page(500) }],
+      ],
+      named('a server error', 'a page whose script is HTML', 'no listener', 'an installer'),
+    ),
+  )('fails if a good answer turns into %s', async (_what, before, after) => {
     const { fleet, result } = await rehearseChange(before, after, 'timeout: 90s');
     expect(result).toMatchObject({ outcome: 'failed', step: 'ask', code: 'ANSWER_FAILED' });
     expect(result.evidence.answers[0]).toMatchObject({ service: 'web', before: { status: 200 }, verdict: 'failed' });
@@ -83,29 +93,40 @@ describe('a rehearsal', () => {
     expect(listLiveRequests(fleet)).toEqual([]);
   });
 
-  it.each([
-    ['the same answer', OK, OK, ['same']],
-    ['a new sign-in page', OK, { 80: redirect('/login', page(401)) }, ['changed']],
-    ['a sign-in at another site', OK, { 80: redirect('https://sso.example.com/setup', page(500)) }, ['changed']],
-    ['a check for cookies', OK, { 80: checkCookie }, ['same']],
-    ['a move to HTTPS', OK, toHttps(page(200)), ['same', 'new']],
-    ['a move to HTTPS without a certificate', OK, toHttps(() => 'other'), ['unproven', 'unproven']],
-    ['two refusals', { 80: page(400) }, { 80: page(400) }, ['unproven']],
-    [
-      'a moved health path',
-      routes({ '/health': page(200) }),
-      routes({ '/up': page(200) }),
-      ['unproven', 'unproven', 'new'],
-    ],
-    ['another port', OK, { 8080: page(200) }, ['changed']],
-    ['a closed metrics port', { ...OK, 9090: page(200) }, OK, ['same', 'changed']],
-    ['a slow start', OK, (ageMs) => (ageMs > 3 * MINUTE_MS ? OK : {}), ['same']],
-    ['a long migration', OK, (ageMs) => ({ 80: page(ageMs > 3 * MINUTE_MS ? 200 : 503) }), ['same']],
-    ['errors while the database starts', OK, (ageMs) => ({ 80: page(ageMs > 40_000 ? 200 : 500) }), ['same']],
-    ['a service that needs the internet', { 80: page(502) }, { 80: page(500) }, ['unproven']],
-    ['a repair', { 80: page(500) }, OK, ['new']],
-    ['a service without HTTP', { 22: () => 'other', 25: () => 'silent' }, {}, []],
-  ])('passes %s', async (_what, before, after, verdicts) => {
+  it.each(
+    sweep(
+      [
+        ['the same answer', OK, OK, ['same']],
+        ['a new sign-in page', OK, { 80: redirect('/login', page(401)) }, ['changed']],
+        ['a sign-in at another site', OK, { 80: redirect('https://sso.example.com/setup', page(500)) }, ['changed']],
+        ['a check for cookies', OK, { 80: checkCookie }, ['same']],
+        ['a move to HTTPS', OK, toHttps(page(200)), ['same', 'new']],
+        ['a move to HTTPS without a certificate', OK, toHttps(() => 'other'), ['unproven', 'unproven']],
+        ['two refusals', { 80: page(400) }, { 80: page(400) }, ['unproven']],
+        [
+          'a moved health path',
+          routes({ '/health': page(200) }),
+          routes({ '/up': page(200) }),
+          ['unproven', 'unproven', 'new'],
+        ],
+        ['another port', OK, { 8080: page(200) }, ['changed']],
+        ['a closed metrics port', { ...OK, 9090: page(200) }, OK, ['same', 'changed']],
+        ['a slow start', OK, (ageMs) => (ageMs > 3 * MINUTE_MS ? OK : {}), ['same']],
+        ['a long migration', OK, (ageMs) => ({ 80: page(ageMs > 3 * MINUTE_MS ? 200 : 503) }), ['same']],
+        ['errors while the database starts', OK, (ageMs) => ({ 80: page(ageMs > 40_000 ? 200 : 500) }), ['same']],
+        ['a service that needs the internet', { 80: page(502) }, { 80: page(500) }, ['unproven']],
+        ['a repair', { 80: page(500) }, OK, ['new']],
+        ['a service without HTTP', { 22: () => 'other', 25: () => 'silent' }, {}, []],
+      ],
+      named(
+        'a new sign-in page',
+        'a move to HTTPS',
+        'errors while the database starts',
+        'a service that needs the internet',
+        'a service without HTTP',
+      ),
+    ),
+  )('passes %s', async (_what, before, after, verdicts) => {
     const { result } = await rehearseChange(before, after);
     expect(result.outcome).toBe('passed');
     expect(listVerdicts(result)).toEqual(verdicts);
@@ -117,18 +138,23 @@ describe('a rehearsal', () => {
       'gets the requests of a proxy',
       (port) => `deploy: { labels: { traefik.http.services.web.loadbalancer.server.port: "${port}" } }`,
     ],
-  ])('with a port that %s', (_how, route) => {
+  ])('with a port that %s', (how, route) => {
     const BOTH = { ...OK, 9090: page(200) };
     const lateWeb = (ageMs) => (ageMs > MINUTE_MS ? BOTH : { 9090: page(200) });
 
-    it.each([
-      ['fails if it moves', () => OK, { 8080: page(200) }, 80, 'failed'],
-      ['passes if the route moves with it', () => OK, { 8080: page(200) }, 8080, 'passed'],
-      ['fails if only the route moves', () => OK, OK, 81, 'failed'],
-      ['passes if the route moves to another open port', () => BOTH, BOTH, 9090, 'passed'],
-      ['fails if only the metrics port is left', () => BOTH, { 9090: page(200) }, 80, 'failed'],
-      ['waits until it opens after the metrics port', lateWeb, { ...BOTH, 80: page(500) }, 80, 'failed'],
-    ])('%s', async (_what, before, after, port, outcome) => {
+    it.each(
+      sweep(
+        [
+          ['fails if it moves', () => OK, { 8080: page(200) }, 80, 'failed'],
+          ['passes if the route moves with it', () => OK, { 8080: page(200) }, 8080, 'passed'],
+          ['fails if only the route moves', () => OK, OK, 81, 'failed'],
+          ['passes if the route moves to another open port', () => BOTH, BOTH, 9090, 'passed'],
+          ['fails if only the metrics port is left', () => BOTH, { 9090: page(200) }, 80, 'failed'],
+          ['waits until it opens after the metrics port', lateWeb, { ...BOTH, 80: page(500) }, 80, 'failed'],
+        ],
+        named(how === 'is published' ? 'fails if it moves' : 'passes if the route moves with it'),
+      ),
+    )('%s', async (_what, before, after, port, outcome) => {
       const fleet = await deploy(
         ({ version, isCopy, ageMs }) => (version < 3 ? before(isCopy ? ageMs : Infinity) : after),
         'timeout: 90s',
@@ -145,11 +171,16 @@ describe('a rehearsal', () => {
     });
   });
 
-  it.each([
-    ['passes on the error of the application', { 9000: () => 'other' }, { 80: page(500) }, 'failed'],
-    ['falls silent beside an error', { 80: page(503) }, {}, 'failed'],
-    ['falls silent by itself', OK, {}, 'inconclusive'],
-  ])('judges a proxy that has lost a capability and %s', async (_what, web, proxy, outcome) => {
+  it.each(
+    sweep(
+      [
+        ['passes on the error of the application', { 9000: () => 'other' }, { 80: page(500) }, 'failed'],
+        ['falls silent beside an error', { 80: page(503) }, {}, 'failed'],
+        ['falls silent by itself', OK, {}, 'inconclusive'],
+      ],
+      named('passes on the error of the application'),
+    ),
+  )('judges a proxy that has lost a capability and %s', async (_what, web, proxy, outcome) => {
     const { sim, world, commands, call } = await deploy(() => OK, 'timeout: 90s\nask: { db: { wait: 5s } }');
     const push = (version) =>
       sim.source.push({ 'shop/compose.yaml': compose(version).replace('db: {', 'db: { cap_add: [NET_ADMIN],') });
@@ -165,10 +196,15 @@ describe('a rehearsal', () => {
     expect(result).toMatchObject({ outcome, code: 'ANSWER_FAILED' });
   });
 
-  it.each([
-    ['compares a renamed service with its old self', 'web:2', 'failed'],
-    ['does not take another program for a renamed service', 'busybox:1', 'passed'],
-  ])('%s', async (_what, image, outcome) => {
+  it.each(
+    sweep(
+      [
+        ['compares a renamed service with its old self', 'web:2', 'failed'],
+        ['does not take another program for a renamed service', 'busybox:1', 'passed'],
+      ],
+      named('compares a renamed service with its old self'),
+    ),
+  )('%s', async (_what, image, outcome) => {
     const { sim, world } = await deploy(({ version }) => (version < 3 ? OK : { 80: page(500) }));
     const renamed = compose(3).replace('web: {', 'site: {').replace('web:1', image);
     const subject = createSubject(world.ctx, stack, sim.source.push({ 'shop/compose.yaml': renamed }));
@@ -177,14 +213,15 @@ describe('a rehearsal', () => {
     expect(result.evidence.answers).toMatchObject([{ service: 'site', after: { status: 500 } }]);
   });
 
-  it('takes no longer for good answers or for a service that does not listen', async () => {
-    const { result: asked } = await rehearseChange(OK, OK);
-    const { result: mute } = await rehearseChange({}, {});
-    const { result: spared } = await rehearseChange(OK, OK, 'ask: { web: false, db: false }');
-    expect(asked.durationMs).toBe(spared.durationMs);
-    expect(mute.durationMs).toBe(spared.durationMs);
-    expect(asked.evidence).toMatchObject({ hasTests: false, healthchecks: ['web'] });
-  });
+  if (IS_FULL_SWEEP)
+    it('takes no longer for good answers or for a service that does not listen', async () => {
+      const { result: asked } = await rehearseChange(OK, OK);
+      const { result: mute } = await rehearseChange({}, {});
+      const { result: spared } = await rehearseChange(OK, OK, 'ask: { web: false, db: false }');
+      expect(asked.durationMs).toBe(spared.durationMs);
+      expect(mute.durationMs).toBe(spared.durationMs);
+      expect(asked.evidence).toMatchObject({ hasTests: false, healthchecks: ['web'] });
+    });
 
   it('waits for the old version to listen where the live service does', async () => {
     const fleet = await deploy(({ version, isCopy, ageMs }) =>
@@ -200,20 +237,21 @@ describe('a rehearsal', () => {
     expect(result.evidence.answers).toMatchObject([{ before: { status: 200, isTls: true }, verdict: 'failed' }]);
   });
 
-  it('passes a new domain for which the copy has no certificate', async () => {
-    const { sim, world, commands, call } = await deploy(({ version }) =>
-      toHttps(version < 3 ? page(200) : () => 'other'),
-    );
-    const push = (version) =>
-      sim.source.push({
-        'shop/compose.yaml': compose(version).replace('environment: {', `environment: { DOMAIN: v${version}.test,`),
-      });
-    push(2);
-    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
-    const subject = createSubject(world.ctx, stack, push(3));
-    const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
-    expect(listVerdicts(result)).toEqual(['unproven', 'unproven']);
-  });
+  if (IS_FULL_SWEEP)
+    it('passes a new domain for which the copy has no certificate', async () => {
+      const { sim, world, commands, call } = await deploy(({ version }) =>
+        toHttps(version < 3 ? page(200) : () => 'other'),
+      );
+      const push = (version) =>
+        sim.source.push({
+          'shop/compose.yaml': compose(version).replace('environment: {', `environment: { DOMAIN: v${version}.test,`),
+        });
+      push(2);
+      await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+      const subject = createSubject(world.ctx, stack, push(3));
+      const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
+      expect(listVerdicts(result)).toEqual(['unproven', 'unproven']);
+    });
 
   it('shows the new errors in the log, and holds nothing for them', async () => {
     let lines = [];
@@ -260,7 +298,7 @@ describe('a rehearsal', () => {
     expect(result.notExercised).toContain('service web was not asked for a page: no bash');
   });
 
-  it.each([2, 3])('is inconclusive if the engine fails to ask version %i', async (failing) => {
+  it.each(sweep([2, 3], [3]))('is inconclusive if the engine fails to ask version %i', async (failing) => {
     const fleet = await deploy(({ version }) => {
       if (version === failing) throw new Fault('ENGINE_REFUSED', 'no exec');
       return OK;
@@ -311,15 +349,16 @@ describe('the live stack', () => {
     expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
   });
 
-  it('does not accept a second broken version because the first one answers as badly', async () => {
-    const fleet = await failRelease('', ({ version, isCopy }) => ({ 80: page(version > 2 && !isCopy ? 500 : 200) }));
-    const commit = fleet.release(4);
-    await fleet.until(() =>
-      fleet.listRuns('deploy').some((run) => run.revision === commit && run.outcome === 'failed'),
-    );
-    fleet.release(2);
-    expect(await fleet.within(30_000, () => fleet.runs(2))).toBe(true);
-  });
+  if (IS_FULL_SWEEP)
+    it('does not accept a second broken version because the first one answers as badly', async () => {
+      const fleet = await failRelease('', ({ version, isCopy }) => ({ 80: page(version > 2 && !isCopy ? 500 : 200) }));
+      const commit = fleet.release(4);
+      await fleet.until(() =>
+        fleet.listRuns('deploy').some((run) => run.revision === commit && run.outcome === 'failed'),
+      );
+      fleet.release(2);
+      expect(await fleet.within(30_000, () => fleet.runs(2))).toBe(true);
+    });
 
   it('rolls back, and tries again once the stack turns the question off', async () => {
     const fleet = await failRelease('onFailure: rollback');
@@ -328,18 +367,24 @@ describe('the live stack', () => {
     await fleet.until(() => fleet.runs(3));
   });
 
-  it('fails the deploy if only a metrics port still answers', async () => {
-    const fleet = await failRelease('timeout: 60s', ({ version, isCopy }) =>
-      version === 3 && !isCopy ? { 9090: page(200) } : { ...OK, 9090: page(200) },
-    );
-    expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
-  });
+  if (IS_FULL_SWEEP)
+    it('fails the deploy if only a metrics port still answers', async () => {
+      const fleet = await failRelease('timeout: 60s', ({ version, isCopy }) =>
+        version === 3 && !isCopy ? { 9090: page(200) } : { ...OK, 9090: page(200) },
+      );
+      expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
+    });
 
-  it.each([
-    ['an error', { 80: page(500) }, 'failed'],
-    ['a good answer', OK, 'succeeded'],
-    ['another port', { 8080: page(200) }, 'succeeded'],
-  ])('judges %s although the rehearsal was inconclusive', async (_what, after, outcome) => {
+  it.each(
+    sweep(
+      [
+        ['an error', { 80: page(500) }, 'failed'],
+        ['a good answer', OK, 'succeeded'],
+        ['another port', { 8080: page(200) }, 'succeeded'],
+      ],
+      named('an error'),
+    ),
+  )('judges %s although the rehearsal was inconclusive', async (_what, after, outcome) => {
     const fleet = await deploy(({ version, isCopy }) => {
       if (version === 3 && isCopy) throw new Fault('ENGINE_REFUSED', 'no exec');
       return version === 3 ? after : OK;
@@ -352,14 +397,15 @@ describe('the live stack', () => {
     expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
   });
 
-  it('lets a fix end the wait for an answer', async () => {
-    const fleet = await deploy(({ version, isCopy }) => (version === 3 && !isCopy ? {} : OK), GATE);
-    await fleet.startController();
-    fleet.release(3);
-    await fleet.until(() => listLiveRequests(fleet).length > 3);
-    fleet.release(4);
-    expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
-  });
+  if (IS_FULL_SWEEP)
+    it('lets a fix end the wait for an answer', async () => {
+      const fleet = await deploy(({ version, isCopy }) => (version === 3 && !isCopy ? {} : OK), GATE);
+      await fleet.startController();
+      fleet.release(3);
+      await fleet.until(() => listLiveRequests(fleet).length > 3);
+      fleet.release(4);
+      expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+    });
 
   it('takes an update that is no worse than the version before it', async () => {
     const fleet = await deploy(({ isCopy }) => ({ 80: page(isCopy ? 200 : 500) }), GATE);
@@ -370,11 +416,16 @@ describe('the live stack', () => {
 });
 
 describe('an API that answers only under its host name', () => {
-  it.each([
-    ['passes with a new name', 'b.test', 'b.test', 200, ['https://a.test/health', 'https://b.test/health']],
-    ['is held if it refuses the name of its route', 'a.test', 'typo.test', 200, []],
-    ['is held if it fails beside a default site', 'a.test', 'a.test', 500, []],
-  ])('%s', async (_what, routed, allowed, status, liveRequests) => {
+  it.each(
+    sweep(
+      [
+        ['passes with a new name', 'b.test', 'b.test', 200, ['https://a.test/health', 'https://b.test/health']],
+        ['is held if it refuses the name of its route', 'a.test', 'typo.test', 200, []],
+        ['is held if it fails beside a default site', 'a.test', 'a.test', 500, []],
+      ],
+      named('is held if it refuses the name of its route'),
+    ),
+  )('%s', async (_what, routed, allowed, status, liveRequests) => {
     const fleet = await deploy(({ version }) => ({
       80: ({ url }) => {
         if (url.host === 'localhost') return page(200)();
@@ -434,26 +485,32 @@ describe('a new secret', () => {
     return { fleet, world, apply };
   }
 
-  it.each([
-    ['a server error', 4, 'wrong-password', undefined],
-    ['a server error, beside a release', 5, 'wrong-password', undefined],
-    ['a crash', 4, 'first-password', 'echo denied; exit 1'],
-    ['a crash, beside a release', 5, 'first-password', 'echo denied; exit 1'],
-  ])('is held if it causes %s, and does not spoil the next rehearsals', async (_what, version, password, script) => {
+  it.each(
+    sweep(
+      [
+        ['a server error', 4, 'wrong-password', undefined],
+        ['a server error, beside a release', 5, 'wrong-password', undefined],
+        ['a crash', 4, 'first-password', 'echo denied; exit 1'],
+        ['a crash, beside a release', 5, 'first-password', 'echo denied; exit 1'],
+      ],
+      named('a server error'),
+    ),
+  )('is held if it causes %s, and does not spoil the next rehearsals', async (_what, version, password, script) => {
     const { apply } = await prepare();
     expect(await apply(version, password, script)).toBe('REHEARSAL_FAILED');
     expect(await apply(9, 'first-password')).toBe('REHEARSAL_FAILED');
     expect(await apply(6, 'first-password')).toBe('deployed');
   });
 
-  it('passes if the live data has got it since the last backup', async () => {
-    const { fleet, world, apply } = await prepare();
-    const earlier = fleet.listRuns('rehearsal').length;
-    world.data.set('shop_data', 'second-password');
-    expect(await apply(4, 'second-password')).toBe('deployed');
-    expect(fleet.listRuns('rehearsal')).toHaveLength(earlier + 1);
-    expect(await apply(9, 'second-password')).toBe('REHEARSAL_FAILED');
-  });
+  if (IS_FULL_SWEEP)
+    it('passes if the live data has got it since the last backup', async () => {
+      const { fleet, world, apply } = await prepare();
+      const earlier = fleet.listRuns('rehearsal').length;
+      world.data.set('shop_data', 'second-password');
+      expect(await apply(4, 'second-password')).toBe('deployed');
+      expect(fleet.listRuns('rehearsal')).toHaveLength(earlier + 1);
+      expect(await apply(9, 'second-password')).toBe('REHEARSAL_FAILED');
+    });
 });
 
 describe('a drill', () => {
@@ -464,11 +521,16 @@ describe('a drill', () => {
     return { fleet, ports, run };
   }
 
-  it.each([
-    ['an error', { 80: page(500) }],
-    ['an installer', { 80: redirect('/install.php', page(200)) }],
-    ['silence', {}],
-  ])('fails on %s where an earlier copy answered well, until one does again', async (_what, broken) => {
+  it.each(
+    sweep(
+      [
+        ['an error', { 80: page(500) }],
+        ['an installer', { 80: redirect('/install.php', page(200)) }],
+        ['silence', {}],
+      ],
+      named('an installer'),
+    ),
+  )('fails on %s where an earlier copy answered well, until one does again', async (_what, broken) => {
     const { fleet, ports, run } = await prepare(OK);
     expect(listVerdicts(await run())).toEqual(['new']);
     ports.copy = broken;
@@ -480,15 +542,16 @@ describe('a drill', () => {
     expect(listLiveRequests(fleet)).toEqual([]);
   });
 
-  it("compares with a rehearsal's copy too, and obeys the settings in git", async () => {
-    const { fleet, ports, run } = await prepare(OK);
-    await rehearseRelease(fleet);
-    ports.copy = { 80: page(500) };
-    await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
-    fleet.sim.source.push({ 'shop/compose.yaml': compose(2), 'shop/stack.yaml': `${HEAD}ask: { web: false }\n` });
-    await fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
-    expect(await run()).toMatchObject({ outcome: 'verified' });
-  });
+  if (IS_FULL_SWEEP)
+    it("compares with a rehearsal's copy too, and obeys the settings in git", async () => {
+      const { fleet, ports, run } = await prepare(OK);
+      await rehearseRelease(fleet);
+      ports.copy = { 80: page(500) };
+      await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
+      fleet.sim.source.push({ 'shop/compose.yaml': compose(2), 'shop/stack.yaml': `${HEAD}ask: { web: false }\n` });
+      await fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+      expect(await run()).toMatchObject({ outcome: 'verified' });
+    });
 
   it('passes an application that has never worked in isolation', async () => {
     const { run } = await prepare({ 80: page(500) });
@@ -496,11 +559,16 @@ describe('a drill', () => {
     expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [{ verdict: 'unproven' }] } });
   });
 
-  it.each([
-    ['a refused name', { 80: ({ url }) => page(url.host === 'app.example.com' ? 200 : 400)() }, null],
-    ['a missing page', routes({ '/login': page(200) }), null],
-    ['a port that stays closed', {}, OK],
-  ])('warns of %s, until the suggested setting cures it', async (_what, first, second) => {
+  it.each(
+    sweep(
+      [
+        ['a refused name', { 80: ({ url }) => page(url.host === 'app.example.com' ? 200 : 400)() }, null],
+        ['a missing page', routes({ '/login': page(200) }), null],
+        ['a port that stays closed', {}, OK],
+      ],
+      named('a refused name'),
+    ),
+  )('warns of %s, until the suggested setting cures it', async (_what, first, second) => {
     const { fleet, ports, run } = await prepare(first);
     const { sim, world } = fleet;
     const { outcome, message } = await run();
@@ -517,10 +585,11 @@ describe('a drill', () => {
     expect(await sim.run(getStack(world.ctx, { stack }))).not.toHaveProperty('blindSpot');
   });
 
-  it('passes if the live service has closed its port too', async () => {
-    const { ports, run } = await prepare(OK);
-    await run();
-    Object.assign(ports, { copy: {}, live: {} });
-    expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [] } });
-  });
+  if (IS_FULL_SWEEP)
+    it('passes if the live service has closed its port too', async () => {
+      const { ports, run } = await prepare(OK);
+      await run();
+      Object.assign(ports, { copy: {}, live: {} });
+      expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [] } });
+    });
 });

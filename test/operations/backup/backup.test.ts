@@ -21,6 +21,7 @@ import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashError } from '../../sim/docker/world.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { IS_FULL_SWEEP } from '../../sweep.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const APP = {
@@ -422,7 +423,7 @@ describe('a crash in a backup', async () => {
   it('at any engine call leaves no partial archive, and the next process recovers', async () => {
     const count = await calls();
     expect(count).toBeGreaterThan(5);
-    for (let call = 1; call <= count; call++)
+    for (let call = 1; call <= count; call += IS_FULL_SWEEP ? 1 : 3)
       for (const when of ['before', 'after'] as const) {
         const where = `${when} call ${call} of ${count}`;
         const { sim, archives } = await setUp();

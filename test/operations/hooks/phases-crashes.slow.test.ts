@@ -35,7 +35,7 @@ describe('containers that a phase added by scaling up', () => {
     const before = probe.world.count();
     await applySuccessfully(probe);
     const calls = probe.world.count() - before;
-    for (const callNumber of sweep(countTo(calls), everyNth(3))) {
+    for (const callNumber of sweep(countTo(calls), everyNth(9))) {
       const sim = new SimEnvironment(callNumber);
       try {
         await deploy(sim);
@@ -72,7 +72,7 @@ describe('a controller crash during a deploy with hooks', () => {
     await applySuccessfully(probe);
     const calls = probe.world.count() - before;
     expect(calls).toBeGreaterThan(20);
-    for (const callNumber of sweep(countTo(calls), everyNth(3)))
+    for (const callNumber of sweep(countTo(calls), everyNth(9)))
       for (const when of ['before', 'after'] as const) {
         const sim = new SimEnvironment(callNumber);
         try {

@@ -12,6 +12,7 @@ import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { recordFailedReplay } from '../../../src/state/dump-proofs.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
+import { everyNth, IS_FULL_SWEEP, named, sweep } from '../../sweep.ts';
 import { captureState } from '../restore/drill-fixture.ts';
 
 const image = 'windlass-test/busybox:1';
@@ -110,13 +111,18 @@ describe('the copy', () => {
   });
 
   const VPN = { image, cap_add: ['NET_ADMIN'] };
-  it.each([
-    ['the socket', { image, volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }, {}],
-    ['a VPN', VPN, { network_mode: 'service:side', depends_on: ['side'] }],
-    ['the Internet', { image }, {}],
-    ['the socket and the app', { image, depends_on: ['app'], volumes: ['/var/run/docker.sock:/docker.sock'] }, {}],
-    ['/proc and the app', { image, depends_on: ['app'], volumes: ['/proc:/host/proc:ro'] }, {}],
-  ])('reaches both verdicts without a sidecar that needs %s', async (_what, side, app) => {
+  it.each(
+    sweep(
+      [
+        ['the socket', { image, volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }, {}],
+        ['a VPN', VPN, { network_mode: 'service:side', depends_on: ['side'] }],
+        ['the Internet', { image }, {}],
+        ['the socket and the app', { image, depends_on: ['app'], volumes: ['/var/run/docker.sock:/docker.sock'] }, {}],
+        ['/proc and the app', { image, depends_on: ['app'], volumes: ['/proc:/host/proc:ro'] }, {}],
+      ],
+      named('the socket', 'a VPN'),
+    ),
+  )('reaches both verdicts without a sidecar that needs %s', async (_what, side, app) => {
     const t = await deployShop({ app, services: { side } });
     await t.backUp();
     t.breakService('shop-drill/side');
@@ -133,10 +139,15 @@ describe('the copy', () => {
     expect(await t.rehearse({ app: CRASH })).toMatchObject({ outcome: 'failed' });
   });
 
-  it.each([
-    ['is updated', VPN, { services: { side: { ...VPN, user: '1' } } }],
-    ['has the data of the updated one', { ...VPN, volumes: ['data:/data'] }, {}],
-  ])('keeps a service that %s, and says what it lost', async (_why, side, change) => {
+  it.each(
+    sweep(
+      [
+        ['is updated', VPN, { services: { side: { ...VPN, user: '1' } } }],
+        ['has the data of the updated one', { ...VPN, volumes: ['data:/data'] }, {}],
+      ],
+      named('has the data of the updated one'),
+    ),
+  )('keeps a service that %s, and says what it lost', async (_why, side, change) => {
     const t = await deployShop({ app: { depends_on: ['side'] }, services: { side } });
     await t.backUp();
     t.breakService('shop-drill/side');
@@ -156,17 +167,22 @@ describe('the copy', () => {
     expect(await t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never }))).toMatchObject({ outcome });
   });
 
-  it.each([
-    ['is the only one', { app: { cap_add: ['NET_ADMIN'] } }],
-    [
-      'is named by a hook',
-      {
-        app: { cap_add: ['NET_ADMIN'] },
-        services: { side: { image } },
-        settings: { hooks: { test: [{ 'wait-healthy': ['app'] }] } },
-      },
-    ],
-  ])('ends a drill as inconclusive if the service that needs the host %s', async (_why, first) => {
+  it.each(
+    sweep(
+      [
+        ['is the only one', { app: { cap_add: ['NET_ADMIN'] } }],
+        [
+          'is named by a hook',
+          {
+            app: { cap_add: ['NET_ADMIN'] },
+            services: { side: { image } },
+            settings: { hooks: { test: [{ 'wait-healthy': ['app'] }] } },
+          },
+        ],
+      ],
+      named('is the only one'),
+    ),
+  )('ends a drill as inconclusive if the service that needs the host %s', async (_why, first) => {
     const t = await deployShop(first);
     await t.backUp();
     t.breakService('shop-drill/app');
@@ -185,15 +201,16 @@ describe('the copy', () => {
     });
   });
 
-  it('advises a new backup only if the failing `test` hooks of the archive differ from those in git', async () => {
-    const withUnsortedKeys = { timeout: '1m', ...FAILING_HOOKS.pre_update[0] };
-    const t = await deployShop({ settings: { hooks: { test: [withUnsortedKeys] } } });
-    await t.backUp();
-    const failDrill = () => t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never })).catch((fault) => fault);
-    expect((await failDrill()).data.cure).toBeUndefined();
-    await t.apply({ version: 1, settings: { hooks: { test: [{ sleep: '1s' }] } } });
-    expect((await failDrill()).data.cure).toContain('windlass backup shop');
-  });
+  if (IS_FULL_SWEEP)
+    it('advises a new backup only if the failing `test` hooks of the archive differ from those in git', async () => {
+      const withUnsortedKeys = { timeout: '1m', ...FAILING_HOOKS.pre_update[0] };
+      const t = await deployShop({ settings: { hooks: { test: [withUnsortedKeys] } } });
+      await t.backUp();
+      const failDrill = () => t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never })).catch((fault) => fault);
+      expect((await failDrill()).data.cure).toBeUndefined();
+      await t.apply({ version: 1, settings: { hooks: { test: [{ sleep: '1s' }] } } });
+      expect((await failDrill()).data.cure).toContain('windlass backup shop');
+    });
 
   const withDatabase = (settings, volumes = ['data:/data']) => ({
     app: { networks: ['shared'], environment: { URL: 'postgres://web:x@postgres/web' } },
@@ -209,33 +226,37 @@ describe('the copy', () => {
     },
   });
 
-  it.each([{ dependsOn: ['pg'] }, {}])('meets a copy of the database that it names, with %j', async (settings) => {
-    const t = await deployShop(withDatabase(settings));
-    t.world.data.set('pg_data', 'tables');
-    await t.backUp();
-    expect(await t.rehearse()).toMatchObject({
-      outcome: 'inconclusive',
-      message: expect.stringContaining('windlass backup pg'),
-    });
-    await t.backUp('pg');
-    await t.backUp('blog');
-    const seen = {};
-    const result = await t.rehearse({}, ({ networks }) => {
-      seen.networks = networks.map(({ id }) => t.world.sim.world.engine.networks.get(id).name);
-      seen.data = t.world.readMount('pg-drill-postgres-1', '/data');
-    });
-    expect(result.outcome).toBe('passed');
-    expect(seen).toEqual({ networks: ['pg-drill_default'], data: 'tables' });
-    expect(t.listRuns('restore', 'blog-drill')).toEqual([]);
-    t.breakService('pg-drill/postgres');
-    expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive' });
-  });
+  it.each(sweep([{ dependsOn: ['pg'] }, {}], (settings) => !('dependsOn' in settings)))(
+    'meets a copy of the database that it names, with %j',
+    async (settings) => {
+      const t = await deployShop(withDatabase(settings));
+      t.world.data.set('pg_data', 'tables');
+      await t.backUp();
+      expect(await t.rehearse()).toMatchObject({
+        outcome: 'inconclusive',
+        message: expect.stringContaining('windlass backup pg'),
+      });
+      await t.backUp('pg');
+      await t.backUp('blog');
+      const seen = {};
+      const result = await t.rehearse({}, ({ networks }) => {
+        seen.networks = networks.map(({ id }) => t.world.sim.world.engine.networks.get(id).name);
+        seen.data = t.world.readMount('pg-drill-postgres-1', '/data');
+      });
+      expect(result.outcome).toBe('passed');
+      expect(seen).toEqual({ networks: ['pg-drill_default'], data: 'tables' });
+      expect(t.listRuns('restore', 'blog-drill')).toEqual([]);
+      t.breakService('pg-drill/postgres');
+      expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive' });
+    },
+  );
 
-  it('needs no earlier backup of a stack without data', async () => {
-    const t = await deployShop(withDatabase({ dependsOn: ['pg'] }, []));
-    await t.backUp();
-    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
-  });
+  if (IS_FULL_SWEEP)
+    it('needs no earlier backup of a stack without data', async () => {
+      const t = await deployShop(withDatabase({ dependsOn: ['pg'] }, []));
+      await t.backUp();
+      expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+    });
 
   it('mounts the copy of a volume that a dependency backs up', async () => {
     const top = { volumes: { data: {}, theirs: { name: 'pg_data', external: true } } };
@@ -251,26 +272,28 @@ describe('the copy', () => {
     expect(seen).toEqual(['archived']);
   });
 
-  it('gets its archives from the gate, whose plan names what they stop', async () => {
-    const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
-    t.push();
-    expect((await windlass(t.world.sim, ['plan'])).out).toContain('the backup stops app, pg/postgres');
-    expect(await t.apply()).toBeNull();
-    expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
-  });
+  if (IS_FULL_SWEEP)
+    it('gets its archives from the gate, whose plan names what they stop', async () => {
+      const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
+      t.push();
+      expect((await windlass(t.world.sim, ['plan'])).out).toContain('the backup stops app, pg/postgres');
+      expect(await t.apply()).toBeNull();
+      expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
+    });
 
-  it('gets a new archive from the gate if its dump could not be replayed', async () => {
-    const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
-    await t.backUp('pg');
-    const failure = { dump: 'digest', reason: 'its replay failed', atMs: 0 };
-    recordFailedReplay(t.world.sim.deps.state, { stack: 'pg', service: 'postgres' }, failure);
-    expect(await t.apply()).toBeNull();
-    expect(t.listRuns('backup', 'pg')).toHaveLength(2);
-  });
+  if (IS_FULL_SWEEP)
+    it('gets a new archive from the gate if its dump could not be replayed', async () => {
+      const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
+      await t.backUp('pg');
+      const failure = { dump: 'digest', reason: 'its replay failed', atMs: 0 };
+      recordFailedReplay(t.world.sim.deps.state, { stack: 'pg', service: 'postgres' }, failure);
+      expect(await t.apply()).toBeNull();
+      expect(t.listRuns('backup', 'pg')).toHaveLength(2);
+    });
 });
 
 describe('data that is not in the archive', () => {
-  it.each(['the stack has', 'the update adds'])('prevents a pass if %s it', async (who) => {
+  it.each(sweep(['the stack has', 'the update adds'], ['the stack has']))('prevents a pass if %s it', async (who) => {
     const mounts = [`${createHostFolder('rows')}:/db`];
     const t = await deployShop(who === 'the stack has' ? { mounts } : {});
     await t.backUp();
@@ -279,25 +302,27 @@ describe('data that is not in the archive', () => {
     expect(result.neverHadData).toBeUndefined();
   });
 
-  it('does not count while its folder is empty, and then ends the earlier pass', async () => {
-    const host = createHostFolder();
-    const t = await deployShop({ mounts: [`${host}:/db`], settings: { safeUpdates: true } });
-    await t.backUp();
-    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
-    writeFileSync(join(host, 'rows'), '1');
-    expect(await t.apply()).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
-  });
+  if (IS_FULL_SWEEP)
+    it('does not count while its folder is empty, and then ends the earlier pass', async () => {
+      const host = createHostFolder();
+      const t = await deployShop({ mounts: [`${host}:/db`], settings: { safeUpdates: true } });
+      await t.backUp();
+      expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+      writeFileSync(join(host, 'rows'), '1');
+      expect(await t.apply()).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+    });
 
-  it('is backed up by the gate if the archive is merely older than its volume', async () => {
-    const t = await deployShop();
-    await t.backUp();
-    const grown = { mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } };
-    await t.apply(grown);
-    t.world.data.set('shop_more', 'uploads');
-    const update = { ...grown, version: 3, settings: { safeUpdates: true } };
-    expect(await t.rehearse(update)).toMatchObject({ outcome: 'inconclusive' });
-    expect(await t.apply(update)).toBeNull();
-  });
+  if (IS_FULL_SWEEP)
+    it('is backed up by the gate if the archive is merely older than its volume', async () => {
+      const t = await deployShop();
+      await t.backUp();
+      const grown = { mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } };
+      await t.apply(grown);
+      t.world.data.set('shop_more', 'uploads');
+      const update = { ...grown, version: 3, settings: { safeUpdates: true } };
+      expect(await t.rehearse(update)).toMatchObject({ outcome: 'inconclusive' });
+      expect(await t.apply(update)).toBeNull();
+    });
 
   it('is backed up by the gate if its volume was empty at the last backup', async () => {
     const t = await deployShop({ mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } });
@@ -360,57 +385,73 @@ describe('a migration that fails where the old version does not come up', () => 
     return { fault, rehearsal: t.listRuns('rehearsal')[0].rehearsal };
   }
 
-  it.each([
-    ['a one-shot', asOneShot],
-    ['a `pre_start` hook', asHook],
-    ['a job', asJob],
-    ['a one-shot beside a service that needs the host', (script) => asOneShot(script, {}, { vpn: VPN })],
-    [
-      'a one-shot whose database has a fixed address',
-      (script) => ({
-        ...asOneShot(
-          script,
-          { depends_on: ['db'] },
-          { db: { image, networks: { default: { ipv4_address: '10.9.0.9' } } } },
-        ),
-        top: { networks: { default: { ipam: { config: [{ subnet: '10.9.0.0/24' }] } } } },
-      }),
-    ],
-    [
-      'a one-shot beside a new such service',
-      (script) => asOneShot(script, {}, /exit/.test(script) ? { vpn: VPN } : {}),
-    ],
-  ])('holds the update if it is %s', async (_what, declareWith) => {
+  it.each(
+    sweep(
+      [
+        ['a one-shot', asOneShot],
+        ['a `pre_start` hook', asHook],
+        ['a job', asJob],
+        ['a one-shot beside a service that needs the host', (script) => asOneShot(script, {}, { vpn: VPN })],
+        [
+          'a one-shot whose database has a fixed address',
+          (script) => ({
+            ...asOneShot(
+              script,
+              { depends_on: ['db'] },
+              { db: { image, networks: { default: { ipv4_address: '10.9.0.9' } } } },
+            ),
+            top: { networks: { default: { ipam: { config: [{ subnet: '10.9.0.0/24' }] } } } },
+          }),
+        ],
+        [
+          'a one-shot beside a new such service',
+          (script) => asOneShot(script, {}, /exit/.test(script) ? { vpn: VPN } : {}),
+        ],
+      ],
+      named('a one-shot', 'a job'),
+    ),
+  )('holds the update if it is %s', async (_what, declareWith) => {
     const { fault, rehearsal } = await update(declareWith, 'echo duplicate key; exit 1');
     expect(fault).toMatchObject({ code: 'REHEARSAL_FAILED' });
     expect(rehearsal.log).toEqual(['duplicate key']);
     expect(rehearsal.notExercised.join()).toContain('the version before the update did not come up');
   });
 
-  it.each([
-    ['has lost a capability', 'exit 1', (script) => asOneShot(script, VPN)],
-    ['needs a service that has', 'exit 1', (script) => asOneShot(script, { depends_on: ['vpn'] }, { vpn: VPN })],
-    ['finds no way out', 'echo Network is unreachable; exit 1', asOneShot],
-  ])('is inconclusive if it %s', async (_why, script, declareWith) => {
+  it.each(
+    sweep(
+      [
+        ['has lost a capability', 'exit 1', (script) => asOneShot(script, VPN)],
+        ['needs a service that has', 'exit 1', (script) => asOneShot(script, { depends_on: ['vpn'] }, { vpn: VPN })],
+        ['finds no way out', 'echo Network is unreachable; exit 1', asOneShot],
+      ],
+      named('finds no way out'),
+    ),
+  )('is inconclusive if it %s', async (_why, script, declareWith) => {
     const { rehearsal } = await update(declareWith, script);
     expect(rehearsal).toMatchObject({ outcome: 'inconclusive', code: 'ONE_SHOT_FAILED' });
   });
 
-  it('holds the update whatever the migration has lost, if a failed release explains the old version', async () => {
-    const t = await deployShop({ settings, ...asOneShot('echo fine', VPN) });
-    await t.backUp();
-    expect(await t.apply({ settings: {}, ...asOneShot('exit 2', VPN) })).toMatchObject({ code: 'ONE_SHOT_FAILED' });
-    await t.backUp();
-    t.breakService('shop-drill/app');
-    expect(await t.apply(asOneShot('echo duplicate key; exit 1', VPN))).toMatchObject({ code: 'REHEARSAL_FAILED' });
-  });
+  if (IS_FULL_SWEEP)
+    it('holds the update whatever the migration has lost, if a failed release explains the old version', async () => {
+      const t = await deployShop({ settings, ...asOneShot('echo fine', VPN) });
+      await t.backUp();
+      expect(await t.apply({ settings: {}, ...asOneShot('exit 2', VPN) })).toMatchObject({ code: 'ONE_SHOT_FAILED' });
+      await t.backUp();
+      t.breakService('shop-drill/app');
+      expect(await t.apply(asOneShot('echo duplicate key; exit 1', VPN))).toMatchObject({ code: 'REHEARSAL_FAILED' });
+    });
 });
 
 describe('an application that migrates as it starts, after a failed release was backed up', () => {
-  it.each([
-    ['holds a fix that crashes', {}, 'failed'],
-    ['excuses a crash if the service has lost a capability', { cap_add: ['NET_ADMIN'] }, 'inconclusive'],
-  ])('%s', async (_what, app, outcome) => {
+  it.each(
+    sweep(
+      [
+        ['holds a fix that crashes', {}, 'failed'],
+        ['excuses a crash if the service has lost a capability', { cap_add: ['NET_ADMIN'] }, 'inconclusive'],
+      ],
+      named('holds a fix that crashes'),
+    ),
+  )('%s', async (_what, app, outcome) => {
     const t = await deployShop({ app, settings: { safeUpdates: 'when-possible' } });
     t.breakService('shop/app');
     expect(await t.apply()).not.toBeNull();
@@ -431,32 +472,37 @@ describe('a `pre_start` hook', () => {
     expect(await t.rehearse(withHook('echo no table; exit 3'))).toMatchObject({ outcome: 'failed', log: ['no table'] });
   });
 
-  it('cannot pass without a key that Windlass does not know', async () => {
-    const t = await deployShop();
-    await t.backUp();
-    const result = await t.rehearse({ app: { pre_start: [{ command: ['true'], later: 1 }] } });
-    expect(result).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_INCONCLUSIVE' });
-    expect(result.message).toContain('`later`');
-  });
+  if (IS_FULL_SWEEP)
+    it('cannot pass without a key that Windlass does not know', async () => {
+      const t = await deployShop();
+      await t.backUp();
+      const result = await t.rehearse({ app: { pre_start: [{ command: ['true'], later: 1 }] } });
+      expect(result).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_INCONCLUSIVE' });
+      expect(result.message).toContain('`later`');
+    });
 });
 
 describe('safe updates', () => {
   const settings = { safeUpdates: true };
 
-  it('hold a failing update also with `when-possible`', async () => {
-    const t = await deployShop({ settings: { safeUpdates: 'when-possible' } });
-    expect(await t.apply({ app: CRASH })).toMatchObject({ code: 'REHEARSAL_FAILED' });
-  });
+  if (IS_FULL_SWEEP)
+    it('hold a failing update also with `when-possible`', async () => {
+      const t = await deployShop({ settings: { safeUpdates: 'when-possible' } });
+      expect(await t.apply({ app: CRASH })).toMatchObject({ code: 'REHEARSAL_FAILED' });
+    });
 
-  it.each(['archived', 'deployed'])('let the fix of a broken %s version through', async (which) => {
-    const t = await deployShop();
-    await t.backUp();
-    if (which === 'deployed') await t.apply();
-    t.breakService(image);
-    expect(await t.apply({ version: 3, settings })).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
-    expect(await t.apply({ app: { image: 'windlass-test/busybox:2' }, settings })).toBeNull();
-    expect(t.listRuns('rehearsal')[0].outcome).toBe('succeeded');
-  });
+  it.each(sweep(['archived', 'deployed'], ['archived']))(
+    'let the fix of a broken %s version through',
+    async (which) => {
+      const t = await deployShop();
+      await t.backUp();
+      if (which === 'deployed') await t.apply();
+      t.breakService(image);
+      expect(await t.apply({ version: 3, settings })).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+      expect(await t.apply({ app: { image: 'windlass-test/busybox:2' }, settings })).toBeNull();
+      expect(t.listRuns('rehearsal')[0].outcome).toBe('succeeded');
+    },
+  );
 
   it('replace an archive that turns out to be damaged', async () => {
     const t = await deployShop({ settings });
@@ -478,12 +524,17 @@ describe('safe updates', () => {
     expect(await t.apply({ version: 4 })).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
   });
 
-  it.each([
-    ['signal:HUP', false, 0],
-    ['signal:HUP', true, 0],
-    ['ignore', false, 0],
-    ['restart', false, 1],
-  ])('give a changed file with %s (hook: %s) %i rehearsals', async (onFileChange, hasHook, count) => {
+  it.each(
+    sweep(
+      [
+        ['signal:HUP', false, 0],
+        ['signal:HUP', true, 0],
+        ['ignore', false, 0],
+        ['restart', false, 1],
+      ],
+      everyNth(3),
+    ),
+  )('give a changed file with %s (hook: %s) %i rehearsals', async (onFileChange, hasHook, count) => {
     const hooks = hasHook ? { pre_update: [{ exec: { service: 'app', command: 'true' } }] } : {};
     const app = { 'x-windlass': { onFileChange } };
     const t = await deployShop({

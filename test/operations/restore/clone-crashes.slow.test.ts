@@ -6,6 +6,7 @@ import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { runClone } from '../../../src/operations/restore/clone/clone.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, never, type RestoreWorld } from '../../sim/restore-world.ts';
+import { IS_FULL_SWEEP } from '../../sweep.ts';
 import {
   crashAndResume,
   deployShop,
@@ -28,7 +29,7 @@ describe('an interrupted clone', () => {
     const plan = await planned(counting);
     counting.restart(process);
     await run(counting, plan);
-    for (let call = 2; call <= process.calls; call += STRIDE) {
+    for (let call = 2; call <= process.calls; call += IS_FULL_SWEEP ? STRIDE : 5 * STRIDE) {
       const world = await crashAndResume(call);
       expect(listPhases(world)).toEqual(['pre_clone', 'post_clone']);
       expect(world.readMount('shop2-web-1', '/data'), `at ${call}`).toBe('live data');
@@ -59,7 +60,7 @@ describe('a move', () => {
       failing(counting);
       await run(counting, plan, { backUpSource: realBackup(counting) }).catch(() => {});
       expect(process.calls).toBeGreaterThanOrEqual(40);
-      for (let call = 1; call <= process.calls; call += STRIDE) {
+      for (let call = 1; call <= process.calls; call += IS_FULL_SWEEP ? STRIDE : 3 * STRIDE) {
         const world = await deployShop(quiet);
         const same = await planned(world, request);
         const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');

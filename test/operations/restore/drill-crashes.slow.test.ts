@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/clean-up.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, never } from '../../sim/restore-world.ts';
+import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { captureState, deployShop, run, worlds } from './drill-fixture.ts';
 
 describe('an interrupted drill', () => {
@@ -15,7 +16,7 @@ describe('an interrupted drill', () => {
     await run(counting.world);
     const points = process.calls;
     expect(points).toBeGreaterThanOrEqual(60);
-    for (let call = 1; call <= points; call += 7) {
+    for (let call = 1; call <= points; call += IS_FULL_SWEEP ? 7 : 35) {
       const { world } = await deployShop();
       const before = captureState(world);
       const crashing = new CrashingProcess(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');

@@ -4,6 +4,7 @@ import { findReplacement } from '../../../src/operations/guards/blocking-states.
 import { stopReachableCopies } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
 import { CrashingProcess, never } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { breakTarget, Fleet, listInterruptionPoints, loseNode, NODES, samplePoints } from './move-to-node-fixture.ts';
 
 describe('a move to another node', () => {
@@ -22,7 +23,7 @@ describe('a move to another node', () => {
     };
 
     it('survives a kill and a reboot of both hosts at any point', { timeout: 600_000 }, async () => {
-      for (const call of await listInterruptionPoints(prepare)) {
+      for (const call of sweep(await listInterruptionPoints(prepare), everyNth(2))) {
         const fleet = await Fleet.deploy();
         prepare(fleet);
         const work = await fleet.plan();
@@ -33,7 +34,7 @@ describe('a move to another node', () => {
     });
 
     it('waits out an outage of both nodes at any point', { timeout: 600_000 }, async () => {
-      for (const call of await listInterruptionPoints(prepare)) {
+      for (const call of sweep(await listInterruptionPoints(prepare), (_, index) => index % 4 === 1)) {
         const fleet = await Fleet.deploy();
         prepare(fleet);
         const work = await fleet.plan();
@@ -53,7 +54,7 @@ describe('a recovery onto another node', () => {
     const counting = new CrashingProcess();
     const first = await loseNode();
     await first.fleet.run(first.work, counting);
-    for (const call of samplePoints(counting)) {
+    for (const call of sweep(samplePoints(counting), everyNth(2))) {
       const { fleet, work } = await loseNode();
       const crashing = new CrashingProcess(call, call % 2 === 0 ? 'before' : 'after');
       await fleet.run(work, crashing).catch(() => {});

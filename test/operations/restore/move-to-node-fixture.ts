@@ -26,7 +26,7 @@ export const declare = (node: string, compose = COMPOSE) => ({
   'stacks/shop/stack.yaml': `${STACK}node: ${node}\n`,
 });
 export const NODES = ['a', 'b'] as const;
-/** `WINDLASS_TEST_EVERY_CRASH=1` interrupts the move at every engine call and state write. */
+/** In a full sweep, `WINDLASS_TEST_EVERY_CRASH=1` interrupts the move at every engine call and state write. */
 const STRIDE = process.env['WINDLASS_TEST_EVERY_CRASH'] ? 1 : 23;
 /** `WINDLASS_TEST_CRASH_OFFSET`, from 0 to 22, selects another sample of the points. */
 const OFFSET = Number(process.env['WINDLASS_TEST_CRASH_OFFSET'] ?? 0);

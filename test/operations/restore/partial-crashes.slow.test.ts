@@ -57,7 +57,7 @@ it.each([
   const points = crashPoints(counting.callLog).filter((call) => call >= first);
   expect(points.length).toBeGreaterThan(20);
   const kills = points.flatMap((call) => (['before', 'after'] as const).map((when) => ({ call, when })));
-  for (const { call, when } of sweep(kills, everyNth(17)))
+  for (const { call, when } of sweep(kills, everyNth(fails ? 17 : 51)))
     await expectNoLoss(new CrashingProcess(call, when), fails).catch((cause: unknown) => {
       throw new Error(`${when} call ${call} (${counting.callLog[call - 1]})`, { cause });
     });
@@ -86,7 +86,7 @@ it('runs each hook once, and keeps what it overwrites, after a kill at any step'
   };
   const counting = new CrashingProcess();
   await restoreWith(counting);
-  for (const call of sweep(crashPoints(counting.callLog), everyNth(17)))
+  for (const call of sweep(crashPoints(counting.callLog), everyNth(51)))
     await restoreWith(new CrashingProcess(call, 'after')).catch((cause: unknown) => {
       throw new Error(`after call ${call} (${counting.callLog[call - 1]})`, { cause });
     });

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess } from '../../sim/restore-world.ts';
+import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { APPS, container, deployShop, listHoldReasons, planned, run } from './recover-fixture.ts';
 
 describe('an interrupted recovery', () => {
@@ -14,7 +15,7 @@ describe('an interrupted recovery', () => {
     await run(counting.world, plan);
     const points = process.calls;
     expect(points).toBeGreaterThanOrEqual(60);
-    for (let call = 1; call <= points; call += 11) {
+    for (let call = 1; call <= points; call += IS_FULL_SWEEP ? 11 : 33) {
       const { world, archive } = await deployShop(APPS, TWO);
       const again = await planned(world, { archive, stacks: TWO });
       const crashing = new CrashingProcess(call, Math.floor(call / 11) % 2 === 0 ? 'before' : 'after');

@@ -33,7 +33,7 @@ describe('a crash', async () => {
       expect(all.length).toBeGreaterThanOrEqual(POINTS);
       // Spread the points evenly, and alternate between crashing before and after the call.
       const points = Array.from({ length: POINTS }, (_, index) => all[Math.floor((index * all.length) / POINTS)]!);
-      for (const [index, call] of sweep(points, everyNth(5)).entries()) {
+      for (const [index, call] of sweep(points, everyNth(name === 'one boot' ? 5 : 15)).entries()) {
         const { world, archive } = await deployShop(change, QUIET_STACK);
         const again = await planned(world, { archive });
         const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
@@ -78,7 +78,7 @@ describe('a crash', async () => {
     const from = counting.callLog.indexOf('runtime.up') + 1;
     expect(from).toBeGreaterThan(20);
     const points = crashPoints(counting.callLog).filter((call) => call >= from);
-    for (const [index, call] of sweep(points, everyNth(5)).entries()) {
+    for (const [index, call] of sweep(points, everyNth(15)).entries()) {
       const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
       const world = await failing(crashing);
       world.restart();

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { CrashingProcess, faultOf } from '../../sim/restore-world.ts';
-import { sweep } from '../../sweep.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import {
   deployShop,
   expectEnd,
@@ -34,7 +34,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
     await run(world, planned).catch(() => {});
     expect(calls.map(({ name }) => name)).toContain(`payloads.${method}Data`);
     // The calls that move data are always in the sample.
-    return sweep(calls, ({ name }, index) => name === `payloads.${method}Data` || index % 7 === 0);
+    return sweep(calls, ({ name }, index) => name === `payloads.${method}Data` || index % 21 === 0);
   }
 
   it.each([
@@ -69,8 +69,8 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
         calls.push({ at: counting.world.process.calls, name });
     });
     await faultOf(run(counting.world, counted));
-    for (const { at } of sweep(calls, ({ name }, index) => name === `payloads.${method}Data` || index % 7 === 0))
-      for (const when of ['before', 'after'] as const) {
+    for (const { at } of sweep(calls, ({ name }, index) => name === `payloads.${method}Data` || index % 21 === 0))
+      for (const when of sweep(['before', 'after'], ['after'])) {
         const { world, archive } = await deployShop(method);
         const planned = await plan(world, { archive });
         world.restart(new CrashingProcess(at, when));
@@ -85,7 +85,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
   });
 
   it('rolls back after an error', { timeout: 600_000 }, async () => {
-    for (const { at } of await listCalls('booted')) {
+    for (const { at } of sweep(await listCalls('booted'), everyNth(2))) {
       const { world, archive } = await deployShop(method);
       const planned = await plan(world, { archive });
       world.restart();

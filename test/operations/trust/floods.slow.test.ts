@@ -53,36 +53,36 @@ describe('a flood of statements', () => {
     expect(await fleet.poll()).toEqual({ one: 'verifying too-many-statements', two: 'succeeded done' });
   }, 60_000);
 
-  it('of 70 MiB about a policy blocks neither deploys nor later admin signatures', async () => {
-    const fleet = await open({ deploy: 'head' });
-    fleet.commit({}, 'vouch', 'anna');
-    await fleet.poll();
-    const text = fleet.policy(2);
-    fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
-    const subject = fleet.subject('trust/policy/v0002.yaml');
-    const policy = fleet.subject('trust/policy/v0001.yaml');
-    const main = fleet.git('rev-parse', 'HEAD');
-    const flood = (sizeBytes: number, count: number, from = '') => {
-      const message = fleet.message('policy', subject, { policy, body: 'x'.repeat(sizeBytes) });
-      return Array.from(
-        { length: count },
-        (_, index) =>
-          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? from : ''}\n`,
-      );
-    };
-    const input = [...flood(60_000, 700, `from ${main}\n`), ...flood(1_000_000, 28)].join('');
-    execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
-    fleet.git('merge', '-q', '--ff-only', 'flood');
-    fleet.commit({}, 'vouch', 'anna');
-    const { deps, reader } = fleet.ctx;
-    const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
-    const version = async () => (await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version;
-    expect([await verdict(), await version()]).toEqual([null, 1]);
-    for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
-    expect([await verdict(), await version()]).toEqual([null, 2]);
-  }, 120_000);
+  if (IS_FULL_SWEEP)
+    it('of 70 MiB about a policy blocks neither deploys nor later admin signatures', async () => {
+      const fleet = await open({ deploy: 'head' });
+      fleet.commit({}, 'vouch', 'anna');
+      await fleet.poll();
+      const text = fleet.policy(2);
+      fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
+      const subject = fleet.subject('trust/policy/v0002.yaml');
+      const policy = fleet.subject('trust/policy/v0001.yaml');
+      const main = fleet.git('rev-parse', 'HEAD');
+      const flood = (sizeBytes: number, count: number, from = '') => {
+        const message = fleet.message('policy', subject, { policy, body: 'x'.repeat(sizeBytes) });
+        return Array.from(
+          { length: count },
+          (_, index) =>
+            `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? from : ''}\n`,
+        );
+      };
+      const input = [...flood(60_000, 700, `from ${main}\n`), ...flood(1_000_000, 28)].join('');
+      execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
+      fleet.git('merge', '-q', '--ff-only', 'flood');
+      fleet.commit({}, 'vouch', 'anna');
+      const { deps, reader } = fleet.ctx;
+      const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
+      const version = async () => (await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version;
+      expect([await verdict(), await version()]).toEqual([null, 1]);
+      for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
+      expect([await verdict(), await version()]).toEqual([null, 2]);
+    }, 120_000);
 
-  // This flood of 100 MB is the largest, so only the release suite runs it.
   if (IS_FULL_SWEEP)
     it('about many versions is read within limits, and the next version still takes effect', async () => {
       const fleet = await open({ deploy: 'head' });
