@@ -11,7 +11,7 @@ import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { ensureImage } from '../integration/app-images/debian-image.ts';
 import { POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
 import { PROTECTED } from '../protect.ts';
-import { backUp, restoreOnly } from './partial-requests.ts';
+import { backUp, restoreOnly, undoRestore } from './partial-requests.ts';
 
 const IDLE = 'image: windlass-test/busybox:1, command: [sleep, 1d], stop_signal: SIGKILL, restart: always';
 const formatCompose = (migration: string): string => `services:
@@ -89,11 +89,11 @@ it.each([
 
     const ofRows = await restoreOnly(fleet, stack, archive, 'db');
     expect(await read()).toEqual({ ...today, rows: 'archived|2' });
-    await restoreOnly(fleet, stack, ofRows, './app/db');
+    await undoRestore(fleet, stack, ofRows);
     expect(await read()).toEqual(today);
     const ofFiles = await restoreOnly(fleet, stack, archive, './app');
     expect(await read()).toEqual({ ...today, upload: 'archived' });
-    await restoreOnly(fleet, stack, ofFiles, './app');
+    await undoRestore(fleet, stack, ofFiles);
     expect(await read()).toEqual(today);
     await fleet.waitForReady(fleet.push(), stack);
     expect(inspect(`${stack}-radio-1`).State.StartedAt).toBe(StartedAt);

@@ -29,6 +29,7 @@ import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { RestoreJournal } from '../restore-journal.ts';
 import { assertPlannedNodes, openRestoreContext } from '../swarm/restore-context.ts';
 import { locatePreviousData, type PreviousData } from './previous-data.ts';
+import { toSafetyBackup } from './take-safety-archive.ts';
 
 /**
  * Retries are this far apart because they are costly: an attempt may read all the data before it fails on a full store.
@@ -199,6 +200,7 @@ async function writeArchive(
     // With a fixed time, an attempt that is repeated after a crash stores the same archive again.
     const { bytes } = encodeManifest({
       ...describeFiles(first, payloads, previous),
+      ...(first.only && { only: first.only.filter((name) => !isOmittedPart(journal.record, name, previous)) }),
       madeAtMs: journal.record.endedAtMs,
     });
     return await store.putManifest(bytes, archives.sign(bytes));
@@ -206,6 +208,14 @@ async function writeArchive(
     await repository?.close();
     await store.release(written).catch(() => {});
   }
+}
+
+/** An undo asks for every part that the archive names, and would be refused if the data of one were missing. */
+function isOmittedPart({ plan }: RestoreRecord, name: string, { atRest, inUse, gone }: PreviousData): boolean {
+  const part = toSafetyBackup(plan).only?.find((candidate) => candidate.name === name);
+  const holds = (outer: string): boolean => part !== undefined && isWithin(part.source, outer);
+  const archived = atRest.map(({ mounted }) => mounted).filter(holds);
+  return [...inUse, ...gone].filter(holds).some((omitted) => !archived.some((inner) => isWithin(inner, omitted)));
 }
 
 /**
