@@ -101,10 +101,17 @@ export interface StopDecision {
   readonly message: string;
 }
 
-function checkStoredChart({ chart }: HookState): StopDecision | null {
-  const name = findUnknownName(chart);
-  if (name === undefined) return null;
-  return { ending: 'failed', message: `cannot resume the hook, because this version does not know \`${name}\`` };
+function checkStoredChart({ chart, snapshot }: HookState): StopDecision | null {
+  try {
+    const name = findUnknownName({
+      ...chart,
+      initial: (snapshot as { value?: string } | null)?.value ?? chart.initial,
+    });
+    if (name === undefined) return null;
+    return { ending: 'failed', message: `cannot resume the hook, because this version does not know \`${name}\`` };
+  } catch {
+    return { ending: 'failed', message: 'cannot resume the hook, because its stored chart is damaged' };
+  }
 }
 
 /**

@@ -39,10 +39,14 @@ it.each(RELEASES)('finishes a hook that $name left at any point', async (release
   }
 });
 
-it('fails a hook whose stored chart has an unknown action, and scales its service back', async () => {
+it.each([
+  ['an unknown action', 'setEnding', 'shout', 'shout'],
+  ['an unknown current state', '"value":"a', '"value":"lost', 'lost'],
+  ['no states', '"states"', '"lost"', 'damaged'],
+])('fails a hook whose stored chart has %s, and scales its service back', async (_, from, to, word) => {
   const moment = readMoments(SIXTH_RELEASE).find(({ replicas }) => replicas === 0)!;
-  const { world, state } = await resume({ ...moment, stored: moment.stored.replaceAll('setEnding', 'shout') });
+  const { world, state } = await resume({ ...moment, stored: moment.stored.replaceAll(from, to) });
   expect(state.ended?.outcome).toBe('failed');
-  expect(state.ended?.message).toContain('shout');
+  expect(state.ended?.message).toContain(word);
   expect(world.counts.get('app')).toBe(2);
 });
