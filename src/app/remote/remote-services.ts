@@ -65,7 +65,12 @@ export async function connectServices(
       list: ({ node } = {}) => get(['stacks'], { node }),
       get: ({ stack }) => get(['stacks', stack]),
       resolveAddress: ({ address, ...options }) => get(['cli', 'addresses', address], options),
-      history: ({ stack, limit }) => getList(below(stack, 'history'), limit),
+      history: ({ stack, limit, maxBackups }) =>
+        getList<RunRecord>(below(stack, 'history'), limit, { maxBackups }).catch((error: unknown) => {
+          // The controller of an earlier release refuses `maxBackups`.
+          if (error instanceof Fault && error.code === 'USAGE') return getList(below(stack, 'history'), limit);
+          throw error;
+        }),
       events: listEvents,
       followEvents: (input, call) =>
         followRemoteEvents(client, clock, { stack: input.stack, listRecent: () => listEvents(input) }, call),

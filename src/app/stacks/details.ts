@@ -19,7 +19,7 @@ import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findInInventory } from '../../state/inventory.ts';
-import { findKeptLog, listOutermostRuns } from '../../state/live-runs.ts';
+import { findKeptLog, listChangingRuns, listOutermostRuns } from '../../state/live-runs.ts';
 import { getRequester } from '../../state/records/rollback.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
 import type { StackInput } from '../call.ts';
@@ -51,7 +51,7 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly lastRehearsal?: Rehearsal;
   /** Present if the stack's copies gave no working answer, or never opened a port that the live stack has. */
   readonly blindSpot?: BlindSpot;
-  /** What a failing health check printed when the controller saw the outage begin, redacted. */
+  /** What a failing health check printed when the outage began or the unfinished deploy failed, redacted. */
   readonly healthCheck?: string;
   /** Present while the stack is rolled back. A held rollback lasts until the stack is resumed. */
   readonly rollback?: {
@@ -106,7 +106,8 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     await requireStack(ctx, name);
     return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun, ...live };
   }
-  const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck;
+  const [attempted] = store.attempt(name) ? listChangingRuns(store, { stack: name, limit: 1 }) : [];
+  const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck ?? attempted?.healthCheck;
   const [rehearsed] = listRehearsals(ctx.deps, name);
   return {
     ...identifyStack(name),

@@ -1,7 +1,7 @@
 // Lists past deploys and other runs.
 import { ignoreFault } from '../../core/fault.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
-import type { RunRecord } from '../../core/status/event.ts';
+import { BACKUP_OPERATIONS, type RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
@@ -11,6 +11,8 @@ export interface HistoryInput {
   /** By default, all stacks. */
   readonly stack?: string | undefined;
   readonly limit: number;
+  /** Lists only this many backups and drills, so that they push no deploy out of view. */
+  readonly maxBackups?: number | undefined;
 }
 
 export interface RunSummary extends RunRecord {
@@ -19,9 +21,9 @@ export interface RunSummary extends RunRecord {
 }
 
 /** Returns the newest runs first. An unknown stack is an error, not an empty history. */
-export async function listRuns(ctx: OperationContext, { stack, limit }: HistoryInput): Promise<readonly RunSummary[]> {
-  const runs = ctx.deps.store.runs({ stack, limit, withJobs: true });
-  if (runs.length === 0 && stack !== undefined) await requireStack(ctx, stack);
+export async function listRuns(ctx: OperationContext, input: HistoryInput): Promise<readonly RunSummary[]> {
+  const runs = selectRuns(ctx, input);
+  if (runs.length === 0 && input.stack !== undefined) await requireStack(ctx, input.stack);
   // The stored runs must be shown even if git cannot be read.
   const fleet = runs.length === 0 ? undefined : (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const summaries: RunSummary[] = [];
@@ -30,4 +32,13 @@ export async function listRuns(ctx: OperationContext, { stack, limit }: HistoryI
     summaries.push(commit ? { ...run, commit } : run);
   }
   return summaries;
+}
+
+function selectRuns({ deps }: OperationContext, { stack, limit, maxBackups }: HistoryInput): readonly RunRecord[] {
+  const newest = deps.store.runs({ stack, limit, withJobs: true });
+  const firstOmitted = newest.filter(({ operation }) => BACKUP_OPERATIONS.includes(operation))[maxBackups ?? limit];
+  if (!firstOmitted) return newest;
+  const shown = newest.slice(0, newest.indexOf(firstOmitted));
+  const others = deps.store.runs({ stack, limit, withJobs: true, exceptOperations: BACKUP_OPERATIONS });
+  return [...shown, ...others.filter(({ id }) => !shown.some((run) => run.id === id))].slice(0, limit);
 }

@@ -106,6 +106,8 @@ export interface KeptLog {
   readonly lines: readonly string[];
 }
 
+export const BACKUP_OPERATIONS: readonly string[] = ['backup', 'drill'];
+
 /** One run of an operation, as `windlass history` shows it. */
 export interface RunRecord {
   readonly id: string;

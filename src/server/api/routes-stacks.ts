@@ -6,6 +6,7 @@ import { defineRoute, JsonText, type Route } from './route.ts';
 const node = text('Only the stacks of this node.');
 const phase = oneOf('The hook phase.', PHASES);
 const limit = integer('The number of runs.', { min: 1, max: 1_000, byDefault: 20 });
+const maxBackups = integer('The most backups and drills among them.', { min: 0, max: 1_000, byDefault: undefined });
 const IN_GIT = { alsoIn: 'git' } as const;
 const COPIES_IN_GIT = { alsoIn: 'git', selectsCopies: true } as const;
 
@@ -79,7 +80,7 @@ export const STACK_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/history',
     summary: 'List the runs of all stacks, newest first, like `windlass history`',
-    query: { limit },
+    query: { limit, maxBackups },
     handle: ({ app, query }) => app.stacks.history(query),
   }),
   defineRoute({
@@ -87,7 +88,7 @@ export const STACK_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/stacks/{id}/history',
     summary: 'List the runs of one stack, newest first, like `windlass history STACK`',
-    query: { limit },
+    query: { limit, maxBackups },
     handle: ({ app, stack, query }) => app.stacks.history({ stack, ...query }),
   }),
   defineRoute({

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatuses } from '../../../src/cli/views/status.ts';
+import { behaviours } from '../../sim/docker/behaviour.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { type TerminalOptions, windlass } from '../fake-terminal.ts';
 
@@ -572,6 +573,23 @@ describe('one stack', () => {
     const { run, json } = await fleet();
     expect((await run('render shop')).out).toMatch(/^services:\n {2}web:|name: shop/m);
     expect(await json('render shop')).toMatchObject({ services: { web: { image: IMAGE } } });
+  });
+
+  it('history and get still explain a failed deploy after many backups', async () => {
+    const { sim, run, json } = await fleet();
+    const backup = { ...sim.deps.store.runs({ stack: 'shop' })[0]!, operation: 'backup' };
+    sim.world.setBehaviour(IMAGE, behaviours.unhealthy);
+    sim.source.push({ 'stacks/shop/compose.yaml': web(IMAGE, '    healthcheck: { test: [CMD, check] }\n') });
+    expect((await run('apply shop --yes')).code).toBe(1);
+    for (let index = 0; index < 30; index++) sim.deps.store.putRun({ ...backup, id: `backup-${index}` });
+
+    const { out, err } = await run('history shop');
+    expect(out.match(/shop +backup/g)).toHaveLength(10);
+    expect(out.match(/shop +deploy/g)).toHaveLength(2);
+    expect(err).toContain('--limit');
+    expect((await run('history shop --limit 20')).out.match(/shop +backup/g)).toHaveLength(20);
+    expect(await json('history shop')).toHaveLength(20);
+    expect((await json('get shop')).healthCheck).toBe('the check failed');
   });
 
   it('history, events, trace and logs find it', async () => {

@@ -74,7 +74,9 @@ it('has the same status, deploys, images and rollback after 10,000 backups', asy
   configure({ removesPulledImages: false });
   await deploy(1, 2, 3, 4);
   const listDeploys = async () =>
-    (await listRuns(ctx, { stack: 'shop', limit: 500 })).filter(({ operation }) => operation === 'deploy');
+    (await listRuns(ctx, { stack: 'shop', limit: 20, maxBackups: 10 })).filter(
+      ({ operation }) => operation === 'deploy',
+    );
   const deploys = await listDeploys();
   const status = await getStack(ctx, { stack: 'shop' });
   expect(deploys).toHaveLength(4);

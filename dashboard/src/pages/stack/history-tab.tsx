@@ -5,7 +5,7 @@ import { History, Undo2 } from 'lucide-react';
 import { useState } from 'react';
 import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
-import { runsHooksOnCopy } from '../../../../src/core/status/event.ts';
+import { BACKUP_OPERATIONS, runsHooksOnCopy } from '../../../../src/core/status/event.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useMayAct } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
@@ -22,14 +22,16 @@ import { POLL_MS, type TabProps } from './queries.ts';
 import { RehearsalDetails } from './rehearsal.tsx';
 
 const FIRST_PAGE = 25;
-/** The controller keeps no more runs of a stack. */
-const ALL = 200;
+/** More backups and drills would push the deploys off the first page. */
+const FIRST_BACKUPS = 10;
+/** The API returns no more runs. */
+const ALL = 1_000;
 
 export function HistoryTab({ stack, status, actions }: TabProps) {
   const isOperator = useMayAct(actions.stack);
   const [limit, setLimit] = useState(FIRST_PAGE);
   const query = useApi<readonly RunSummary[]>(stackPath(stack, 'history'), {
-    params: { limit },
+    params: limit === FIRST_PAGE ? { limit, maxBackups: FIRST_BACKUPS } : { limit },
     live: stack,
     pollMs: POLL_MS,
   });
@@ -49,14 +51,14 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
                 <Run
                   key={(earlier.at(-1) ?? run).id}
                   attempts={[run, ...earlier]}
-                  isCutOff={runs.length === limit && earlier.at(-1) === runs.at(-1)}
+                  isCutOff={earlier.length > 0 && listPageEnds(runs, limit).includes(earlier.at(-1)!)}
                   onRollBack={
                     canReturnTo(run) ? () => actions.propose({ action: 'rollback', to: run.revision }) : undefined
                   }
                 />
               ))}
             </ol>
-            {limit === FIRST_PAGE && runs.length === limit && (
+            {limit === FIRST_PAGE && listPageEnds(runs, limit).length > 0 && (
               <Button variant="default" size="xs" mt="sm" onClick={() => setLimit(ALL)}>
                 Show older runs
               </Button>
@@ -66,6 +68,12 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
       }
     </QueryView>
   );
+}
+
+/** Lists the runs after which a limit may have left out older ones. */
+function listPageEnds(runs: readonly RunSummary[], limit: number): readonly RunSummary[] {
+  const backups = limit === FIRST_PAGE ? runs.filter(({ operation }) => BACKUP_OPERATIONS.includes(operation)) : [];
+  return [runs[limit - 1], backups[FIRST_BACKUPS - 1]].filter((run) => run !== undefined);
 }
 
 const formatMessage = (message: string): string => shortenIds(message).split('\n').map(cleanLogLine).join('\n');

@@ -5,7 +5,7 @@ import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { formatCommit } from '../../../core/state/revision.ts';
-import type { RunRecord } from '../../../core/status/event.ts';
+import { BACKUP_OPERATIONS, type RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { type Command, countFlag } from '../../command.ts';
@@ -17,6 +17,7 @@ import { formatTable } from '../../views/table.ts';
 export const command: Command = {
   path: ['history'],
   summary: 'list past deploys and other runs, newest first',
+  details: 'Without --limit or `-o json`, it shows only the newest 10 backups and drills, to leave room for deploys.',
   usage: '[STACK]',
   example: 'windlass history shop --limit 5',
   arity: [0, 1],
@@ -25,7 +26,8 @@ export const command: Command = {
   async run({ io, json, flags, args, openServices }) {
     const limit = countFlag(flags, 'limit', 20);
     const app = await openServices('state');
-    const runs = await app.stacks.history({ stack: args[0], limit });
+    const maxBackups = json || flags['limit'] !== undefined ? undefined : 10;
+    const runs = await app.stacks.history({ stack: args[0], limit, maxBackups });
     if (json) io.json(runs);
     else if (runs.length === 0) io.log('no runs yet');
     else
@@ -50,6 +52,8 @@ export const command: Command = {
             ? ''
             : `${formatRequestPlans(runs)}${formatRehearsals(runs)}${formatKeptLogs(runs)}${formatFailedHooks(io, args[0], runs)}`),
       );
+    if (runs.filter(({ operation }) => BACKUP_OPERATIONS.includes(operation)).length === maxBackups)
+      io.log(`only the newest ${maxBackups} backups and drills are shown; add \`--limit 100\` for more`);
     return 0;
   },
 };
