@@ -53,6 +53,7 @@ describe('drift', () => {
   it('is never healed by a step that touches data', () => {
     const run = {
       deps: { store: {}, clock: {}, settings: {}, files: {}, engine: {}, source: {} },
+      ctx: {},
       stacks: new Map(),
     } as unknown as DeployRun;
     expect(deploySteps(run).map((step) => step.touches)).not.toContain('data');
