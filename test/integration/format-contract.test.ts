@@ -85,6 +85,15 @@ const hasWrittenAsAdmin = (): boolean =>
     ([{ capabilities, binds }]) => capabilities.includes('SYS_ADMIN') && binds[0]?.readOnly === false,
   );
 
+/** The end of the stack trace with which restic 0.18 sometimes crashes, instead of saying that tar refuses an attribute. */
+const CRASH = `created by github.com/restic/restic/internal/dump.(*Dumper).DumpTree in goroutine 1
+\tgithub.com/restic/restic/internal/dump/common.go:38 +0x16e`;
+
+const spawnCrashing: typeof spawnStream = async (...args) => {
+  const child = await spawnStream(...args);
+  return { ...child, stderr: () => (child.stderr().includes('archive/tar: ') ? CRASH : child.stderr()) };
+};
+
 function forgetContainers(): void {
   spawned.mockClear();
   opened.mockClear();
@@ -107,6 +116,11 @@ async function backUpWithRestic(source: string, exclude: readonly string[]): Pro
     const { tree, snapshot } = facts.restic;
     // A restore first checks that the snapshot can be read.
     await readWholeSnapshot({ programs: { run, spawnStream }, cacheDirectory: null, files }, snapshot, signal);
+    await readWholeSnapshot(
+      { programs: { run, spawnStream: spawnCrashing }, cacheDirectory: null, files },
+      snapshot,
+      signal,
+    );
     const expected = { ...facts, plainDigest: tree, entries: { count: facts.entryCount, digest: tree } };
     return (path) => direct.writeTree({ files, snapshot, node: 'local' }, at(path), { signal, expected });
   } finally {

@@ -22,8 +22,11 @@ const MAX_PARTS = 256;
  * are much faster to read than single files.
  */
 const MAX_OVERREAD = 4;
-/** What restic reports about metadata that Go cannot write into a tar, such as an attribute with `=` in its name. */
-const TAR_REFUSAL = /archive\/tar: /;
+/**
+ * What restic reports about metadata that Go cannot write into a tar, such as an attribute with `=` in its name. Now and
+ * then it crashes as it gives up, and its output ends with a stack trace instead.
+ */
+const TAR_REFUSAL = /archive\/tar: |restic\/internal\/dump\b/;
 
 interface VerifyOptions {
   readonly depth: VerificationDepth;
