@@ -22,7 +22,7 @@ jobs:
   suite:
     name: ${{ matrix.script }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
