@@ -65,13 +65,11 @@ it.each([
 
 it('runs each hook once, and keeps what it overwrites, after a kill at any step', { timeout: 900_000 }, async () => {
   const restoreWith = async (process: CrashingProcess): Promise<void> => {
-    const { world, archive, jobs, watchJobs } = await deployWithHooks();
+    const { world, archive, jobs } = await deployWithHooks();
     const work = await planWork(world, { archive, only: ['db'], hooks: 'run' });
     world.restart(process);
-    watchJobs();
     await execute(world, work).catch(() => {});
     world.restart();
-    watchJobs();
     await execute(world, work);
     expect(jobs.map(({ phase }) => phase)).toEqual(HOOK_PHASES);
     expect(readData(world)).toEqual({ ...TODAY, rows: 'old rows', uploads: 'migrated' });

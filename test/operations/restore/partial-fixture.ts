@@ -1,5 +1,6 @@
 // A deployed and backed up stack of several programs, for the tests of partial restores.
 import { expect } from 'vitest';
+import { jobLabels } from '../../../src/adapters/docker/jobs/container-spec.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
@@ -48,17 +49,19 @@ export async function deployWithHooks() {
   });
   await deploy(world, { 'compose.yaml': COMPOSE.replace('one', 'two') });
   const jobs: { phase: string; running: string[] }[] = [];
-  const watchJobs = (): void => {
-    world.process.onMutation = (call) => {
-      if (call !== 'oneShots.start') return;
+  // A resumed hook asks for its job again, so only the engine can tell how often a job ran.
+  const { engine } = world.sim.world;
+  const start = engine.start.bind(engine);
+  engine.start = (container, ...rest) => {
+    if (container.spec.labels[jobLabels.owner]) {
       const { phase } = world.sim.deps.state.hookJournal.all()[0]!.run;
-      const running = [...world.sim.world.engine.containers.values()].filter(({ state }) => state === 'running');
+      const running = [...engine.containers.values()].filter(({ state }) => state === 'running');
       jobs.push({ phase, running: running.map(({ name }) => name.split('-')[1]!).sort() });
       if (phase === 'pre_update') world.data.set('shop_uploads', 'migrated');
-    };
+    }
+    return start(container, ...rest);
   };
-  watchJobs();
-  return { world, archive, jobs, watchJobs };
+  return { world, archive, jobs };
 }
 
 export const toRequest = (fields: object): Request => ({ kind: 'Restore', stack: 'shop', ...fields }) as Request;
