@@ -1,4 +1,5 @@
 import { dirname } from 'node:path';
+import { execa } from 'execa';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { docker, inspect } from '../e2e/fleet.ts';
 import { ensurePostgres14Image, ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
@@ -171,8 +172,9 @@ it('heals the old version during the safety archive and the rehearsal', async ()
   await stack.install();
   stack.declare({ image: NEW, volumes: [`data:${HOME}`], others });
   const request = { ...(await stack.expectHold()), safety: 'archive' };
-  const waitFor = (name: string) =>
-    vi.waitUntil(() => docker('ps', '-q', '--filter', `name=${name}`), { timeout: 300_000, interval: 500 });
+  // The upgrade runs in this process, so a synchronous poll would leave it no time on a busy machine.
+  const find = async (name: string) => (await execa('docker', ['ps', '-q', '--filter', `name=${name}`])).stdout;
+  const waitFor = (name: string) => vi.waitUntil(() => find(name), { timeout: 300_000, interval: 500 });
   const disturb = async (): Promise<void> => {
     await waitFor(`${stack.name}-drill`);
     docker('rm', '-f', stack.container);
