@@ -42,7 +42,7 @@ const COMPOSE = {
         PGDATA: '/var/lib/postgresql/data/main',
       },
       volumes: ['./data:/var/lib/postgresql/data', './init:/docker-entrypoint-initdb.d'],
-      healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '2s', start_period: '5m' },
+      healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '1m', start_interval: '2s', start_period: '5m' },
     },
     maria: {
       image: MARIADB_IMAGE.tag,
@@ -54,7 +54,7 @@ const COMPOSE = {
         MARIADB_INITDB_SKIP_TZINFO: '1',
       },
       volumes: ['maria:/var/lib/mysql', './init:/docker-entrypoint-initdb.d:ro'],
-      healthcheck: { test: 'healthcheck.sh', interval: '2s', start_period: '5m' },
+      healthcheck: { test: 'healthcheck.sh', interval: '1m', start_interval: '2s', start_period: '5m' },
     },
     'pg-client': declareClient('pg', POSTGRES_15_IMAGE.tag),
     'maria-client': declareClient('maria', MARIADB_IMAGE.tag),
