@@ -8,24 +8,17 @@ import type { StoreWorld } from './world.ts';
 /** A history with troubles keeps this many archives, so that some expire. */
 export const KEEP_LAST = 3;
 
-/** Each function starts the trouble of one file, and returns the function that ends it. */
+/** Each function starts the trouble of one file, and returns a function that tells whether the file still has it. */
 const WAYS = {
   away(file: string) {
-    const content = readFileSync(file);
     rmSync(file);
-    return () => {
-      mkdirSync(dirname(file), { recursive: true });
-      if (!existsSync(file)) writeFileSync(file, content);
-    };
+    return () => !existsSync(file);
   },
   wrong(file: string) {
     const content = readFileSync(file);
     const wrong = content.map((byte, at) => (at % 4096 === (content.length >> 1) % 4096 ? byte ^ 1 : byte));
     writeFileSync(file, wrong);
-    // A file that the controller has deleted or replaced does not come back.
-    return () => {
-      if (existsSync(file) && readFileSync(file).equals(wrong)) writeFileSync(file, content);
-    };
+    return () => existsSync(file) && readFileSync(file).equals(wrong);
   },
 };
 
@@ -47,7 +40,7 @@ export async function playTrouble(
   kinds: readonly FileKind[],
   nights: number,
 ): Promise<string> {
-  const ends: (() => void)[] = [];
+  let troubled: { file: string; content: Buffer; lasts: () => boolean }[] = [];
   const notes: string[] = [];
   const stores = choices.chance(0.5) ? world.stores : [choices.pick(world.stores)];
   for (const kind of kinds) {
@@ -56,18 +49,23 @@ export async function playTrouble(
     const count = choices.pick([1, 1, 2, Number.POSITIVE_INFINITY]);
     for (const store of kind === 'store key' ? (['offsite'] as const) : stores) {
       const files = listFilesOfKind(world, store, kind).slice(-count);
-      ends.push(...files.map(WAYS[way]));
+      for (const file of files) troubled.push({ file, content: readFileSync(file), lasts: WAYS[way](file) });
       notes.push(`${kind} of ${store} ${way} (${files.length})`);
     }
   }
   for (let night = 0; night < nights; night++) {
     world.passTime(choices);
     await world.runController();
+    // A file that the controller has deleted or replaced does not come back, even if the replacement expires later.
+    troubled = troubled.filter(({ lasts }) => lasts());
   }
   // Retention may have spared every archive, so the operator removes one that is beyond `keep`, which starts a prune.
   const outdated = [...world.contents.keys()].at(-KEEP_LAST - 1);
   if (nights > 1 && outdated) await world.tryCommand('backups', 'remove', outdated, '--yes');
-  for (const end of ends) end();
+  for (const { file, content } of troubled.filter(({ lasts }) => lasts())) {
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, content);
+  }
   await world.tryCommand('backups', 'check');
   return `${notes.join(', ')}; nights: ${nights}`;
 }
