@@ -3,6 +3,7 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { listTestFiles } from './scripts/test/projects.ts';
 import { LongestFirst } from './scripts/test/vitest-order.ts';
+import { IS_FULL_SWEEP } from './test/sweep.ts';
 
 // Unit tests run beside engine tests, whose containers can take most of the CPU for a while.
 const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000, expect: { poll: { timeout: 50_000 } } };
@@ -25,8 +26,9 @@ const onVite = { ...common, deps: { optimizer: { ssr: { enabled: true, include: 
 const main = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 0 } };
 // These suites have many engine tests, and more cores do not make the engine take more of them at once.
 const slow = { maxWorkers: 3, sequence: { groupOrder: 1 } };
-// An integration file waits for more than half of its time, so it takes five to keep two cores busy.
-const integration = { maxWorkers: 5, sequence: { groupOrder: 2 } };
+// An integration file waits for more than half of its time, so it takes five to keep two cores busy. Four of the
+// release suite's heavier files are enough for that.
+const integration = { maxWorkers: IS_FULL_SWEEP ? 4 : 5, sequence: { groupOrder: 2 } };
 
 const projects = {
   unit: { ...shared, ...main },
