@@ -39,9 +39,10 @@ describe('a reader can follow', () => {
   // No guide of the sample runs PostgreSQL.
   if (IS_FULL_SWEEP) beforeAll(() => ensurePostgresImages(), 900_000);
 
-  // They run side by side, because each mostly waits for its deploys to settle.
+  // The sample's guides mostly wait for their deploys to settle. Those with databases would starve each other of CPU.
+  const options = { concurrent: !IS_FULL_SWEEP };
   for (const path of sweep(PATHS, (pages) => SAMPLE.test(pages.at(-1)!)))
-    it.concurrent(path.filter((page) => !page.includes('#')).join(', '), async ({ onTestFinished }) => {
+    it(path.filter((page) => !page.includes('#')).join(', '), options, async ({ onTestFinished }) => {
       const terminal = new Terminal();
       onTestFinished(() => terminal.close());
       for (const step of path.flatMap(readSteps)) await performStep(terminal, step);
