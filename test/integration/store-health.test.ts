@@ -107,6 +107,13 @@ async function replicate(): Promise<void> {
   expect((await replicateAndRecord(deps, deps.archives!.replicas![0]!, { signal })).fault).toBeNull();
 }
 
+/** A prune runs only if there is something to free. */
+async function pruneMain(): Promise<void> {
+  await backUp('notes', randomBytes(8));
+  await deps.archives!.own!.remove(archives.pop()!.id);
+  await deps.archives!.own!.collect();
+}
+
 const check = () => checkArchiveStores({ deps } as never, { showsLast: false }, { signal, note() {} } as never);
 
 /** Returns the levels of the events about damage since the last call. */
@@ -193,6 +200,8 @@ it.each(CASES)('repairs a $harm $file in the store $store', TIMEOUT, async ({ fi
   HARMS[harm]!(FILES[file]!(store)!);
   for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
   await replicate();
+  // Earlier cases have left damaged packs. A damaged index file may be all that lists them, so it stays until a prune.
+  if (file === 'index' && harm !== 'lost' && store === 'main') await pruneMain();
   await expectWhole(store);
   // These two losses look like the work of a prune on another host.
   const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
