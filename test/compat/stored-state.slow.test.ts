@@ -26,7 +26,7 @@ import {
 
 type Listed = { id: string; stack: string };
 
-/** test/integration/released-restic.test.ts verifies the archives of these stacks, which need restic. */
+/** test/release/released-restic.test.ts verifies the archives of these stacks, which need restic. */
 const RESTIC_STACKS = ['pin-photos', 'pin-library', 'pin-album@attic', 'pin-queue'];
 
 const listIds = (archives: Listed[]): string[] =>

@@ -26,7 +26,7 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const IMAGE = 'windlass-test/busybox:1';
 const compose = `services:\n  web:\n    image: ${IMAGE}\n    volumes: ["data:/data"]\nvolumes: { data: {} }\n`;
-/** first-backup.test.ts covers the backup that comes before the schedule. */
+/** first-backup.shared.slow.test.ts covers the backup that comes before the schedule. */
 const stack = (backup: string): string =>
   `apiVersion: windlass/v1\nkind: Stack\nfirstBackupAfter: 24h\nbackup: ${backup}\n`;
 const HOURLY = '{ schedule: "0 * * * *", keep: { last: 2 } }';

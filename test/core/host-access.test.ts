@@ -1,4 +1,4 @@
-// What test/e2e/host-access.test.ts cannot make today's Compose print.
+// What test/e2e/host-access.slow.test.ts cannot make today's Compose print.
 
 import { expect, it } from 'vitest';
 import { listHostAccess } from '../../src/core/host-access/compose-access.ts';

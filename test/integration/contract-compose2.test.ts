@@ -9,5 +9,5 @@ test('runs on Compose 2', () => {
   expect(execFileSync('docker', ['compose', 'version', '--short'], { encoding: 'utf8' })).toMatch(/^2\./);
 });
 
-await import('../contract/resolve.test.ts');
-await import('../contract/insert-labels.test.ts');
+await import('../contract/resolve.slow.test.ts');
+await import('../contract/insert-labels.slow.test.ts');

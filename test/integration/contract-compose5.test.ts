@@ -42,4 +42,4 @@ test('has a rule for every key of the Compose file', async () => {
 });
 
 // The slow suite runs this part with Compose 5 too, but on the newest engine.
-if (IS_FULL_SWEEP) await import('../contract/container-engine.test.ts');
+if (IS_FULL_SWEEP) await import('../contract/container-engine.slow.test.ts');

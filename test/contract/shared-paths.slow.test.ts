@@ -1,4 +1,4 @@
-// The path check where Windlass and the engine share a file system. test/integration/container.test.ts has the refusals.
+// The path check where Windlass and the engine share a file system. test/release/container.test.ts has the refusals.
 
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -4,10 +4,15 @@ import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
 import { docker, inspect, until } from '../e2e/fleet.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
+import {
+  ETCD_IMAGE,
+  MONGODB_IMAGE,
+  MOSQUITTO_IMAGE,
+  SQLITE_IMAGE,
+} from '../integration/app-images/data-store-images.ts';
+import { ensureImage, type ImageRecipe } from '../integration/app-images/debian-image.ts';
 import { PROTECTED } from '../protect.ts';
 import { sweep } from '../sweep.ts';
-import { ETCD_IMAGE, MONGODB_IMAGE, MOSQUITTO_IMAGE, SQLITE_IMAGE } from './app-images/data-store-images.ts';
-import { ensureImage, type ImageRecipe } from './app-images/debian-image.ts';
 
 interface DataStore {
   readonly image: string | ImageRecipe;

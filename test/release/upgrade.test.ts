@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
+import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+import { CONTINUING, RETURNING } from '../integration/upgrade/kill-points.ts';
 import { PROGRAM } from '../program.ts';
 import { PROTECTED } from '../protect.ts';
 import { Shop } from '../shop/shop.ts';
 import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
-import { ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
-import { CONTINUING, RETURNING } from './upgrade/kill-points.ts';
 
-const KILLER = join(import.meta.dirname, 'upgrade/kill-at-point.ts');
+const KILLER = join(import.meta.dirname, '../integration/upgrade/kill-at-point.ts');
 const WITHOUT_GATE = 'apiVersion: windlass/v1\nkind: Stack\ndatabases: { db: postgres }\nsafeUpdates: false\n';
 
 /** Ignores the times of the backups, which `PROTECTED` moves. */

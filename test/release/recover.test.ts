@@ -11,9 +11,9 @@ import { backupGroup } from '../../src/operations/backup/backup-group.ts';
 import type { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED, VARIANTS } from '../protect.ts';
 import { sweep } from '../sweep.ts';
-import { createAppContext } from './app-context.ts';
 
 const DB = 'wlt-rec-db';
 const SITE = 'wlt-rec-site';

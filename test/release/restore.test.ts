@@ -14,9 +14,9 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED, VARIANTS } from '../protect.ts';
 import { sweep } from '../sweep.ts';
-import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-restore';
 const OTHER = 'wlt-restore-copy';

@@ -19,8 +19,8 @@ import { restore } from '../../src/operations/restore/restore.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
-import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-restic';
 const COPY = 'wlt-restic-copy';

@@ -13,16 +13,16 @@ import { run } from '../../src/adapters/process/run.ts';
 import type { Fault } from '../../src/core/fault.ts';
 import { DatabaseServer } from '../../src/operations/databases/server.ts';
 import { docker } from '../e2e/fleet.ts';
+import { ensureImage } from '../integration/app-images/debian-image.ts';
+import { MARIADB_IMAGE } from '../integration/app-images/mariadb-image.ts';
+import { ensureMysqlImage, MYSQL } from '../integration/app-images/mysql-image.ts';
+import { ensurePostgresImages, POSTGRES } from '../integration/app-images/postgres-images.ts';
+import { MYSQL_DATA, POSTGRES_DATA } from '../integration/databases/awkward-data.ts';
+import { MYSQL_APPLICATION } from '../integration/databases/mysql-application.ts';
+import { POSTGRES_APPLICATION } from '../integration/databases/postgres-application.ts';
+import { Dice } from '../integration/databases/random-table.ts';
 import { listSeeds } from '../simulation/seeds.ts';
 import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
-import { ensureImage } from './app-images/debian-image.ts';
-import { MARIADB_IMAGE } from './app-images/mariadb-image.ts';
-import { ensureMysqlImage, MYSQL } from './app-images/mysql-image.ts';
-import { ensurePostgresImages, POSTGRES } from './app-images/postgres-images.ts';
-import { MYSQL_DATA, POSTGRES_DATA } from './databases/awkward-data.ts';
-import { MYSQL_APPLICATION } from './databases/mysql-application.ts';
-import { POSTGRES_APPLICATION } from './databases/postgres-application.ts';
-import { Dice } from './databases/random-table.ts';
 
 const SERVERS = [
   { kind: 'postgres', image: `${POSTGRES}:15`, ensure: ensurePostgresImages, ...POSTGRES_DATA },

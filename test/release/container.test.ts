@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
-import { buildBaseImage } from './base-image.ts';
+import { buildBaseImage } from '../integration/base-image.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-container-'));
 const checkout = join(scratch, 'checkout');

@@ -18,8 +18,8 @@ import { buildTar, file, folder } from '../adapters/payload/tar-builder.ts';
 import { docker, Fleet, until } from '../e2e/fleet.ts';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
-import { createAppContext } from './app-context.ts';
 
 const PROJECT = 'wlt-node-data';
 const STACK = `${PROJECT}@attic`;

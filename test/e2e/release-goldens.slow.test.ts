@@ -9,7 +9,7 @@ describe.each(sweep(RELEASES, [FIRST_RELEASE, RELEASES.at(-1)!]))('release $name
     const { args, output } = release.readGolden(name);
     // The state names the engine of the machine that recorded it.
     if (name === 'plan') await installation.run(['nodes', 'accept', 'local', '--yes']);
-    // A plan's digest covers the id of the locally built image; test/compat/digests.test.ts pins it on the simulator.
+    // A plan's digest covers the id of the locally built image; test/compat/digests.shared.slow.test.ts pins it on the simulator.
     if (name === 'plan') output.digest = expect.stringMatching(/^sha256:[0-9a-f]{64}$/);
     expect(await installation.runJson(args)).toMatchObject(output);
   });

@@ -8,8 +8,8 @@ import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { describeRequestClients } from '../../src/operations/requests/request-discards.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
+import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from '../e2e/fleet.ts';
 import { createAppContext } from '../integration/app-context.ts';
-import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from './fleet.ts';
 
 const SSO = 'wlt-sso';
 const DB = 'wlt-sso-db';

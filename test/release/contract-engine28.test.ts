@@ -19,5 +19,5 @@ test('runs on Engine 28 or newer with the containerd image store', () => {
   expect(info.DriverStatus).toContainEqual(['driver-type', 'io.containerd.snapshotter.v1']);
 });
 
-await import('../contract/container-engine.test.ts');
-await import('../contract/shared-paths.test.ts');
+await import('../contract/container-engine.slow.test.ts');
+await import('../contract/shared-paths.slow.test.ts');

@@ -9,9 +9,9 @@ import { backup } from '../../src/operations/backup/backup.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
 import { findServerProgram, pathOf } from '../servers.ts';
-import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-sops';
 const sops = pathOf(findServerProgram('sops'));

@@ -7,8 +7,8 @@ import type { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { summariseRequest } from '../../src/operations/requests/summarise-request.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
-import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-caveats';
 const BASE = 'image: windlass-test/busybox:1, init: true, user: "0", network_mode: none, volumes: ["data:/data"]';

@@ -13,8 +13,8 @@ import { planRecover } from '../../src/operations/restore/recover/plan-recover.t
 import { recover } from '../../src/operations/restore/recover/recover.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
-import { createAppContext } from './app-context.ts';
 
 const [CLOUD, VIEWER] = ['wlt-sharing-cloud', 'wlt-sharing-viewer'];
 const { signal } = new AbortController();

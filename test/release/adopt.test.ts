@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sealSops } from '../adapters/secrets/sops-encoder.ts';
+import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
-import { containersOf, docker, Fleet, until } from './fleet.ts';
 
 const PROXY = `wlt-adopt-proxy-${process.pid}`;
 const SHOP = `wlt-adopt-shop-${process.pid}`;

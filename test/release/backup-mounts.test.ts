@@ -10,8 +10,8 @@ import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
+import { createAppContext } from '../integration/app-context.ts';
 import { PROTECTED } from '../protect.ts';
-import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-mounts';
 const EXTERNAL = 'wlt-mounts-shared';
