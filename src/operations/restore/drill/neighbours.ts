@@ -147,14 +147,21 @@ export const listHostNames = (desired: Desired, service: DesiredService): readon
   ...service.networks.flatMap(({ aliases }) => aliases),
 ];
 
-/** Reads the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. */
+/**
+ * Reads the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. With
+ * `service`, it reads only what that service's containers get.
+ */
 export async function loadSettingNames(
   { deps }: OperationContext,
   { stack, resolved }: Version,
+  service?: string,
 ): Promise<SettingNames> {
-  const { services } = await resolved.project();
+  const isRead = (name: string): boolean => service === undefined || name === service;
+  const services = Object.entries((await resolved.project()).services).filter(([name]) => isRead(name));
   const tree = getTreeDir(deps.settings.stateDir, stack.name);
-  const mounted = resolved.desired.services.flatMap(({ mounts }) => mounts.map(({ source }) => source));
+  const mounted = resolved.desired.services.flatMap(({ name, mounts }) =>
+    isRead(name) ? mounts.map(({ source }) => source) : [],
+  );
   const files = stack.files
     .filter(({ path }) => path !== stack.place.file && mounted.some((source) => isWithin(join(tree, path), source)))
     .slice(0, MAX_SCANNED_FILES);
@@ -162,11 +169,11 @@ export async function loadSettingNames(
     files.map(({ oid }) => deps.source.blob(oid, MAX_SCANNED_BYTES).catch(ignoreFault)),
   );
   const texts = [
-    ...Object.values(services).flatMap(({ environment = {}, command, entrypoint, healthcheck }) => [
+    ...services.flatMap(([, { environment = {}, command, entrypoint, healthcheck }]) => [
       ...Object.entries(environment).map(([name, value]) => `${name}=${value}`),
       ...[command, entrypoint, healthcheck?.test].flatMap((words) => words ?? []),
     ]),
-    JSON.stringify(stack.jobs),
+    service === undefined ? JSON.stringify(stack.jobs) : '',
     ...contents.map((bytes) => Buffer.from(bytes ?? []).toString()),
   ];
   return readSettingNames(texts, deps.redact);
