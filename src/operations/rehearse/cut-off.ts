@@ -2,8 +2,8 @@
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { findComplaint } from '../../core/status/missed-hosts.ts';
 import type { OperationContext } from '../context.ts';
+import { listHostNames, loadSettingNames, type Version } from '../lifecycle/host-names.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { listHostNames, loadSettingNames, type Version } from '../restore/drill/neighbours.ts';
 
 const MAX_LOOKUPS = 20;
 const ADDRESS = /^\d{1,3}(?:\.\d{1,3}){3}$/;

@@ -1,4 +1,5 @@
 // The error for a stack that cannot be deployed as declared.
+import { ignoreFault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 
 export class InvalidStack extends Error {
@@ -12,3 +13,5 @@ export class InvalidStack extends Error {
 
 /** A diagnostic about the stack being resolved. Its place defaults to the stack's. */
 export type Finding = Omit<Diagnostic, 'severity' | 'stack'>;
+
+export const ignoreUnresolved = (error: unknown): null => (error instanceof InvalidStack ? null : ignoreFault(error));

@@ -1,24 +1,17 @@
 // Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, the databases that it names, and
 // those that an update names for the first time.
-import { join } from 'node:path';
 import { listDatabases } from '../../../core/databases/declared.ts';
-import { getContainerName } from '../../../core/diff/containers.ts';
-import { ignoreFault } from '../../../core/fault.ts';
-import { isWithin } from '../../../core/paths.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
-import type { Desired, DesiredService } from '../../../core/state/desired.ts';
-import { readSettingNames, type SettingNames } from '../../../core/status/missed-hosts.ts';
+import type { DesiredService } from '../../../core/state/desired.ts';
 import { listCurrentLeases } from '../../../state/lease-scope.ts';
 import { backup } from '../../backup/backup.ts';
 import type { OperationContext } from '../../context.ts';
-import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
+import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { hasBackups } from '../../hooks/stack-safeguards.ts';
-import { InvalidStack } from '../../resolve/invalid-stack.ts';
+import { listHostNames, loadSettingNames, type Version } from '../../lifecycle/host-names.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import { getTreeDir } from '../../stack-paths.ts';
 
-const MAX_SCANNED_FILES = 50;
-const MAX_SCANNED_BYTES = 256 * 1024;
 const DATABASE = /postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i;
 
 export interface Neighbour {
@@ -34,8 +27,6 @@ export interface Neighbour {
   /** The neighbour's services whose host names appear in the stack's settings. */
   readonly services: readonly string[];
 }
-
-export type Version = Pick<HookSubject, 'stack' | 'resolved'>;
 
 /**
  * Lists the stack's neighbours, and theirs in turn. Each comes after the stacks that it needs. Without `update`, the
@@ -91,7 +82,7 @@ async function listAddedStacks(
   });
 }
 
-export const ignoreUnresolved = (error: unknown): null => (error instanceof InvalidStack ? null : ignoreFault(error));
+export { ignoreUnresolved };
 
 async function loadVersion(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<Version | null> {
   const applied = ctx.deps.store.applied(stack);
@@ -139,44 +130,6 @@ async function listDirectNeighbours(
     if (named.length === 0) return [];
     return { ...neighbour, use: !named.some(isDatabase) ? 'apart' : hasBackups(state, other) ? 'needed' : 'reachable' };
   });
-}
-
-export const listHostNames = (desired: Desired, service: DesiredService): readonly string[] => [
-  service.name,
-  desired.swarm ? `${desired.project}_${service.name}` : getContainerName(desired, service, 1),
-  ...service.networks.flatMap(({ aliases }) => aliases),
-];
-
-/**
- * Reads the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. With
- * `service`, it reads only what that service's containers get.
- */
-export async function loadSettingNames(
-  { deps }: OperationContext,
-  { stack, resolved }: Version,
-  service?: string,
-): Promise<SettingNames> {
-  const isRead = (name: string): boolean => service === undefined || name === service;
-  const services = Object.entries((await resolved.project()).services).filter(([name]) => isRead(name));
-  const tree = getTreeDir(deps.settings.stateDir, stack.name);
-  const mounted = resolved.desired.services.flatMap(({ name, mounts }) =>
-    isRead(name) ? mounts.map(({ source }) => source) : [],
-  );
-  const files = stack.files
-    .filter(({ path }) => path !== stack.place.file && mounted.some((source) => isWithin(join(tree, path), source)))
-    .slice(0, MAX_SCANNED_FILES);
-  const contents = await Promise.all(
-    files.map(({ oid }) => deps.source.blob(oid, MAX_SCANNED_BYTES).catch(ignoreFault)),
-  );
-  const texts = [
-    ...services.flatMap(([, { environment = {}, command, entrypoint, healthcheck }]) => [
-      ...Object.entries(environment).map(([name, value]) => `${name}=${value}`),
-      ...[command, entrypoint, healthcheck?.test].flatMap((words) => words ?? []),
-    ]),
-    service === undefined ? JSON.stringify(stack.jobs) : '',
-    ...contents.map((bytes) => Buffer.from(bytes ?? []).toString()),
-  ];
-  return readSettingNames(texts, deps.redact);
 }
 
 /**

@@ -10,8 +10,9 @@ import { readSettingNames, type SettingNames } from '../../core/status/missed-ho
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision.ts';
-import { ignoreUnresolved, listHostNames, loadSettingNames, type Version } from '../restore/drill/neighbours.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
+import { listHostNames, loadSettingNames, type Version } from './host-names.ts';
 
 export interface DatabaseUse {
   readonly client: string;
