@@ -2,8 +2,8 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { listTestFiles } from './scripts/test/projects.ts';
+import { IS_FULL_SWEEP, SWEEP_FILTER, SWEEP_TAGS } from './scripts/test/sweep-mode.ts';
 import { LongestFirst } from './scripts/test/vitest-order.ts';
-import { IS_FULL_SWEEP } from './test/sweep.ts';
 
 // Unit tests run beside engine tests, whose containers can take most of the CPU for a while.
 const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000, expect: { poll: { timeout: 50_000 } } };
@@ -49,10 +49,13 @@ const projects = {
   histories: { ...onEngine, maxWorkers: 1, maxConcurrency: Number(process.env['WINDLASS_HISTORIES_AT_ONCE']) || 4, sequence: { groupOrder: 3 } },
 };
 
+// A file in test/release always runs whole.
+const selectTags = (project: string) => (project.startsWith('release') ? {} : { tags: SWEEP_TAGS, tagsFilter: SWEEP_FILTER });
+
 export default defineConfig({
   test: {
     // Vitest ignores this flag if a sequencer is set.
     sequence: process.argv.includes('--sequence.shuffle.files') ? {} : { sequencer: LongestFirst },
-    projects: [...listTestFiles()].map(([name, include]) => ({ test: { ...projects[name], name, include } })),
+    projects: [...listTestFiles()].map(([name, include]) => ({ test: { ...projects[name], ...selectTags(name), name, include } })),
   },
 });

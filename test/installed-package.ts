@@ -5,7 +5,7 @@ import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from
 import { tmpdir } from 'node:os';
 import { delimiter, join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { IS_FULL_SWEEP } from './sweep.ts';
+import { IS_FULL_SWEEP } from '../scripts/test/sweep-mode.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
 const TARBALL = 'windlass.tgz';

@@ -425,3 +425,26 @@ describe('source layout', () => {
     );
   });
 });
+
+describe('test layout', () => {
+  const texts = new Map(
+    listFiles(join(ROOT, 'test'))
+      .map((file) => [relative(ROOT, file), readFileSync(file, 'utf8')] as const)
+      .filter(([file]) => !['test/sweep.ts', 'test/tidy.test.ts', 'test/scripts/sweeps.slow.test.ts'].includes(file)),
+  );
+  const findUses = (pattern: RegExp): string[] => [...texts.keys()].filter((file) => pattern.test(texts.get(file)!));
+
+  it('leaves tests to the release suite by their tags, never behind a condition that no summary counts', () => {
+    // The package is built outside Vitest too, and that file declares no test.
+    expect(findUses(/IS_FULL_SWEEP|WINDLASS_SWEEP|(if |If)\(!?bySuite/)).toEqual(['test/installed-package.ts']);
+  });
+
+  it('names exactly those files `.sweep` that leave something to the release suite', () => {
+    const named = [...texts.keys()].filter((file) => file.includes('.sweep.') && !file.startsWith('test/release/'));
+    // A test file may keep its parts in a folder of its name.
+    const findOwner = (file: string): string =>
+      named.find((owner) => !file.includes('.test.') && owner.startsWith(`${dirname(file)}.`)) ?? file;
+    const sweeping = findUses(/\.\/sweep\.ts'|'release-(only|too)'/).map(findOwner);
+    expect(new Set(sweeping)).toEqual(new Set(named));
+  });
+});

@@ -1,9 +1,9 @@
 // Assigns every test file to exactly one Vitest project. The start of a project's name gives its suite: `slow` for
 // `npm run test:slow`, likewise `integration`, `histories` and `release`, and anything else for `npm test`.
-// The release suite also runs the other suites' files that have a sweep.
+// The release suite also runs what the other suites leave out of their `*.sweep.*` files.
 import { globSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { IS_FULL_SWEEP } from '../../test/sweep.ts';
+import { IS_FULL_SWEEP } from './sweep-mode.ts';
 
 type Project =
   | 'unit'
@@ -34,8 +34,7 @@ const NEEDS_OWN_PROCESS = /\/(signed-fleet|signing-fixture)\.ts'/;
 /** The file boots a virtual machine, whose engine answers too late if other tests take the CPU. */
 const NEEDS_GUEST = /\/hosts\/guest\.ts'/;
 
-const isForRelease = (file: string): boolean =>
-  selectProject(file).startsWith('release') || /\.\/sweep\.ts'/.test(readFileSync(resolve(ROOT, file), 'utf8'));
+const isForRelease = (file: string): boolean => file.startsWith('test/release/') || file.includes('.sweep.');
 
 function selectProject(file: string): Project {
   const text = readFileSync(resolve(ROOT, file), 'utf8');

@@ -22,7 +22,6 @@ import {
 } from '../setup/set-up.mjs';
 
 const OTHER_SUITES = ['slow', 'integration', 'histories', 'release'];
-const SUITES_ON_NEWEST_DOCKER = ['slow', 'integration', 'histories'];
 const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
 const needsEngine = ({ projectName }) => /e2e|integration|histories|release/.test(projectName);
 const toProjectFlags = (files) => new Set(files.map(({ projectName }) => `--project=${projectName}`));
@@ -42,7 +41,7 @@ const requestedPair = process.env.WINDLASS_DOCKER;
 // Whoever names a suite, a Vitest project or a pair asks for the engine's tests.
 const isEngineOptional =
   suite === 'main' && !process.env.CI && !requestedPair && !cliArgs.some((arg) => arg.startsWith('--project'));
-if (suite === 'release') process.env.WINDLASS_SWEEP = 'full';
+if (suite === 'release' && process.env.WINDLASS_SWEEP !== 'full') process.env.WINDLASS_SWEEP = 'rest';
 
 await main(async () => {
   // A whole suite needs the engine, whose install does not have to wait for npm's.
@@ -111,7 +110,7 @@ async function countTests(files, folder) {
 async function setUp(files, engine) {
   // Only one apt can run at a time.
   await engine;
-  const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
+  const needsBrowser = files.some(({ file }) => /test\/(integration|release)\/dashboard[^/]*$/.test(file));
   await runStep('node', ['scripts/setup/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
   // If this fails, the script prints the cure, and the tests that need restic fail.
   if (files.some((file) => getSuite(file) !== 'main')) await runStep(path.join(root, 'scripts', 'restic'), ['ensure']);
@@ -124,7 +123,7 @@ async function setUp(files, engine) {
 
 /** Returns what is missing, or null. That is not fatal here, because the tests without Docker can still run. */
 async function setUpEngine(suites) {
-  const isNewest = suites.some((name) => SUITES_ON_NEWEST_DOCKER.includes(name));
+  const isNewest = suites.some((name) => name !== 'main');
   process.env.WINDLASS_DOCKER ||= isNewest ? 'newest' : 'classic';
   let hasEngine = false;
   try {
@@ -148,7 +147,7 @@ function checkDockerPair() {
   if (status !== 0) return;
   const pair = stdout.includes('io.containerd.snapshotter') ? 'newest' : 'classic';
   const found = `Docker ${stdout.split(' ')[0]} with the ${pair === 'newest' ? 'containerd' : 'classic'} image store`;
-  const isRequired = requestedPair || (process.env.CI && SUITES_ON_NEWEST_DOCKER.includes(suite));
+  const isRequired = requestedPair || (process.env.CI && suite !== 'main');
   if (isRequired && pair !== process.env.WINDLASS_DOCKER)
     throw new SetUpError(
       `engine: this run needs the ${process.env.WINDLASS_DOCKER} pair, but ${found} answers\n` +
@@ -182,6 +181,14 @@ function listFailures({ name, status, message, assertionResults }) {
   return tests.map(({ fullName, failureMessages }) => describe(fullName, failureMessages.join(' ')));
 }
 
+/** Counts the tests that the filter of sweep-mode.ts has left out. */
+function countLeftToOtherSuite({ testResults }) {
+  const mode = process.env.WINDLASS_SWEEP;
+  if (mode === 'full') return 0;
+  const tests = testResults.flatMap(({ name, assertionResults }) => (name.includes('.sweep.') ? assertionResults : []));
+  return tests.filter(({ tags }) => (mode === 'rest' ? tags.length === 0 : tags.includes('release-only'))).length;
+}
+
 /** Prints the failures and the totals. */
 function printCount(results, note) {
   let report;
@@ -194,8 +201,10 @@ function printCount(results, note) {
   const failures = report.testResults.flatMap(listFailures);
   for (const failure of failures) console.log(`failed: ${failure}`);
   const failed = failures.length;
-  const notRun = report.numPendingTests + report.numTodoTests;
+  const left = countLeftToOtherSuite(report);
+  const notRun = report.numPendingTests + report.numTodoTests - left;
   if (notRun > 0) console.log(`${notRun} not run (skipped, todo or left out by a name filter)`);
+  if (left > 0) console.log(`${left} left to ${process.env.WINDLASS_SWEEP === 'rest' ? 'CI' : 'npm run test:release'}`);
   if (note) console.log(note);
   console.log(`${report.numPassedTests} passed, ${failed} failed`);
   return failed;

@@ -2,8 +2,8 @@
 // a missing or outdated entry only costs some time.
 import { relative } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { IS_FULL_SWEEP } from '../../test/sweep.ts';
 import { estimateSeconds, readTimes } from './release/shards.ts';
+import { IS_FULL_SWEEP } from './sweep-mode.ts';
 
 /** Approximate durations in CI, for the files that take about 20 seconds or more. The release suite records its own. */
 const SECONDS: Readonly<Record<string, number>> = {

@@ -14,7 +14,7 @@ import { assertControllerGone, findNewestBackup } from '../../src/operations/sel
 import { publishEvent } from '../../src/state/event-bus.ts';
 import { until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { bySuite } from '../sweep.ts';
 import { LostHost } from './lost-host.ts';
 
 const { signal } = new AbortController();
@@ -75,47 +75,47 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
     expect((await host.bootstrap()).code).toBe(0);
   });
 
-  if (IS_FULL_SWEEP)
-    it('clones the checkout around the files in its old place, but only on a terminal and if the user agrees', async () => {
-      const { people } = host;
-      const checkout = join(host.disk, 'fleet');
-      host.write('fleet/notes/.env', 'lost');
-      appendFileSync(host.config, `overlay: ${checkout}\n`);
-      people.commitFile('notes/index.html', 'from git');
-      people.commitFile('.git.windlass-unfinished/hooks/post-merge', 'must not become a hook');
-      await host.writeKit();
-      host.lose();
-      expect(await host.bootstrap('--checkout', checkout)).toMatchObject(failure(3, 'only on a terminal'));
-      expect((await host.bootstrap()).code).toBe(0);
-      host.write('fleet/README.md', 'edited');
-      host.write('fleet/notes/data/list', 'milk');
-      // A service would lack --source, so none is installed on the machine that runs this test.
-      const lead = (answer: string) =>
-        host.cli(['bootstrap', host.kit, '--identity', host.identity, '--source', people.fleet], { tty: true, answer });
-      expect(await lead('n')).toMatchObject({ code: 0, out: expect.stringContaining('windlass run --source') });
-      expect(existsSync(join(checkout, '.git'))).toBe(false);
+  it('clones the checkout around the files in its old place, but only on a terminal and if the user agrees', {
+    tags: 'release-only',
+  }, async () => {
+    const { people } = host;
+    const checkout = join(host.disk, 'fleet');
+    host.write('fleet/notes/.env', 'lost');
+    appendFileSync(host.config, `overlay: ${checkout}\n`);
+    people.commitFile('notes/index.html', 'from git');
+    people.commitFile('.git.windlass-unfinished/hooks/post-merge', 'must not become a hook');
+    await host.writeKit();
+    host.lose();
+    expect(await host.bootstrap('--checkout', checkout)).toMatchObject(failure(3, 'only on a terminal'));
+    expect((await host.bootstrap()).code).toBe(0);
+    host.write('fleet/README.md', 'edited');
+    host.write('fleet/notes/data/list', 'milk');
+    // A service would lack --source, so none is installed on the machine that runs this test.
+    const lead = (answer: string) =>
+      host.cli(['bootstrap', host.kit, '--identity', host.identity, '--source', people.fleet], { tty: true, answer });
+    expect(await lead('n')).toMatchObject({ code: 0, out: expect.stringContaining('windlass run --source') });
+    expect(existsSync(join(checkout, '.git'))).toBe(false);
 
-      expect(await lead('y')).toMatchObject(failure(0, 'it would lack --source'));
-      expect(host.read('fleet/notes/index.html')).toBe('from git');
-      expect(host.read('fleet/README.md')).toBe('edited');
-      expect(host.read('fleet/notes/data/list')).toBe('milk');
-      expect(existsSync(join(checkout, '.git/hooks/post-merge'))).toBe(false);
-      expect(people.sh('git', '-C', checkout, 'rev-parse', '@{upstream}')).toBe(people.git('rev-parse', 'HEAD'));
-      expect((await lead('')).err).not.toContain('[y/N]');
-    });
+    expect(await lead('y')).toMatchObject(failure(0, 'it would lack --source'));
+    expect(host.read('fleet/notes/index.html')).toBe('from git');
+    expect(host.read('fleet/README.md')).toBe('edited');
+    expect(host.read('fleet/notes/data/list')).toBe('milk');
+    expect(existsSync(join(checkout, '.git/hooks/post-merge'))).toBe(false);
+    expect(people.sh('git', '-C', checkout, 'rev-parse', '@{upstream}')).toBe(people.git('rev-parse', 'HEAD'));
+    expect((await lead('')).err).not.toContain('[y/N]');
+  });
 
-  if (IS_FULL_SWEEP)
-    it('moves the files to other folders, and rewrites the settings', async () => {
-      await host.setSecret('kept');
-      await host.writeKit();
-      host.lose();
-      const [config, state] = [host.people.file('new/windlass.yaml'), host.people.file('new-state')];
-      expect((await host.bootstrap('--config', config, '--state', state)).code).toBe(0);
-      expect(existsSync(host.disk)).toBe(false);
-      expect(readFileSync(config, 'utf8')).toContain(`state: ${state} # on the system disk`);
-      expect(readFileSync(config, 'utf8')).toContain(`tokenFile: ${host.people.file('new/token')}`);
-      expect(await host.readSecret(config)).toBe('kept');
-    });
+  it('moves the files to other folders, and rewrites the settings', { tags: 'release-only' }, async () => {
+    await host.setSecret('kept');
+    await host.writeKit();
+    host.lose();
+    const [config, state] = [host.people.file('new/windlass.yaml'), host.people.file('new-state')];
+    expect((await host.bootstrap('--config', config, '--state', state)).code).toBe(0);
+    expect(existsSync(host.disk)).toBe(false);
+    expect(readFileSync(config, 'utf8')).toContain(`state: ${state} # on the system disk`);
+    expect(readFileSync(config, 'utf8')).toContain(`tokenFile: ${host.people.file('new/token')}`);
+    expect(await host.readSecret(config)).toBe('kept');
+  });
 
   it('changes nothing after a wrong passphrase, a damaged kit, or on a host that is in use', async () => {
     const withPassphrase = (passphrase: string, ...args: string[]) =>
@@ -214,13 +214,14 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
   });
 
   it('can be run again after kill -9 at any write, and keeps other commands out until then', {
+    tags: 'release-too',
     timeout: 600_000,
   }, async () => {
     await host.setSecret('kept');
     await host.writeKit();
     const preload = ['--import', join(import.meta.dirname, 'kill-at-sync.mjs')];
     let kills = 0;
-    for (let sync = 1; ; sync += IS_FULL_SWEEP ? 2 : 4) {
+    for (let sync = 1; ; sync += bySuite({ ci: 4, release: 2 })) {
       host.lose();
       const env = { ...host.people.env, KILL_AT_SYNC: String(sync) };
       const args = [...preload, PROGRAM, 'bootstrap', host.kit, '--identity', host.identity];
@@ -231,7 +232,7 @@ describe('a bootstrap', { timeout: 120_000 }, () => {
       expect(await host.bootstrap(), `sync ${sync}`).toMatchObject({ code: 0 });
       expect([await host.readSecret(), host.read('etc/token')]).toEqual(['kept', 'only-in-the-token-file']);
     }
-    expect(kills).toBeGreaterThan(IS_FULL_SWEEP ? 4 : 2);
+    expect(kills).toBeGreaterThan(bySuite({ ci: 2, release: 4 }));
   });
 });
 
@@ -337,27 +338,29 @@ describe("the controller's backups", { timeout: 120_000 }, () => {
   });
 });
 
-if (IS_FULL_SWEEP)
-  it('doctor reports a missing or outdated kit, and backups that stay on the host', { timeout: 60_000 }, async () => {
-    const warning = (check: string, text: string) => ({
-      check,
-      ok: true,
-      warning: true,
-      says: expect.stringContaining(text),
-    });
-    expect(await readChecks()).toMatchObject([
-      warning('kit', 'no recovery kit'),
-      warning('recovery', 'leaves this host'),
-    ]);
-    await host.writeKit();
-    await host.setSecret('changes no kit');
-    appendFileSync(host.config, '# nor does a comment\n');
-    expect((await readChecks())[0]).not.toHaveProperty('warning');
-    host.write('etc/token', 'rotated');
-    appendFileSync(host.config, 'reconcile: { interval: 7m }\n');
-    expect((await readChecks())[0]).toMatchObject(warning('kit', `out of date: windlass.yaml, ${host.disk}/etc/token`));
-    await host.writeKit();
-    expect((await readChecks()).filter(({ warning }) => warning)).toHaveLength(1);
-    rmSync(host.replica, { recursive: true });
-    expect((await readChecks()).at(-1)).toMatchObject({ check: 'recovery', ok: false });
+it('doctor reports a missing or outdated kit, and backups that stay on the host', {
+  tags: 'release-only',
+  timeout: 60_000,
+}, async () => {
+  const warning = (check: string, text: string) => ({
+    check,
+    ok: true,
+    warning: true,
+    says: expect.stringContaining(text),
   });
+  expect(await readChecks()).toMatchObject([
+    warning('kit', 'no recovery kit'),
+    warning('recovery', 'leaves this host'),
+  ]);
+  await host.writeKit();
+  await host.setSecret('changes no kit');
+  appendFileSync(host.config, '# nor does a comment\n');
+  expect((await readChecks())[0]).not.toHaveProperty('warning');
+  host.write('etc/token', 'rotated');
+  appendFileSync(host.config, 'reconcile: { interval: 7m }\n');
+  expect((await readChecks())[0]).toMatchObject(warning('kit', `out of date: windlass.yaml, ${host.disk}/etc/token`));
+  await host.writeKit();
+  expect((await readChecks()).filter(({ warning }) => warning)).toHaveLength(1);
+  rmSync(host.replica, { recursive: true });
+  expect((await readChecks()).at(-1)).toMatchObject({ check: 'recovery', ok: false });
+});

@@ -9,7 +9,6 @@ import { REMOVED_FROM_BRANCH } from '../../src/core/request/lifecycle.ts';
 import { checkText } from '../../src/core/spec/validate/check-document.ts';
 import { AUTHORISATION_CODES } from '../../src/core/trust/authorisation-codes.ts';
 import { PROGRAM, warmStart } from '../program.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { windlass } from './fake-terminal.ts';
 
 const readPage = (name: string): string => readFileSync(resolve(import.meta.dirname, `../../docs/${name}.md`), 'utf8');
@@ -35,19 +34,21 @@ it('every reason that a statement or request can have is explained', async () =>
     expect((await windlass(null, ['explain', code])).code, code).toBe(0);
 });
 
-if (IS_FULL_SWEEP)
-  it('runs the sources from any folder, directly or through npm, and prints only the result', () => {
-    const [, script = ''] = /`node (\S+) COMMAND`/.exec(readPage('install')) ?? [];
-    const root = resolve(import.meta.dirname, '../..');
-    const options = { cwd: tmpdir(), encoding: 'utf8' as const, stdio: 'pipe' as const };
-    const plain = execFileSync(
-      process.execPath,
-      [join(root, script), 'explain', 'request-copied', '-o', 'json'],
-      options,
-    );
-    const npm = ['--prefix', root, '--silent', 'run', 'windlass', '--', 'explain', 'request-copied', '-o', 'json'];
-    for (const out of [plain, execFileSync('npm', npm, options)]) expect(JSON.parse(out)).toBeTruthy();
-  }, 60_000);
+it('runs the sources from any folder, directly or through npm, and prints only the result', {
+  tags: 'release-only',
+  timeout: 60_000,
+}, () => {
+  const [, script = ''] = /`node (\S+) COMMAND`/.exec(readPage('install')) ?? [];
+  const root = resolve(import.meta.dirname, '../..');
+  const options = { cwd: tmpdir(), encoding: 'utf8' as const, stdio: 'pipe' as const };
+  const plain = execFileSync(
+    process.execPath,
+    [join(root, script), 'explain', 'request-copied', '-o', 'json'],
+    options,
+  );
+  const npm = ['--prefix', root, '--silent', 'run', 'windlass', '--', 'explain', 'request-copied', '-o', 'json'];
+  for (const out of [plain, execFileSync('npm', npm, options)]) expect(JSON.parse(out)).toBeTruthy();
+});
 
 it('shows a whole windlass.yaml that is valid', () => {
   const [, yaml = ''] = /```yaml\n([\s\S]*?)```/.exec(text) ?? [];
@@ -138,30 +139,31 @@ describe('following the reference', () => {
     };
   }
 
-  if (IS_FULL_SWEEP)
-    it('gets the request of one person ready with one command', () => {
-      const { runAs, controller, installAnchor } = createFleet(['anna']);
-      runAs('anna', 'windlass trust init --admin anna=$HOME/.ssh/id_ed25519.pub --threshold 1 --push > ../anchor.txt');
-      installAnchor();
-      const id = runAs('anna', `${request} --push`);
-      expect(controller(`requests ${id}`)).toMatchObject(ready);
-    }, 300_000);
+  it('gets the request of one person ready with one command', { tags: 'release-only', timeout: 300_000 }, () => {
+    const { runAs, controller, installAnchor } = createFleet(['anna']);
+    runAs('anna', 'windlass trust init --admin anna=$HOME/.ssh/id_ed25519.pub --threshold 1 --push > ../anchor.txt');
+    installAnchor();
+    const id = runAs('anna', `${request} --push`);
+    expect(controller(`requests ${id}`)).toMatchObject(ready);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('runs the request of a closed pull request that is merged after all, unless it was withdrawn', () => {
-      const { runAs, controller, findBranch, installAnchor } = createFleet(['anna']);
-      runAs('anna', 'windlass trust init --admin anna=$HOME/.ssh/id_ed25519.pub --push > ../anchor.txt');
-      installAnchor();
-      const id = runAs('anna', `${request} --pr`);
-      const branch = findBranch();
-      const commit = runAs('forge', `git rev-parse ${branch}`);
-      runAs('forge', `git push -q origin :${branch.replace('origin/', '')}`);
-      runAs('forge', `git merge -q --squash ${commit}; git commit -q -m Squash; git push -q`);
-      expect(controller(`requests ${id}`)).toMatchObject(ready);
+  it('runs the request of a closed pull request that is merged after all, unless it was withdrawn', {
+    tags: 'release-only',
+    timeout: 300_000,
+  }, () => {
+    const { runAs, controller, findBranch, installAnchor } = createFleet(['anna']);
+    runAs('anna', 'windlass trust init --admin anna=$HOME/.ssh/id_ed25519.pub --push > ../anchor.txt');
+    installAnchor();
+    const id = runAs('anna', `${request} --pr`);
+    const branch = findBranch();
+    const commit = runAs('forge', `git rev-parse ${branch}`);
+    runAs('forge', `git push -q origin :${branch.replace('origin/', '')}`);
+    runAs('forge', `git merge -q --squash ${commit}; git commit -q -m Squash; git push -q`);
+    expect(controller(`requests ${id}`)).toMatchObject(ready);
 
-      runAs('anna', `windlass withdraw ${id} --push --yes`);
-      expect(controller(`requests ${id}`).out).toContain('state      withdrawn');
-    }, 300_000);
+    runAs('anna', `windlass withdraw ${id} --push --yes`);
+    expect(controller(`requests ${id}`).out).toContain('state      withdrawn');
+  });
 
   it("gets a team's request ready, also with `trust.deploy: head`, and replaces a lost key", () => {
     const { inFolder, runAs, controller, findBranch, squash, installAnchor } = createFleet(['anna', 'bert', 'cleo']);

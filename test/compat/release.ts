@@ -17,7 +17,6 @@ import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { PROGRAM } from '../program.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { startReceiver } from './receiver.ts';
 
 export class Release {
@@ -157,11 +156,10 @@ export class Installation {
   }
 
   /**
-   * Like `run`, but in this process unless the sweep is full. It sets the working directory and the clock, so calls must
+   * Like `run`, but in this process. It sets the working directory and the clock, so calls must
    * not overlap.
    */
   async call(args: readonly string[], cwd = '.'): Promise<string> {
-    if (IS_FULL_SWEEP) return this.run(args, cwd);
     const { runAsInShell } = await import('../e2e/in-process.ts');
     const { now } = Date;
     const offsetMs = this.#release.recordedAtMs - now();

@@ -20,7 +20,6 @@ import { readEarliestNowMs } from '../../src/state/watched-clock.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -84,19 +83,18 @@ describe('a schedule', () => {
     for (const run of backups()) expect(run.startedAtMs % HOUR).toBeLessThan(1.5 * MINUTE);
   });
 
-  if (IS_FULL_SWEEP)
-    it('can come from the app, with overrides from the stack', async () => {
-      const files = {
-        'apps/kept/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
-        'apps/kept/compose.yaml': compose,
-        'apps/kept/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nschedule: "0 * * * *"\nkeep: { last: 1 }\n',
-        'stacks/blog.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: kept\nbackup: { keep: { last: 3 } }\n',
-      };
-      const { sim, archiveHours } = await setUp(files);
-      await sim.clock.advance(190 * MINUTE);
-      expect(await archiveHours('blog')).toEqual([2, 3, 4]);
-      expect(await archiveHours('shop')).toEqual([]);
-    });
+  it('can come from the app, with overrides from the stack', { tags: 'release-only' }, async () => {
+    const files = {
+      'apps/kept/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
+      'apps/kept/compose.yaml': compose,
+      'apps/kept/backup.yaml': 'apiVersion: windlass/v1\nkind: Backup\nschedule: "0 * * * *"\nkeep: { last: 1 }\n',
+      'stacks/blog.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: kept\nbackup: { keep: { last: 3 } }\n',
+    };
+    const { sim, archiveHours } = await setUp(files);
+    await sim.clock.advance(190 * MINUTE);
+    expect(await archiveHours('blog')).toEqual([2, 3, 4]);
+    expect(await archiveHours('shop')).toEqual([]);
+  });
 
   it('catches up once on the runs missed while no controller was running', async () => {
     const { sim, controller, start, archiveHours, backups } = await setUp();
@@ -219,26 +217,24 @@ describe('a scheduled backup that fails', () => {
     expect(await archiveHours('wiki')).toEqual([1]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('on a full store stops the service once for each scheduled time', async () => {
-      const { sim, archives, backups } = await setUp();
-      sim.deps.archives!.store.freeBytes = async () => null;
-      archives.broken.set('shop_data', new Fault('ARCHIVE_NO_SPACE', 'full'));
-      await sim.clock.advance(80 * MINUTE);
-      expect(backups().map(({ outcome }) => outcome)).toEqual(['failed', 'failed']);
-    });
+  it('on a full store stops the service once for each scheduled time', { tags: 'release-only' }, async () => {
+    const { sim, archives, backups } = await setUp();
+    sim.deps.archives!.store.freeBytes = async () => null;
+    archives.broken.set('shop_data', new Fault('ARCHIVE_NO_SPACE', 'full'));
+    await sim.clock.advance(80 * MINUTE);
+    expect(backups().map(({ outcome }) => outcome)).toEqual(['failed', 'failed']);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('does not keep the stack from being deployed', async () => {
-      const { sim, archives } = await setUp();
-      archives.volumes.delete('shop_data');
-      await sim.clock.advance(10 * MINUTE);
-      sim.source.push({ 'stacks/shop/compose.yaml': compose.replace(IMAGE, 'windlass-test/web:1') });
-      await sim.clock.advance(75 * MINUTE);
-      expect(sim.world.containersOf('shop').map((container) => `${container.spec.image} ${container.state}`)).toEqual([
-        'windlass-test/web:1 running',
-      ]);
-    });
+  it('does not keep the stack from being deployed', { tags: 'release-only' }, async () => {
+    const { sim, archives } = await setUp();
+    archives.volumes.delete('shop_data');
+    await sim.clock.advance(10 * MINUTE);
+    sim.source.push({ 'stacks/shop/compose.yaml': compose.replace(IMAGE, 'windlass-test/web:1') });
+    await sim.clock.advance(75 * MINUTE);
+    expect(sim.world.containersOf('shop').map((container) => `${container.spec.image} ${container.state}`)).toEqual([
+      'windlass-test/web:1 running',
+    ]);
+  });
 
   it('because the controller stops restarts the services and is repeated by the next controller', async () => {
     const { sim, archives, controller, start, archiveHours, backups } = await setUp();

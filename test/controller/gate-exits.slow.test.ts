@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { IS_FULL_SWEEP, named, sweep } from '../sweep.ts';
+import { named, sweep } from '../sweep.ts';
 import { compose, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 const GATE = 'safeUpdates: when-possible';
@@ -60,29 +60,28 @@ describe('skipping the rehearsal', () => {
     expect(fleet.runs(2)).toBe(true);
   });
 
-  if (IS_FULL_SWEEP)
-    it('is the next step after a failure and its log, and obeys a freeze', async () => {
-      const fleet = await SlowWorkFleet.deploy(GATE);
-      const { sim, commands, call } = fleet;
-      await fleet.startController();
-      sim.source.push({
-        'shop/compose.yaml': compose(3),
-        'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${GATE}\nhooks: { test: [{ job: look }] }\nwindows: [{ deny: "20 0 * * *", duration: 1m }]`,
-        'shop/look.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: db\nscript: echo no orders; exit 1\n',
-      });
-      await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
-      const text = formatStatus({ paint: (_, plain) => plain }, await sim.run(commands.stacks.get({ stack }, call)), 0);
-      expect(text.split('the rehearsal failed')).toHaveLength(2);
-      expect(text).toMatch(/the rehearsal failed.*\n\| no orders\n.*`windlass reconcile shop --skip-rehearsal`/);
-      const events = sim.deps.store.events({ limit: 50 }).filter(({ reason }) => reason === 'RehearsalFailed');
-      expect(events).toMatchObject([{ level: 'error' }]);
-      sim.clock.jump(Date.UTC(2026, 0, 1, 0, 20));
-      await fleet.within(6_000, () => false);
-      await skip(fleet);
-      await fleet.until(() => fleet.status.reason === 'OutsideWindow');
-      expect(fleet.getContainer('web').spec.labels.version).toBe('2');
-      await fleet.until(() => fleet.runs(3));
+  it('is the next step after a failure and its log, and obeys a freeze', { tags: 'release-only' }, async () => {
+    const fleet = await SlowWorkFleet.deploy(GATE);
+    const { sim, commands, call } = fleet;
+    await fleet.startController();
+    sim.source.push({
+      'shop/compose.yaml': compose(3),
+      'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${GATE}\nhooks: { test: [{ job: look }] }\nwindows: [{ deny: "20 0 * * *", duration: 1m }]`,
+      'shop/look.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: db\nscript: echo no orders; exit 1\n',
     });
+    await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+    const text = formatStatus({ paint: (_, plain) => plain }, await sim.run(commands.stacks.get({ stack }, call)), 0);
+    expect(text.split('the rehearsal failed')).toHaveLength(2);
+    expect(text).toMatch(/the rehearsal failed.*\n\| no orders\n.*`windlass reconcile shop --skip-rehearsal`/);
+    const events = sim.deps.store.events({ limit: 50 }).filter(({ reason }) => reason === 'RehearsalFailed');
+    expect(events).toMatchObject([{ level: 'error' }]);
+    sim.clock.jump(Date.UTC(2026, 0, 1, 0, 20));
+    await fleet.within(6_000, () => false);
+    await skip(fleet);
+    await fleet.until(() => fleet.status.reason === 'OutsideWindow');
+    expect(fleet.getContainer('web').spec.labels.version).toBe('2');
+    await fleet.until(() => fleet.runs(3));
+  });
 });
 
 it.each(
@@ -132,24 +131,25 @@ it('deploys a password under an unknown name after a second rehearsal', async ()
   expect(fleet.runs(3)).toBe(true);
 });
 
-if (IS_FULL_SWEEP)
-  it('stops services ever more rarely for a backup that keeps failing, but at once for a new commit', async () => {
-    const fleet = await SlowWorkFleet.deploy(GATE);
-    const { sim } = fleet;
-    await fleet.startController();
-    const failing = vi.spyOn(sim.deps.payloads, 'read').mockImplementation(() => {
-      throw new Fault('PAYLOAD_FAILED', 'bad sector');
-    });
-    const stop = vi.spyOn(sim.deps.engine, 'stop');
-    fleet.release(3);
-    await sim.run(sim.clock.sleep(50_000));
-    expect(stop).toHaveBeenCalledTimes(3);
-    expect(fleet.status.message).toContain('bad sector');
-    await fleet.until(() => stop.mock.calls.length === 4 && !fleet.isLocked);
-    failing.mockRestore();
-    fleet.release(4);
-    expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+it('stops services ever more rarely for a backup that keeps failing, but at once for a new commit', {
+  tags: 'release-only',
+}, async () => {
+  const fleet = await SlowWorkFleet.deploy(GATE);
+  const { sim } = fleet;
+  await fleet.startController();
+  const failing = vi.spyOn(sim.deps.payloads, 'read').mockImplementation(() => {
+    throw new Fault('PAYLOAD_FAILED', 'bad sector');
   });
+  const stop = vi.spyOn(sim.deps.engine, 'stop');
+  fleet.release(3);
+  await sim.run(sim.clock.sleep(50_000));
+  expect(stop).toHaveBeenCalledTimes(3);
+  expect(fleet.status.message).toContain('bad sector');
+  await fleet.until(() => stop.mock.calls.length === 4 && !fleet.isLocked);
+  failing.mockRestore();
+  fleet.release(4);
+  expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+});
 
 /** Deploys versions of `web` with one more variable. `getStatus` gets its container's definition, and whether it is a copy. */
 async function deploySite(getStatus: (definition: string, isCopy: boolean) => number) {
@@ -200,14 +200,15 @@ it('deploys a password that is set in the database only after the gate has held 
   await fleet.until(() => fleet.runs(3));
 });
 
-if (IS_FULL_SWEEP)
-  it('expects no page of later copies once a version that needs the internet has gone live', async () => {
-    const { fleet, goesLive } = await deploySite((definition, isCopy) =>
-      isCopy && definition.includes('192.0.2.1') ? 500 : 200,
-    );
-    vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
-      yield* Array(2).fill({ stream: 'stderr', text: 'cannot reach 192.0.2.1' });
-    });
-    expect(await goesLive(3, 'API_HOST: 192.0.2.1')).toBe(true);
-    expect(await goesLive(4, 'API_HOST: 192.0.2.1, PASSWORD: tulip')).toBe(true);
+it('expects no page of later copies once a version that needs the internet has gone live', {
+  tags: 'release-only',
+}, async () => {
+  const { fleet, goesLive } = await deploySite((definition, isCopy) =>
+    isCopy && definition.includes('192.0.2.1') ? 500 : 200,
+  );
+  vi.spyOn(fleet.sim.deps.engine, 'logs').mockImplementation(async function* () {
+    yield* Array(2).fill({ stream: 'stderr', text: 'cannot reach 192.0.2.1' });
   });
+  expect(await goesLive(3, 'API_HOST: 192.0.2.1')).toBe(true);
+  expect(await goesLive(4, 'API_HOST: 192.0.2.1, PASSWORD: tulip')).toBe(true);
+});

@@ -1,6 +1,6 @@
 // Tests what may stop an update after its rehearsal, and whose work the fix of a stack that is down may overtake.
 import { describe, expect, it } from 'vitest';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { sweep } from '../sweep.ts';
 import { compose, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 const HEAD = 'apiVersion: windlass/v1\n';
@@ -67,15 +67,14 @@ describe('after its rehearsal, an update', () => {
     },
   );
 
-  if (IS_FULL_SWEEP)
-    it('goes on if only another stack has changed', async () => {
-      const { fleet } = await startRehearsal();
-      fleet.sim.source.push({ 'blog/compose.yaml': compose(1) });
-      await fleet.until(() => fleet.sim.deps.store.applied('blog'));
-      fleet.slowStep = null;
-      await fleet.until(() => fleet.runs(3));
-      expect(fleet.listRuns('deploy').map(({ outcome }) => outcome)).not.toContain('superseded');
-    });
+  it('goes on if only another stack has changed', { tags: 'release-only' }, async () => {
+    const { fleet } = await startRehearsal();
+    fleet.sim.source.push({ 'blog/compose.yaml': compose(1) });
+    await fleet.until(() => fleet.sim.deps.store.applied('blog'));
+    fleet.slowStep = null;
+    await fleet.until(() => fleet.runs(3));
+    expect(fleet.listRuns('deploy').map(({ outcome }) => outcome)).not.toContain('superseded');
+  });
 });
 
 it.each(sweep(['a commit', 'a reconcile'], ['a commit']))(

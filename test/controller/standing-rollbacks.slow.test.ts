@@ -8,7 +8,7 @@ import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { sweep } from '../sweep.ts';
 import { declare, NodeFleet, READY } from './node-fleet.ts';
 import { ROLLED_BACK } from './release-fleet.ts';
 
@@ -260,16 +260,15 @@ describe('a rollback with a new secret', () => {
     expect(shop.readState('shop')).toBe(ROLLED_BACK);
   });
 
-  if (IS_FULL_SWEEP)
-    it('goes further back the next time', async () => {
-      const shop = new Shop();
-      await shop.release([1, 2, 3]);
-      await shop.rollBack();
-      await shop.setValue('second-value');
-      await shop.apply();
-      await shop.rollBack();
-      expect(shop.readApp()).toBe('1 second-value');
-    });
+  it('goes further back the next time', { tags: 'release-only' }, async () => {
+    const shop = new Shop();
+    await shop.release([1, 2, 3]);
+    await shop.rollBack();
+    await shop.setValue('second-value');
+    await shop.apply();
+    await shop.rollBack();
+    expect(shop.readApp()).toBe('1 second-value');
+  });
 });
 
 describe('plan and apply', () => {
@@ -359,32 +358,31 @@ describe('a commit that changes only a job', () => {
     },
   );
 
-  if (IS_FULL_SWEEP)
-    it('is one step back, unlike a change that no job reads', async () => {
-      const shop = new Shop();
-      const tools = { tools: { image: 'windlass-test/busybox:1', profiles: ['jobs'] } };
-      const text = (script: string) =>
-        `apiVersion: windlass/v1\nkind: Job\nservice: tools\nmanual: true\nscript: "${script}"\n`;
-      await shop.setValue('first-value');
-      const commits: string[] = [];
-      for (const [release, script] of [
-        [1, 'echo a'],
-        [2, 'echo a'],
-        [2, 'echo b'],
-        [2, 'echo c'],
-      ] as const) {
-        shop.push({ 'stacks/shop/clean.job.yaml': text(script) });
-        shop.declare(release, '', {}, tools);
-        await shop.apply();
-        shop.declare(release, '# a comment', {}, tools);
-        await shop.apply();
-        commits.push(shop.readApplied() ?? '');
-      }
-      for (const expected of commits.slice(0, -1).reverse()) {
-        await shop.rollBack();
-        expect(shop.readApplied()).toBe(expected);
-      }
-    });
+  it('is one step back, unlike a change that no job reads', { tags: 'release-only' }, async () => {
+    const shop = new Shop();
+    const tools = { tools: { image: 'windlass-test/busybox:1', profiles: ['jobs'] } };
+    const text = (script: string) =>
+      `apiVersion: windlass/v1\nkind: Job\nservice: tools\nmanual: true\nscript: "${script}"\n`;
+    await shop.setValue('first-value');
+    const commits: string[] = [];
+    for (const [release, script] of [
+      [1, 'echo a'],
+      [2, 'echo a'],
+      [2, 'echo b'],
+      [2, 'echo c'],
+    ] as const) {
+      shop.push({ 'stacks/shop/clean.job.yaml': text(script) });
+      shop.declare(release, '', {}, tools);
+      await shop.apply();
+      shop.declare(release, '# a comment', {}, tools);
+      await shop.apply();
+      commits.push(shop.readApplied() ?? '');
+    }
+    for (const expected of commits.slice(0, -1).reverse()) {
+      await shop.rollBack();
+      expect(shop.readApplied()).toBe(expected);
+    }
+  });
 
   it('does not end the rollback of a release', async () => {
     const shop = new Shop();

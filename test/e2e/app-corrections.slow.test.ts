@@ -1,7 +1,6 @@
 // Commits that change a password, the owner of a volume or the place of an image's data, on the real engine.
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { docker, Fleet } from './fleet.ts';
 
 const STACK = 'wlt-corrections';
@@ -56,22 +55,23 @@ it('gives the postgres app a rotated password', async () => {
   expect(() => logIn('the first one')).toThrow(/authentication failed/);
 });
 
-if (IS_FULL_SWEEP)
-  it("corrects the owner of a volume's root, and reports the files that keep theirs", async () => {
-    const declare = (uid: number) => ({
-      [`stacks/${STACK}.yaml`]: `${HEAD}app: store`,
-      'apps/store/app.yaml': '{ apiVersion: windlass/v1, kind: App, version: "1" }',
-      'apps/store/compose.yaml': `services:
+it("corrects the owner of a volume's root, and reports the files that keep theirs", {
+  tags: 'release-only',
+}, async () => {
+  const declare = (uid: number) => ({
+    [`stacks/${STACK}.yaml`]: `${HEAD}app: store`,
+    'apps/store/app.yaml': '{ apiVersion: windlass/v1, kind: App, version: "1" }',
+    'apps/store/compose.yaml': `services:
   db: { image: "windlass-test/busybox:1", ${IDLE}, command: sleep 1d, volumes: ["data:/data:rw:0700:${uid}:${uid}", "empty:/empty:rw:0700:${uid}:${uid}"] }
 volumes: { data: {}, empty: {} }`,
-    });
-    await apply(declare(26));
-    docker('exec', '-u', '26', `${STACK}-db-1`, 'dd', 'if=/dev/zero', 'of=/data/rows', 'bs=1M', 'count=20');
-    const output = await apply(declare(70));
-    expect(docker('exec', `${STACK}-db-1`, 'stat', '-c', '%u', '/data', '/empty', '/data/rows')).toBe('70\n70\n26');
-    expect(output).toContain(`warning: volume ${STACK}_data`);
-    expect((await fleet.query('events', STACK)).out.match(/FilesKeepOwner/g)).toHaveLength(1);
   });
+  await apply(declare(26));
+  docker('exec', '-u', '26', `${STACK}-db-1`, 'dd', 'if=/dev/zero', 'of=/data/rows', 'bs=1M', 'count=20');
+  const output = await apply(declare(70));
+  expect(docker('exec', `${STACK}-db-1`, 'stat', '-c', '%u', '/data', '/empty', '/data/rows')).toBe('70\n70\n26');
+  expect(output).toContain(`warning: volume ${STACK}_data`);
+  expect((await fleet.query('events', STACK)).out.match(/FilesKeepOwner/g)).toHaveLength(1);
+});
 
 it('refuses or names an image that moves its data to a volume of its own, until it is reverted', async () => {
   const tags = Object.entries({ old: '/db/data', new: '/db' }).map(([version, volume]) => {

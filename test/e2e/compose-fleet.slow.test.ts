@@ -4,7 +4,6 @@
 import { cpSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { containersOf, docker, Fleet, mutationsDuring } from './fleet.ts';
 
 const FIXTURES = resolve(import.meta.dirname, '../../fixtures');
@@ -67,46 +66,45 @@ describe('a repository of ten Compose projects', () => {
   });
 });
 
-if (IS_FULL_SWEEP)
-  describe('the 39 projects of awesome-compose', () => {
-    let fleet: Fleet;
-    beforeAll(() => {
-      fleet = new Fleet();
-      cpSync(join(FIXTURES, 'awesome-compose'), fleet.clone, { recursive: true });
-      fleet.push({}, 'Public projects');
-    });
-    afterAll(() => fleet.dispose());
-
-    it('validate once the secret files that the fixture leaves out are supplied', async () => {
-      const incomplete = [
-        'nginx-aspnet-mysql',
-        'nginx-flask-mysql',
-        'nginx-golang-mysql',
-        'nginx-golang-postgres',
-        'react-express-mysql',
-        'react-java-mysql',
-        'sparkjava-mysql',
-        'spring-postgres',
-      ];
-      const { diagnostics } = JSON.parse((await fleet.windlass('validate', '-o', 'json')).out);
-      expect(diagnostics.filter(({ severity }: { severity: string }) => severity === 'error')).toMatchObject(
-        incomplete.map((stack) => ({ stack, code: 'REFERENCE_MISSING' })),
-      );
-
-      fleet.push(Object.fromEntries(incomplete.map((stack) => [`${stack}/db/password.txt`, 'test-password'])));
-      const validated = await fleet.windlass('validate');
-      expect(validated.err).toMatch(/39 stacks: 0 errors/);
-      expect(validated.code).toBe(0);
-    });
-
-    it('render and plan, and port conflicts are reported', async () => {
-      const plan = JSON.parse((await fleet.windlass('plan', '-o', 'json')).out) as {
-        stacks: { state: string; code?: string }[];
-      };
-      expect(plan.stacks).toHaveLength(39);
-      expect(plan.stacks.filter((entry) => entry.state === 'install').length).toBeGreaterThan(10);
-      for (const entry of plan.stacks) expect(['install', 'refused'].includes(entry.state)).toBe(true);
-      for (const entry of plan.stacks) if (entry.state === 'refused') expect(entry.code).toBe('PORT_TAKEN');
-      expect((await fleet.windlass('render', 'wordpress-mysql')).out).toMatch(/MYSQL_PASSWORD: \(secret\)/);
-    });
+describe('the 39 projects of awesome-compose', { tags: 'release-only' }, () => {
+  let fleet: Fleet;
+  beforeAll(() => {
+    fleet = new Fleet();
+    cpSync(join(FIXTURES, 'awesome-compose'), fleet.clone, { recursive: true });
+    fleet.push({}, 'Public projects');
   });
+  afterAll(() => fleet.dispose());
+
+  it('validate once the secret files that the fixture leaves out are supplied', async () => {
+    const incomplete = [
+      'nginx-aspnet-mysql',
+      'nginx-flask-mysql',
+      'nginx-golang-mysql',
+      'nginx-golang-postgres',
+      'react-express-mysql',
+      'react-java-mysql',
+      'sparkjava-mysql',
+      'spring-postgres',
+    ];
+    const { diagnostics } = JSON.parse((await fleet.windlass('validate', '-o', 'json')).out);
+    expect(diagnostics.filter(({ severity }: { severity: string }) => severity === 'error')).toMatchObject(
+      incomplete.map((stack) => ({ stack, code: 'REFERENCE_MISSING' })),
+    );
+
+    fleet.push(Object.fromEntries(incomplete.map((stack) => [`${stack}/db/password.txt`, 'test-password'])));
+    const validated = await fleet.windlass('validate');
+    expect(validated.err).toMatch(/39 stacks: 0 errors/);
+    expect(validated.code).toBe(0);
+  });
+
+  it('render and plan, and port conflicts are reported', async () => {
+    const plan = JSON.parse((await fleet.windlass('plan', '-o', 'json')).out) as {
+      stacks: { state: string; code?: string }[];
+    };
+    expect(plan.stacks).toHaveLength(39);
+    expect(plan.stacks.filter((entry) => entry.state === 'install').length).toBeGreaterThan(10);
+    for (const entry of plan.stacks) expect(['install', 'refused'].includes(entry.state)).toBe(true);
+    for (const entry of plan.stacks) if (entry.state === 'refused') expect(entry.code).toBe('PORT_TAKEN');
+    expect((await fleet.windlass('render', 'wordpress-mysql')).out).toMatch(/MYSQL_PASSWORD: \(secret\)/);
+  });
+});

@@ -3,7 +3,6 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Change } from '../../src/core/diff/change.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { containersOf, docker, Fleet, inspect } from './fleet.ts';
 import { expectRepaired } from './repairs.ts';
 
@@ -61,21 +60,21 @@ describe('drift on the real engine', () => {
     const again = await fleet.query('plan', '--detailed-exitcode');
     expect(again.code, again.out + again.err).toBe(0);
   });
-  if (IS_FULL_SWEEP)
-    it('starts a stopped container', () =>
-      expectHealed(() => docker('stop', '-t', '0', `${P}-db-1`), { repair: 'start', service: 'db', cause: 'stopped' }));
-  if (IS_FULL_SWEEP)
-    it('starts a killed container', () =>
-      expectHealed(() => docker('kill', `${P}-db-1`), { repair: 'start', service: 'db', cause: 'stopped' }));
+  it('starts a stopped container', { tags: 'release-only' }, () =>
+    expectHealed(() => docker('stop', '-t', '0', `${P}-db-1`), { repair: 'start', service: 'db', cause: 'stopped' }),
+  );
+  it('starts a killed container', { tags: 'release-only' }, () =>
+    expectHealed(() => docker('kill', `${P}-db-1`), { repair: 'start', service: 'db', cause: 'stopped' }),
+  );
   it('creates a removed container', () =>
     expectHealed(
       () => docker('rm', '-f', `${P}-db-1`),
       { repair: 'create', service: 'db', cause: 'container-missing' },
       [`${P}-db-1`],
     ));
-  if (IS_FULL_SWEEP)
-    it('unpauses a paused container', () =>
-      expectHealed(() => docker('pause', `${P}-db-1`), { repair: 'unpause', service: 'db' }));
+  it('unpauses a paused container', { tags: 'release-only' }, () =>
+    expectHealed(() => docker('pause', `${P}-db-1`), { repair: 'unpause', service: 'db' }),
+  );
   it('restores the name of a renamed container', () =>
     expectHealed(() => docker('rename', `${P}-db-1`, `${P}-mine`), { repair: 'rename', service: 'db' }));
   it('resets a changed limit', () =>
@@ -84,26 +83,25 @@ describe('drift on the real engine', () => {
       service: 'web',
       cause: 'resources-changed',
     }));
-  if (IS_FULL_SWEEP)
-    it('resets a changed restart policy', () =>
-      expectHealed(() => docker('update', '--restart', 'always', `${P}-db-1`), { repair: 'update', service: 'db' }));
-  if (IS_FULL_SWEEP)
-    it('recreates a container to remove an added limit', () =>
-      expectHealed(
-        () => docker('update', '--memory', '128m', '--memory-swap', '256m', `${P}-db-1`),
-        { repair: 'recreate', service: 'db', cause: 'resources-changed' },
-        [`${P}-db-1`],
-      ));
+  it('resets a changed restart policy', { tags: 'release-only' }, () =>
+    expectHealed(() => docker('update', '--restart', 'always', `${P}-db-1`), { repair: 'update', service: 'db' }),
+  );
+  it('recreates a container to remove an added limit', { tags: 'release-only' }, () =>
+    expectHealed(
+      () => docker('update', '--memory', '128m', '--memory-swap', '256m', `${P}-db-1`),
+      { repair: 'recreate', service: 'db', cause: 'resources-changed' },
+      [`${P}-db-1`],
+    ),
+  );
   it('disconnects an undeclared network', () =>
     expectHealed(() => docker('network', 'connect', 'bridge', `${P}-db-1`), { repair: 'disconnect', service: 'db' }));
-  if (IS_FULL_SWEEP)
-    it('reconnects a declared network', async () => {
-      await expectHealed(() => docker('network', 'disconnect', `${P}_back`, `${P}-web-1`), {
-        repair: 'connect',
-        service: 'web',
-        cause: 'disconnected',
-      });
+  it('reconnects a declared network', { tags: 'release-only' }, async () => {
+    await expectHealed(() => docker('network', 'disconnect', `${P}_back`, `${P}-web-1`), {
+      repair: 'connect',
+      service: 'web',
+      cause: 'disconnected',
     });
+  });
   it('restores lost aliases', async () => {
     await expectHealed(
       () => {
@@ -144,21 +142,20 @@ describe('drift on the real engine', () => {
     expect(Object.keys(containersOf(P))).toContain(`${P}-stranger`);
     docker('rm', '-f', `${P}-stranger`);
   });
-  if (IS_FULL_SWEEP)
-    it('follows a tag that moved on the engine, and back', async () => {
-      const originalImage = docker('image', 'inspect', '-f', '{{.Id}}', 'windlass-test/drift:1');
-      try {
-        // The one-shot service runs again here, because it has a new image.
-        await expectHealed(
-          () => docker('tag', 'windlass-test/busybox:2', 'windlass-test/drift:1'),
-          { repair: 'recreate', service: 'db', cause: 'image-moved' },
-          ['after', 'db', 'once', 'web'].map((name) => `${P}-${name}-1`),
-        );
-      } finally {
-        docker('tag', originalImage, 'windlass-test/drift:1');
-        expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
-      }
-    });
+  it('follows a tag that moved on the engine, and back', { tags: 'release-only' }, async () => {
+    const originalImage = docker('image', 'inspect', '-f', '{{.Id}}', 'windlass-test/drift:1');
+    try {
+      // The one-shot service runs again here, because it has a new image.
+      await expectHealed(
+        () => docker('tag', 'windlass-test/busybox:2', 'windlass-test/drift:1'),
+        { repair: 'recreate', service: 'db', cause: 'image-moved' },
+        ['after', 'db', 'once', 'web'].map((name) => `${P}-${name}-1`),
+      );
+    } finally {
+      docker('tag', originalImage, 'windlass-test/drift:1');
+      expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
+    }
+  });
   it('restores a manually edited mounted file and recreates only its service', async () => {
     const file = join(fleet.state, 'stacks', P, 'tree', 'stacks', P, 'site.conf');
     await expectHealed(
@@ -168,18 +165,17 @@ describe('drift on the real engine', () => {
     );
     expect(docker('exec', `${P}-web-1`, 'cat', '/etc/site.conf')).toBe('one');
   });
-  if (IS_FULL_SWEEP)
-    it('notices a mounted file that was replaced by rename', async () => {
-      const file = join(fleet.state, 'stacks', P, 'tree', 'stacks', P, 'site.conf');
-      await expectHealed(
-        () => {
-          writeFileSync(`${file}.new`, 'hacked\n');
-          renameSync(`${file}.new`, file);
-        },
-        { repair: 'recreate', service: 'web', cause: 'file-edited' },
-        [`${P}-web-1`],
-      );
-    });
+  it('notices a mounted file that was replaced by rename', { tags: 'release-only' }, async () => {
+    const file = join(fleet.state, 'stacks', P, 'tree', 'stacks', P, 'site.conf');
+    await expectHealed(
+      () => {
+        writeFileSync(`${file}.new`, 'hacked\n');
+        renameSync(`${file}.new`, file);
+      },
+      { repair: 'recreate', service: 'web', cause: 'file-edited' },
+      [`${P}-web-1`],
+    );
+  });
   it('heals several kinds of drift in one apply', () =>
     expectHealed(
       () => {

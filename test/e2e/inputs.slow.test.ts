@@ -1,6 +1,5 @@
 // Builds and heals on the real engine: what only the builder and the network driver can confirm.
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { containersOf, docker, Fleet } from './fleet.ts';
 
 const PROJECT = 'wlt-inputs';
@@ -53,19 +52,18 @@ it('builds a base image before the service that starts from it', async () => {
   expect(docker('exec', WEB, 'sh', '-c', 'echo $BASE $(cat /page)')).toBe('2 hello');
 });
 
-if (IS_FULL_SWEEP)
-  it('gives a container that was connected by hand its address back', async () => {
-    const before = containersOf(PROJECT);
-    docker('network', 'disconnect', `${PROJECT}_default`, WEB);
-    docker('network', 'connect', '--alias', 'web', '--alias', 'www', `${PROJECT}_default`, WEB);
-    await apply();
-    const [endpoint] = Object.values(JSON.parse(docker('inspect', '-f', '{{json .NetworkSettings.Networks}}', WEB)));
-    expect(endpoint).toMatchObject({
-      IPAddress: '10.213.77.50',
-      Aliases: expect.arrayContaining(['web', 'www']),
-    });
-    expect(containersOf(PROJECT)).toEqual(before);
+it('gives a container that was connected by hand its address back', { tags: 'release-only' }, async () => {
+  const before = containersOf(PROJECT);
+  docker('network', 'disconnect', `${PROJECT}_default`, WEB);
+  docker('network', 'connect', '--alias', 'web', '--alias', 'www', `${PROJECT}_default`, WEB);
+  await apply();
+  const [endpoint] = Object.values(JSON.parse(docker('inspect', '-f', '{{json .NetworkSettings.Networks}}', WEB)));
+  expect(endpoint).toMatchObject({
+    IPAddress: '10.213.77.50',
+    Aliases: expect.arrayContaining(['web', 'www']),
   });
+  expect(containersOf(PROJECT)).toEqual(before);
+});
 
 it('obeys --without-data although the build of that commit comes out the same', async () => {
   const mount = (volume: string) => ({

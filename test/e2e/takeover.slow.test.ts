@@ -5,7 +5,6 @@ import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { containersOf, docker, Fleet } from './fleet.ts';
 
 const NAME = `wlt-takeover-${process.pid}`;
@@ -109,32 +108,34 @@ it('takes a project over exactly as it runs', { timeout: 180_000 }, async () => 
   expect((await windlass('plan')).out).toContain('recreate kept');
 });
 
-if (IS_FULL_SWEEP)
-  it('saves variables from all over the file, and keeps the images that run', { timeout: 180_000 }, async () => {
-    const name = `${NAME}-images`;
-    const [pulled, built] = [`localhost:1/${name}:latest`, `localhost:1/${name}-built:latest`];
-    const shell = {
-      MEMORY: '64m',
-      CPUS: '0.3',
-      POLICY: 'always',
-      PROBE: 'ready',
-      EVERY: '1s',
-      LOG: '5m',
-      PEER: '10.0.0.5',
-      ALIAS: 'store',
-      NET: `${name}-net`,
-      VOLUME: `${name}-data`,
-      CONF: './conf',
-    };
-    fleet.owns(name);
-    docker('tag', 'windlass-test/busybox:1', pulled);
-    onTestFinished(() => void spawnSync('docker', ['rmi', '--force', pulled, built]));
-    fleet.push({
-      '.gitignore': '.env\nstack.env\nlocal.conf\ntoken\n',
-      [`${name}/stack.yaml`]: STACK,
-      [`${name}/conf/db.conf`]: 'tracked',
-      [`${name}/app/Dockerfile`]: 'FROM windlass-test/busybox:1\nCOPY Dockerfile /\n',
-      [`${name}/compose.yaml`]: `services:
+it('saves variables from all over the file, and keeps the images that run', {
+  tags: 'release-only',
+  timeout: 180_000,
+}, async () => {
+  const name = `${NAME}-images`;
+  const [pulled, built] = [`localhost:1/${name}:latest`, `localhost:1/${name}-built:latest`];
+  const shell = {
+    MEMORY: '64m',
+    CPUS: '0.3',
+    POLICY: 'always',
+    PROBE: 'ready',
+    EVERY: '1s',
+    LOG: '5m',
+    PEER: '10.0.0.5',
+    ALIAS: 'store',
+    NET: `${name}-net`,
+    VOLUME: `${name}-data`,
+    CONF: './conf',
+  };
+  fleet.owns(name);
+  docker('tag', 'windlass-test/busybox:1', pulled);
+  onTestFinished(() => void spawnSync('docker', ['rmi', '--force', pulled, built]));
+  fleet.push({
+    '.gitignore': '.env\nstack.env\nlocal.conf\ntoken\n',
+    [`${name}/stack.yaml`]: STACK,
+    [`${name}/conf/db.conf`]: 'tracked',
+    [`${name}/app/Dockerfile`]: 'FROM windlass-test/busybox:1\nCOPY Dockerfile /\n',
+    [`${name}/compose.yaml`]: `services:
   app: { image: "${built}", build: app, command: sleep 1d, stop_signal: SIGKILL, network_mode: none }
   db:
     image: ${pulled}
@@ -150,23 +151,23 @@ if (IS_FULL_SWEEP)
 networks: { inner: { name: $NET } }
 volumes: { data: { name: $VOLUME } }
 `,
-    });
-    const cwd = join(fleet.clone, name);
-    execFileSync('docker', ['compose', 'up', '-d', '--build'], {
-      cwd,
-      env: { ...process.env, ...shell },
-      stdio: 'pipe',
-    });
-    const readImage = (): string => docker('inspect', '--format', '{{.Image}}', `${name}-db-1`);
-    const running = readImage();
-    // The old image keeps its other tag, so the containerd store has it too.
-    docker('tag', 'windlass-test/busybox:2', pulled);
-
-    const saved = await windlass('stack', 'save-values', name);
-    expect(saved.code, saved.text).toBe(0);
-    expect({ ...parseEnv(readFileSync(join(cwd, '.env'), 'utf8')) }).toEqual(shell);
-    const applied = await windlass('apply', name, '--yes');
-    expect(applied.code, applied.text).toBe(0);
-    expect(readImage()).toBe(running);
-    expect((await windlass('plan', name, '--detailed-exitcode')).code).toBe(0);
   });
+  const cwd = join(fleet.clone, name);
+  execFileSync('docker', ['compose', 'up', '-d', '--build'], {
+    cwd,
+    env: { ...process.env, ...shell },
+    stdio: 'pipe',
+  });
+  const readImage = (): string => docker('inspect', '--format', '{{.Image}}', `${name}-db-1`);
+  const running = readImage();
+  // The old image keeps its other tag, so the containerd store has it too.
+  docker('tag', 'windlass-test/busybox:2', pulled);
+
+  const saved = await windlass('stack', 'save-values', name);
+  expect(saved.code, saved.text).toBe(0);
+  expect({ ...parseEnv(readFileSync(join(cwd, '.env'), 'utf8')) }).toEqual(shell);
+  const applied = await windlass('apply', name, '--yes');
+  expect(applied.code, applied.text).toBe(0);
+  expect(readImage()).toBe(running);
+  expect((await windlass('plan', name, '--detailed-exitcode')).code).toBe(0);
+});

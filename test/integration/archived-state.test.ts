@@ -5,7 +5,6 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
 import { findServerProgram, REGISTRY_PASSWORD, type RunningServer, startRegistry } from '../servers.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const PREFIX = 'wlt-archived-state';
 const IDLE = 'network_mode: none, stop_grace_period: 0s, command: sleep 1d';
@@ -70,38 +69,37 @@ it('pulls the archived image by digest after its tag has moved', async () => {
   expect(docker('inspect', '-f', '{{.Id}}', image)).toBe(newer);
 });
 
-if (IS_FULL_SWEEP)
-  it('keeps the last backup of a volume or folder that a new service has initialised again', async () => {
-    const mounts = { [`${PREFIX}-volume`]: 'data', [`${PREFIX}-folder`]: './data' };
-    const stacks = Object.keys(mounts);
-    fleet.owns(...stacks);
-    for (const [stack, source] of Object.entries(mounts))
-      fleet.push({
-        [`stacks/${stack}/compose.yaml`]: `services:\n  web: { image: windlass-test/busybox:1, ${IDLE}, volumes: ["${source}:/data"] }\n${source === 'data' ? 'volumes: { data: {} }\n' : ''}`,
-        [`stacks/${stack}/stack.yaml`]: `${HEAD}group: data\nbackup: { keep: { last: 1 } }\n`,
-      });
-    const writeAndBackUp = (text: string) =>
-      Promise.all(
-        stacks.map((stack) => {
-          docker('exec', `${stack}-web-1`, 'sh', '-c', `echo ${text} > /data/rows`);
-          return run('backup', stack);
-        }),
-      );
-    await run('apply', ...stacks, '--yes');
-    await writeAndBackUp('one order');
-    const real = await writeAndBackUp('two orders');
-    docker('rm', '-f', ...stacks.map((stack) => `${stack}-web-1`));
-    docker('volume', 'rm', `${PREFIX}-volume_data`);
-    rmSync(join(fleet.state, 'stacks', `${PREFIX}-folder`, 'tree', 'stacks', `${PREFIX}-folder`, 'data'), {
-      recursive: true,
+it('keeps the last backup of a volume or folder that a new service has initialised again', {
+  tags: 'release-only',
+}, async () => {
+  const mounts = { [`${PREFIX}-volume`]: 'data', [`${PREFIX}-folder`]: './data' };
+  const stacks = Object.keys(mounts);
+  fleet.owns(...stacks);
+  for (const [stack, source] of Object.entries(mounts))
+    fleet.push({
+      [`stacks/${stack}/compose.yaml`]: `services:\n  web: { image: windlass-test/busybox:1, ${IDLE}, volumes: ["${source}:/data"] }\n${source === 'data' ? 'volumes: { data: {} }\n' : ''}`,
+      [`stacks/${stack}/stack.yaml`]: `${HEAD}group: data\nbackup: { keep: { last: 1 } }\n`,
     });
-    await run('apply', ...stacks, '--yes');
-    await writeAndBackUp('no orders');
-    const newest = await writeAndBackUp('one new order');
-    await run('backups', 'prune', '--yes');
-    const listed: { id: string; stack: string }[] = JSON.parse(
-      (await fleet.query('backups', 'list', '-o', 'json')).out,
+  const writeAndBackUp = (text: string) =>
+    Promise.all(
+      stacks.map((stack) => {
+        docker('exec', `${stack}-web-1`, 'sh', '-c', `echo ${text} > /data/rows`);
+        return run('backup', stack);
+      }),
     );
-    const kept = listed.filter(({ stack }) => stacks.includes(stack)).map(({ id }) => id);
-    expect(kept.sort()).toEqual([...real, ...newest].sort());
+  await run('apply', ...stacks, '--yes');
+  await writeAndBackUp('one order');
+  const real = await writeAndBackUp('two orders');
+  docker('rm', '-f', ...stacks.map((stack) => `${stack}-web-1`));
+  docker('volume', 'rm', `${PREFIX}-volume_data`);
+  rmSync(join(fleet.state, 'stacks', `${PREFIX}-folder`, 'tree', 'stacks', `${PREFIX}-folder`, 'data'), {
+    recursive: true,
   });
+  await run('apply', ...stacks, '--yes');
+  await writeAndBackUp('no orders');
+  const newest = await writeAndBackUp('one new order');
+  await run('backups', 'prune', '--yes');
+  const listed: { id: string; stack: string }[] = JSON.parse((await fleet.query('backups', 'list', '-o', 'json')).out);
+  const kept = listed.filter(({ stack }) => stacks.includes(stack)).map(({ id }) => id);
+  expect(kept.sort()).toEqual([...real, ...newest].sort());
+});

@@ -7,7 +7,7 @@ import { beforeAll, expect, it } from 'vitest';
 import type { Manifest } from '../../src/core/archive/manifest.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { PROTECTED, PROTECTED_WITHOUT_RESTIC } from '../protect.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { bySuite, sweep } from '../sweep.ts';
 import { ensureImage, type ImageRecipe } from './app-images/debian-image.ts';
 
 /**
@@ -70,9 +70,10 @@ const WRITER_IMAGE: ImageRecipe = {
 };
 
 const FIRST_ORDERS = ['rest', 'ambush', 'busy'];
-const ORDERS = IS_FULL_SWEEP
-  ? Array.from({ length: 50 }, (_, index) => FIRST_ORDERS[index % 6] ?? 'bursts')
-  : FIRST_ORDERS;
+const ORDERS = bySuite({
+  ci: FIRST_ORDERS,
+  release: Array.from({ length: 50 }, (_, index) => FIRST_ORDERS[index % 6] ?? 'bursts'),
+});
 
 function readLedger(path: string): { integrity: unknown; moves: number; balance: number } {
   using database = new DatabaseSync(path);
@@ -85,7 +86,7 @@ beforeAll(() => ensureImage(WRITER_IMAGE));
 
 it.for(sweep([PROTECTED, PROTECTED_WITHOUT_RESTIC], [PROTECTED]))(
   'archives one moment of two SQLite databases with the settings of $name',
-  { timeout: 3_600_000 },
+  { tags: 'release-too', timeout: 3_600_000 },
   async (settings, context) => {
     const format = settings.hasRestic ? 'restic' : 'tar';
     const name = `wlt-auto-${format}`;

@@ -8,7 +8,7 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { bySuite } from '../sweep.ts';
 import { createAppContext } from './app-context.ts';
 
 const STACK = 'wlt-built-app';
@@ -70,13 +70,21 @@ async function restoreArchive(archive: string): Promise<void> {
   }
 }
 
-// In a full sweep, this one test has five releases, three rehearsals and two drills.
-it('keeps the image of a release while a rollback or a backup needs it', { timeout: 1_800_000 }, async () => {
+/** The image of the first release, and the backup that needs it. */
+let first: string;
+let archive: string;
+
+// The release suite also rehearses the three releases.
+it('keeps the image of a release while a rollback or a backup needs it', {
+  tags: 'release-too',
+  timeout: 1_800_000,
+}, async () => {
+  const isRehearsed = bySuite({ ci: false, release: true });
   fleet.owns(STACK, `${STACK}-boot1`, `${STACK}-drill`, `${STACK}-drill-boot1`);
   fleet.removeLeftovers();
   fleet.push({
     [`${FOLDER}/compose.yaml`]: COMPOSE,
-    [`${FOLDER}/stack.yaml`]: IS_FULL_SWEEP ? DECLARATION : UNREHEARSED,
+    [`${FOLDER}/stack.yaml`]: isRehearsed ? DECLARATION : UNREHEARSED,
     [`${FOLDER}/app/Dockerfile`]: `FROM windlass-test/busybox:1\nLABEL ${STACK}=1\nCOPY version /\n`,
     [`${FOLDER}/app/version`]: '0',
   });
@@ -85,11 +93,11 @@ it('keeps the image of a release while a rollback or a backup needs it', { timeo
   await run('apply', '--yes');
 
   // The first release brings the settings of `protect`.
-  const first = await release('1');
+  first = await release('1');
   // A rehearsed update backs up the first release by itself.
-  if (!IS_FULL_SWEEP) await run('backup', STACK);
+  if (!isRehearsed) await run('backup', STACK);
   const second = await release('2');
-  const [archive = ''] = await listArchives();
+  [archive = ''] = await listArchives();
   sql("update orders set item = 'coffee'");
   await release('3');
   docker('image', 'prune', '--force', '--filter', LABEL);
@@ -108,19 +116,19 @@ it('keeps the image of a release while a rollback or a backup needs it', { timeo
   await restoreArchive(archive);
   expect(readImage()).toBe(first);
   expect(sql('select item from orders')).toBe('tea');
+});
 
-  if (IS_FULL_SWEEP) {
-    // After two more releases, only the backup needs the image. They skip their rehearsals to save time.
-    fleet.push({ [`${FOLDER}/stack.yaml`]: `${UNREHEARSED}backup: { keep: { last: 1 } }\n` });
-    await run('resume', STACK);
-    const latest = [await release('4'), await release('5')];
-    expect(listImages()).toEqual(new Set([first, ...latest]));
-    await run('backup', STACK);
-    // Retention spares the newest backup that has passed a drill.
-    await run('backups', 'drill', STACK);
-    await run('backups', 'prune', STACK, '--yes');
-    expect(await listArchives()).not.toContain(archive);
-    await run('run', '--once');
-    expect(listImages()).toEqual(new Set(latest));
-  }
+it('removes that image with the last backup that needs it', { tags: 'release-only', timeout: 1_800_000 }, async () => {
+  // After two more releases, only the backup needs the image. They skip their rehearsals to save time.
+  fleet.push({ [`${FOLDER}/stack.yaml`]: `${UNREHEARSED}backup: { keep: { last: 1 } }\n` });
+  await run('resume', STACK);
+  const latest = [await release('4'), await release('5')];
+  expect(listImages()).toEqual(new Set([first, ...latest]));
+  await run('backup', STACK);
+  // Retention spares the newest backup that has passed a drill.
+  await run('backups', 'drill', STACK);
+  await run('backups', 'prune', STACK, '--yes');
+  expect(await listArchives()).not.toContain(archive);
+  await run('run', '--once');
+  expect(listImages()).toEqual(new Set(latest));
 });

@@ -1,9 +1,8 @@
-// Runs the engine contract with Compose 5.5 on the machine's own engine.
+// Checks the rules for host access against the schema of Compose 5.5. The slow suite runs the engine contract with it.
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { findComposeProgram } from '../../src/adapters/docker/compose/find-compose.ts';
 import { listHostAccess } from '../../src/core/host-access/compose-access.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { useCompose } from '../versions/compose.ts';
 
 useCompose(5);
@@ -40,6 +39,3 @@ test('has a rule for every key of the Compose file', async () => {
   expect(Object.keys(service).length).toBeGreaterThan(80);
   expect(unknown.map(({ key }) => key.join('.'))).toEqual(['services.one.a_later_key']);
 });
-
-// The slow suite runs this part with Compose 5 too, but on the newest engine.
-if (IS_FULL_SWEEP) await import('../contract/container-engine.slow.test.ts');

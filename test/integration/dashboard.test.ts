@@ -1,7 +1,6 @@
 // The dashboard in Chromium, against a real controller. The suites share one file because they share that controller.
 import { expect, it } from 'vitest';
 import { setUpDashboard } from '../browser/dashboard.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 import { describeActions } from './dashboard/actions.ts';
 import { describeBackups } from './dashboard/backups.ts';
 import { describeFrame } from './dashboard/frame.ts';
@@ -26,4 +25,4 @@ describeStack(ui);
 describeActions(ui);
 describeFrame(ui);
 // It comes last, because it changes the controller's settings and leaves a stack rolled back.
-if (IS_FULL_SWEEP) describeOnCall(ui);
+describeOnCall(ui);

@@ -5,7 +5,6 @@ import { stringify } from 'yaml';
 import type { Manifest } from '../../src/core/archive/manifest.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { PROTECTED } from '../protect.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const STACK = 'wlt-proof';
 const SERVER = `${STACK}-db-1`;
@@ -69,7 +68,9 @@ afterAll(async () => {
   await fleet.dispose();
 });
 
-it('replays the first dump apart from the live server, and removes what a killed backup has left', async () => {
+it('replays the first dump apart from the live server, and removes what a killed backup has left', {
+  tags: 'release-too',
+}, async () => {
   const oid = sql("SELECT 'orders'::regclass::oid");
   // A container that has not started yet may still be replaced.
   await fleet.killed(['backup', STACK], () => docker('ps', '-q', '--filter', `name=${STACK}-db-proof-`) !== '');
@@ -91,23 +92,23 @@ it('replays the first dump apart from the live server, and removes what a killed
   ).toEqual([]);
 });
 
-if (IS_FULL_SWEEP)
-  it('trusts a dump with new rows and a new partition', async () => {
-    sql('CREATE TABLE orders_2 PARTITION OF orders FOR VALUES IN (2)');
-    sql("SET shop.import = 'on'; INSERT INTO orders (year, amount) VALUES (2, -5)");
-    const backup = await backUp();
-    expect(backup.err).not.toContain(REPLAY);
-    expect(backup.hasDump).toBe(true);
-  });
+it('trusts a dump with new rows and a new partition', { tags: 'release-only' }, async () => {
+  sql('CREATE TABLE orders_2 PARTITION OF orders FOR VALUES IN (2)');
+  sql("SET shop.import = 'on'; INSERT INTO orders (year, amount) VALUES (2, -5)");
+  const backup = await backUp();
+  expect(backup.err).not.toContain(REPLAY);
+  expect(backup.hasDump).toBe(true);
+});
 
-if (IS_FULL_SWEEP)
-  it('archives the files after a drill has failed on a row, for as long as that row exists', async () => {
-    expect((await fleet.windlass('backups', 'drill', STACK)).err).toContain('REPLAY_FAILED');
-    expect(await backUp()).toMatchObject({ hasDump: false, wasStopped: true });
-    const second = await backUp();
-    expect(second.hasDump).toBe(false);
-    expect(second.err).toContain('violates check constraint');
+it('archives the files after a drill has failed on a row, for as long as that row exists', {
+  tags: 'release-only',
+}, async () => {
+  expect((await fleet.windlass('backups', 'drill', STACK)).err).toContain('REPLAY_FAILED');
+  expect(await backUp()).toMatchObject({ hasDump: false, wasStopped: true });
+  const second = await backUp();
+  expect(second.hasDump).toBe(false);
+  expect(second.err).toContain('violates check constraint');
 
-    sql('DELETE FROM orders WHERE amount < 0');
-    expect(await backUp()).toMatchObject({ hasDump: true, wasStopped: false });
-  });
+  sql('DELETE FROM orders WHERE amount < 0');
+  expect(await backUp()).toMatchObject({ hasDump: true, wasStopped: false });
+});

@@ -2,7 +2,7 @@
 // guides/steps.ts says which code blocks count, and guides/terminal.ts what is replaced in them.
 
 import { beforeAll, describe, expect, it } from 'vitest';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { bySuite, sweep } from '../sweep.ts';
 import { ensurePostgresImages } from './app-images/postgres-images.ts';
 import { performStep } from './guides/perform-step.ts';
 import { findDifference, readSteps } from './guides/steps.ts';
@@ -37,16 +37,17 @@ const SAMPLE = /getting-started|restore\.md/;
 
 describe('a reader can follow', () => {
   // No guide of the sample runs PostgreSQL.
-  if (IS_FULL_SWEEP) beforeAll(() => ensurePostgresImages(), 900_000);
+  beforeAll(bySuite({ ci: () => {}, release: () => ensurePostgresImages() }), 900_000);
 
   // The sample's guides mostly wait for their deploys to settle. Those with databases would starve each other of CPU.
-  const options = { concurrent: !IS_FULL_SWEEP };
-  for (const path of sweep(PATHS, (pages) => SAMPLE.test(pages.at(-1)!)))
-    it(path.filter((page) => !page.includes('#')).join(', '), options, async ({ onTestFinished }) => {
-      const terminal = new Terminal();
-      onTestFinished(() => terminal.close());
-      for (const step of path.flatMap(readSteps)) await performStep(terminal, step);
-    });
+  const options = { concurrent: bySuite({ ci: true, release: false }) };
+  const guides = PATHS.map((path) => [path.filter((page) => !page.includes('#')).join(', '), path] as const);
+  const rows = sweep(guides, ([, path]) => SAMPLE.test(path.at(-1)!));
+  it.for(rows)('%s', options, async ([, path], { onTestFinished }) => {
+    const terminal = new Terminal();
+    onTestFinished(() => terminal.close());
+    for (const step of path.flatMap(readSteps)) await performStep(terminal, step);
+  });
 });
 
 describe('the comparison with a transcript', () => {

@@ -5,7 +5,6 @@ import { containersOf } from '../e2e/fleet.ts';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const SITE = 'wlt-nodes-site';
 const AGENT = 'wlt-nodes-agent';
@@ -158,27 +157,26 @@ describe('the fleet', () => {
     await fleet.waitForReady(head, ...SITES);
   });
 
-  if (IS_FULL_SWEEP)
-    it('stops a rollout at the first node that fails, and continues after a fix', async () => {
-      const untouched = await inspectAgent(cellar, '{{.Id}}');
-      fleet.push({ [`stacks/${AGENT}/compose.yaml`]: formatAgent(2, 'top') });
-      await fleet.waitFor(
-        () => fleet.readJson<{ outcome: string }[]>('history', `${AGENT}@attic`),
-        (runs) => runs.some(({ outcome }) => outcome === 'failed'),
-      );
-      await fleet.waitFor(
-        () => fleet.readConditions('Ready'),
-        (ready) => ready[`${AGENT}@cellar`]?.reason === 'DependencyNotReady',
-      );
-      expect(await inspectAgent(cellar, '{{.Id}}')).toBe(untouched);
+  it('stops a rollout at the first node that fails, and continues after a fix', { tags: 'release-only' }, async () => {
+    const untouched = await inspectAgent(cellar, '{{.Id}}');
+    fleet.push({ [`stacks/${AGENT}/compose.yaml`]: formatAgent(2, 'top') });
+    await fleet.waitFor(
+      () => fleet.readJson<{ outcome: string }[]>('history', `${AGENT}@attic`),
+      (runs) => runs.some(({ outcome }) => outcome === 'failed'),
+    );
+    await fleet.waitFor(
+      () => fleet.readConditions('Ready'),
+      (ready) => ready[`${AGENT}@cellar`]?.reason === 'DependencyNotReady',
+    );
+    expect(await inspectAgent(cellar, '{{.Id}}')).toBe(untouched);
 
-      head = fleet.push({ [`stacks/${AGENT}/compose.yaml`]: formatAgent(3) });
-      await fleet.waitForReady(head, ...AGENTS);
-      for (const host of [attic, cellar]) expect(await inspectAgent(host, '{{.Config.Labels.version}}')).toBe('3');
-      expect(Date.parse(await inspectAgent(cellar, '{{.Created}}'))).toBeGreaterThan(
-        Date.parse(await inspectAgent(attic, '{{.State.StartedAt}}')),
-      );
-    });
+    head = fleet.push({ [`stacks/${AGENT}/compose.yaml`]: formatAgent(3) });
+    await fleet.waitForReady(head, ...AGENTS);
+    for (const host of [attic, cellar]) expect(await inspectAgent(host, '{{.Config.Labels.version}}')).toBe('3');
+    expect(Date.parse(await inspectAgent(cellar, '{{.Created}}'))).toBeGreaterThan(
+      Date.parse(await inspectAgent(attic, '{{.State.StartedAt}}')),
+    );
+  });
 
   it('marks only the stacks of a cut node Unknown, and catches up after reconnecting', async () => {
     await attic.cutLink();
@@ -204,31 +202,29 @@ describe('the fleet', () => {
     expect(await cellar.docker('ps', '--quiet', '--filter', 'label=com.docker.compose.project')).toBe(containers);
   });
 
-  if (IS_FULL_SWEEP)
-    it('starts the stacks of a rebooted node on their data', async () => {
-      await attic.docker('exec', WEB, 'sh', '-c', 'echo kept > /data/row');
-      await attic.restart();
-      await waitForRunningWeb(attic);
-      await fleet.waitForReady(head, ...SITES, ...AGENTS);
-      expect(await readInWeb(attic, '/data/row')).toBe('kept');
-    });
+  it('starts the stacks of a rebooted node on their data', { tags: 'release-only' }, async () => {
+    await attic.docker('exec', WEB, 'sh', '-c', 'echo kept > /data/row');
+    await attic.restart();
+    await waitForRunningWeb(attic);
+    await fleet.waitForReady(head, ...SITES, ...AGENTS);
+    expect(await readInWeb(attic, '/data/row')).toBe('kept');
+  });
 
-  if (IS_FULL_SWEEP)
-    it('stalls the stacks of a replaced engine until the operator accepts it', async () => {
-      await cellar.replaceEngine();
-      const stalled = await fleet.waitFor(
-        () => fleet.readConditions('Stalled'),
-        (conditions) => [SITE, AGENT].every((name) => conditions[`${name}@cellar`]?.status === 'True'),
-      );
-      expect(stalled[`${SITE}@attic`]?.status).toBe('False');
-      expect([await cellar.docker('ps', '--all', '--quiet'), await cellar.docker('volume', 'ls', '-q')]).toEqual([
-        '',
-        '',
-      ]);
+  it('stalls the stacks of a replaced engine until the operator accepts it', { tags: 'release-only' }, async () => {
+    await cellar.replaceEngine();
+    const stalled = await fleet.waitFor(
+      () => fleet.readConditions('Stalled'),
+      (conditions) => [SITE, AGENT].every((name) => conditions[`${name}@cellar`]?.status === 'True'),
+    );
+    expect(stalled[`${SITE}@attic`]?.status).toBe('False');
+    expect([await cellar.docker('ps', '--all', '--quiet'), await cellar.docker('volume', 'ls', '-q')]).toEqual([
+      '',
+      '',
+    ]);
 
-      const accepted = await fleet.windlass('nodes', 'accept', 'cellar', '--yes');
-      expect(accepted.code, accepted.err).toBe(0);
-      await fleet.waitForReady(head, ...SITES, ...AGENTS);
-      expect(await readInWeb(cellar, '/www/index.html')).toBe('hello from cellar');
-    });
+    const accepted = await fleet.windlass('nodes', 'accept', 'cellar', '--yes');
+    expect(accepted.code, accepted.err).toBe(0);
+    await fleet.waitForReady(head, ...SITES, ...AGENTS);
+    expect(await readInWeb(cellar, '/www/index.html')).toBe('hello from cellar');
+  });
 });

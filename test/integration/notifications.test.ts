@@ -11,7 +11,6 @@ import type { Notification } from '../../src/core/notify/notification.ts';
 import { createCertificate, FAILURE, send, writeTemporary } from '../adapters/notify/fixture.ts';
 import { docker, Fleet, until } from '../e2e/fleet.ts';
 import { type Ntfy, startNtfy, startSmtpSink } from '../notification-servers.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const MAIL = { kind: 'email', from: 'Windlass <windlass@example.org>', to: ['ops@example.org'] } as const;
 
@@ -27,76 +26,77 @@ async function openSink(...options: string[]) {
   return sink;
 }
 
-if (IS_FULL_SWEEP)
-  it('sends one failure and one recovery for a stack that fails ten times, across a restart', async () => {
-    const [STACK, MARKER, TOPIC] = ['wlt-notify-web', 'wlt-notify-marker', 'a-secret-topic'];
-    const sink = await openSink();
-    const fleet = new Fleet();
-    onTestFinished(() => fleet.dispose());
-    const levels = ['warning', 'error'];
-    const notify = [
-      { kind: 'ntfy', urlFile: writeTemporary(`${ntfy.url}/${TOPIC}`), tokenFile: writeTemporary(ntfy.token), levels },
-      { ...MAIL, url: `smtp://127.0.0.1:${sink.port}`, levels },
-    ];
-    const settings = { apiVersion: 'windlass/v1', kind: 'Controller', notify };
-    writeFileSync(join(fleet.dir, 'windlass.yaml'), JSON.stringify(settings));
+it('sends one failure and one recovery for a stack that fails ten times, across a restart', {
+  tags: 'release-only',
+}, async () => {
+  const [STACK, MARKER, TOPIC] = ['wlt-notify-web', 'wlt-notify-marker', 'a-secret-topic'];
+  const sink = await openSink();
+  const fleet = new Fleet();
+  onTestFinished(() => fleet.dispose());
+  const levels = ['warning', 'error'];
+  const notify = [
+    { kind: 'ntfy', urlFile: writeTemporary(`${ntfy.url}/${TOPIC}`), tokenFile: writeTemporary(ntfy.token), levels },
+    { ...MAIL, url: `smtp://127.0.0.1:${sink.port}`, levels },
+  ];
+  const settings = { apiVersion: 'windlass/v1', kind: 'Controller', notify };
+  writeFileSync(join(fleet.dir, 'windlass.yaml'), JSON.stringify(settings));
 
-    fleet.push({});
-    const first = fleet.start('--poll', '1s');
-    let controller = first;
+  fleet.push({});
+  const first = fleet.start('--poll', '1s');
+  let controller = first;
 
-    /** Pushes a version that runs `program`, and waits until its deploy has ended with `outcome`. */
-    async function deploy(stack: string, program: string, outcome: 'succeeded' | 'failed'): Promise<void> {
-      const app = { image: 'windlass-test/busybox:1', entrypoint: [program, '9999'], network_mode: 'none' };
-      const compose = JSON.stringify({ services: { app: { ...app, stop_signal: 'SIGKILL' } } });
-      const commit = fleet.push({ [`stacks/${stack}/compose.yaml`]: compose });
-      await controller.line(new RegExp(commit.slice(0, 7)));
-      // Polling `windlass history` instead would take more CPU time than the deploys.
-      const store = openStore({ directory: fleet.state });
-      await until(
-        () => store.runs({ stack, limit: 10 }),
-        (runs) => runs.some((run) => run.revision === commit && run.outcome === outcome),
-      ).finally(() => store.close());
-    }
-    // The machine's own disk may be nearly full.
-    const isAboutStack = (title: string): boolean => !title.startsWith('the disk of');
-    const listMessages = async () => (await ntfy.list(TOPIC)).filter(({ title }) => isAboutStack(title));
-    const listTitles = async () => ({
-      ntfy: (await listMessages()).map(({ title }) => title),
-      mail: sink
-        .list()
-        .map(({ headers }) => headers['subject']?.replace('[Windlass] ', '') ?? '')
-        .filter(isAboutStack),
-    });
-    const waitForMessageAbout = (stack: string) =>
-      until(listTitles, (titles) => Object.values(titles).every((list) => list.some((title) => title.includes(stack))));
-
-    await deploy(STACK, 'sleep', 'succeeded');
-    await deploy(STACK, '/missing-1', 'failed');
-    await waitForMessageAbout(STACK);
-    for (let failure = 2; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
-    await first.kill('SIGTERM');
-    controller = fleet.start('--poll', '1s');
-    for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
-    await deploy(STACK, '/bin/sleep', 'succeeded');
-    await until(listMessages, (messages) => messages.some(({ tags }) => tags.includes('white_check_mark')));
-
-    // A receiver gets its messages in order, so nothing about the stack can follow the marker's failure.
-    await deploy(MARKER, '/missing', 'failed');
-    const titles = await waitForMessageAbout(MARKER);
-    expect(await listMessages()).toMatchObject([
-      { title: expect.stringContaining(STACK), tags: ['rotating_light'], priority: 4 },
-      { title: expect.stringContaining(STACK), tags: ['white_check_mark'] },
-      { title: expect.stringContaining(MARKER), tags: ['rotating_light'] },
-    ]);
-    expect(titles.mail).toEqual(titles.ntfy);
-
-    await controller.kill('SIGTERM');
-    const databases = readdirSync(fleet.state).filter((name) => name.startsWith('windlass.db'));
-    const stored = databases.map((name) => readFileSync(join(fleet.state, name), 'latin1'));
-    const written = [...first.lines, ...controller.lines, ...stored].join('\n');
-    expect([STACK, TOPIC, ntfy.token].filter((text) => written.includes(text))).toEqual([STACK]);
+  /** Pushes a version that runs `program`, and waits until its deploy has ended with `outcome`. */
+  async function deploy(stack: string, program: string, outcome: 'succeeded' | 'failed'): Promise<void> {
+    const app = { image: 'windlass-test/busybox:1', entrypoint: [program, '9999'], network_mode: 'none' };
+    const compose = JSON.stringify({ services: { app: { ...app, stop_signal: 'SIGKILL' } } });
+    const commit = fleet.push({ [`stacks/${stack}/compose.yaml`]: compose });
+    await controller.line(new RegExp(commit.slice(0, 7)));
+    // Polling `windlass history` instead would take more CPU time than the deploys.
+    const store = openStore({ directory: fleet.state });
+    await until(
+      () => store.runs({ stack, limit: 10 }),
+      (runs) => runs.some((run) => run.revision === commit && run.outcome === outcome),
+    ).finally(() => store.close());
+  }
+  // The machine's own disk may be nearly full.
+  const isAboutStack = (title: string): boolean => !title.startsWith('the disk of');
+  const listMessages = async () => (await ntfy.list(TOPIC)).filter(({ title }) => isAboutStack(title));
+  const listTitles = async () => ({
+    ntfy: (await listMessages()).map(({ title }) => title),
+    mail: sink
+      .list()
+      .map(({ headers }) => headers['subject']?.replace('[Windlass] ', '') ?? '')
+      .filter(isAboutStack),
   });
+  const waitForMessageAbout = (stack: string) =>
+    until(listTitles, (titles) => Object.values(titles).every((list) => list.some((title) => title.includes(stack))));
+
+  await deploy(STACK, 'sleep', 'succeeded');
+  await deploy(STACK, '/missing-1', 'failed');
+  await waitForMessageAbout(STACK);
+  for (let failure = 2; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
+  await first.kill('SIGTERM');
+  controller = fleet.start('--poll', '1s');
+  for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
+  await deploy(STACK, '/bin/sleep', 'succeeded');
+  await until(listMessages, (messages) => messages.some(({ tags }) => tags.includes('white_check_mark')));
+
+  // A receiver gets its messages in order, so nothing about the stack can follow the marker's failure.
+  await deploy(MARKER, '/missing', 'failed');
+  const titles = await waitForMessageAbout(MARKER);
+  expect(await listMessages()).toMatchObject([
+    { title: expect.stringContaining(STACK), tags: ['rotating_light'], priority: 4 },
+    { title: expect.stringContaining(STACK), tags: ['white_check_mark'] },
+    { title: expect.stringContaining(MARKER), tags: ['rotating_light'] },
+  ]);
+  expect(titles.mail).toEqual(titles.ntfy);
+
+  await controller.kill('SIGTERM');
+  const databases = readdirSync(fleet.state).filter((name) => name.startsWith('windlass.db'));
+  const stored = databases.map((name) => readFileSync(join(fleet.state, name), 'latin1'));
+  const written = [...first.lines, ...controller.lines, ...stored].join('\n');
+  expect([STACK, TOPIC, ntfy.token].filter((text) => written.includes(text))).toEqual([STACK]);
+});
 
 it('reports a crash loop and a failing health check of suspended stacks with their cause, and sends a heartbeat', async () => {
   const [CRASHING, SICK] = ['wlt-notify-crashing', 'wlt-notify-sick'];

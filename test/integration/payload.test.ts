@@ -34,7 +34,6 @@ import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../.
 import { LONG_PATH, ODD_TREE } from '../adapters/payload/odd-tree.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { docker, Fleet, sleep, until } from '../e2e/fleet.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const P = 'wlt-payload';
 const IMAGE = `${P}-tar:1`;
@@ -131,52 +130,54 @@ describe('payloads on the real engine', () => {
   });
   afterAll(() => void docker('image', 'rm', '--force', IMAGE));
 
-  if (IS_FULL_SWEEP)
-    it('uses the configured helper image when the engine is a Docker context with TLS', async () => {
-      const fleet = new Fleet();
-      const [cert, key] = [join(fleet.dir, 'cert'), join(fleet.dir, 'key')];
-      const opensslArgs =
-        'req -x509 -newkey rsa:2048 -nodes -subj /CN=engine -addext subjectAltName=IP:127.0.0.1'.split(' ');
-      execFileSync('openssl', [...opensslArgs, '-keyout', key, '-out', cert], { stdio: 'ignore' });
-      const own = { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(cert) };
-      const engine = parseEngineAddress(resolveEngineHost(process.env).url);
-      const server = tls.createServer({ ...own, requestCert: true, allowHalfOpen: true }, (client) => {
-        const behind = engine.kind === 'socket' ? connect(engine.path) : connect(engine.port, engine.hostname);
-        pipeline(client, behind, client).catch(() => client.destroy());
-      });
-      await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
-      onTestFinished(() => void server.close());
-      const host = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
-      docker(
-        '--config',
-        fleet.dir,
-        'context',
-        'create',
-        'far',
-        '--docker',
-        `host=${host},ca=${cert},cert=${cert},key=${key}`,
-      );
-      writeFileSync(
-        join(fleet.dir, 'windlass.yaml'),
-        `apiVersion: windlass/v1\nkind: Controller\narchives: { helperImage: "${IMAGE}" }\n`,
-      );
-      const web = 'image: "windlass-test/busybox:1", command: sleep 1d, network_mode: none, stop_grace_period: 0s';
-      fleet.push({
-        'stacks/wlt-far/compose.yaml': `services: { web: { ${web}, volumes: ["data:/data"] } }\nvolumes: { data: {} }`,
-      });
-      try {
-        vi.stubEnv('DOCKER_CONFIG', fleet.dir).stubEnv('DOCKER_CONTEXT', 'far').stubEnv('DOCKER_HOST', '');
-        const applied = await fleet.windlass('apply', '--yes');
-        expect(applied.code, applied.err).toBe(0);
-        const { out, err } = await fleet.windlass('backup', 'wlt-far');
-        expect((await fleet.windlass('backups', 'show', out.trim(), '-o', 'json')).out, err).toContain(
-          '"helper-container"',
-        );
-      } finally {
-        vi.unstubAllEnvs();
-        await fleet.dispose();
-      }
+  it('uses the configured helper image when the engine is a Docker context with TLS', {
+    tags: 'release-only',
+  }, async () => {
+    const fleet = new Fleet();
+    const [cert, key] = [join(fleet.dir, 'cert'), join(fleet.dir, 'key')];
+    const opensslArgs = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=engine -addext subjectAltName=IP:127.0.0.1'.split(
+      ' ',
+    );
+    execFileSync('openssl', [...opensslArgs, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+    const own = { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(cert) };
+    const engine = parseEngineAddress(resolveEngineHost(process.env).url);
+    const server = tls.createServer({ ...own, requestCert: true, allowHalfOpen: true }, (client) => {
+      const behind = engine.kind === 'socket' ? connect(engine.path) : connect(engine.port, engine.hostname);
+      pipeline(client, behind, client).catch(() => client.destroy());
     });
+    await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
+    onTestFinished(() => void server.close());
+    const host = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    docker(
+      '--config',
+      fleet.dir,
+      'context',
+      'create',
+      'far',
+      '--docker',
+      `host=${host},ca=${cert},cert=${cert},key=${key}`,
+    );
+    writeFileSync(
+      join(fleet.dir, 'windlass.yaml'),
+      `apiVersion: windlass/v1\nkind: Controller\narchives: { helperImage: "${IMAGE}" }\n`,
+    );
+    const web = 'image: "windlass-test/busybox:1", command: sleep 1d, network_mode: none, stop_grace_period: 0s';
+    fleet.push({
+      'stacks/wlt-far/compose.yaml': `services: { web: { ${web}, volumes: ["data:/data"] } }\nvolumes: { data: {} }`,
+    });
+    try {
+      vi.stubEnv('DOCKER_CONFIG', fleet.dir).stubEnv('DOCKER_CONTEXT', 'far').stubEnv('DOCKER_HOST', '');
+      const applied = await fleet.windlass('apply', '--yes');
+      expect(applied.code, applied.err).toBe(0);
+      const { out, err } = await fleet.windlass('backup', 'wlt-far');
+      expect((await fleet.windlass('backups', 'show', out.trim(), '-o', 'json')).out, err).toContain(
+        '"helper-container"',
+      );
+    } finally {
+      vi.unstubAllEnvs();
+      await fleet.dispose();
+    }
+  });
 
   it('restores owners, modes, setuid, links, attributes, ACLs, capabilities, unusual names and sparse files through the host path', async () => {
     const path = createFilledVolume(`${P}-a`);
@@ -456,31 +457,30 @@ describe('payloads on the real engine', () => {
     expect(readdirSync(mountpoint(`${P}-b`))).toEqual([]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('round-trips 256 MiB in constant memory', async () => {
-      docker('volume', 'create', `${P}-a`);
-      noise(join(mountpoint(`${P}-a`), 'noise'), 256);
-      const dir = mkdtempSync(join(tmpdir(), `${P}-`));
-      const blob = join(dir, 'blob');
-      const adapter = payloads('host-path');
-      // Warm up first, so that one-time allocations do not count as growth.
-      createFilledVolume(`${P}-c`);
-      await read(adapter, `${P}-c`);
-      const before = process.memoryUsage().rss;
-      let peak = before;
-      const timer = setInterval(() => {
-        peak = Math.max(peak, process.memoryUsage().rss);
-      }, 10);
-      const reading = adapter.read({ kind: 'volume', name: `${P}-a` }, { signal: never });
-      await pipeline(reading.stream, createWriteStream(blob));
-      const facts = await reading.done;
-      expect(facts.plainBytes).toBeGreaterThan(256 * 1024 * 1024);
-      const target = { kind: 'volume', name: `${P}-b` } as const;
-      await adapter.write(() => createReadStream(blob), target, { signal: never, expected: facts });
-      clearInterval(timer);
-      rmSync(dir, { recursive: true });
-      expect((peak - before) / 1024 / 1024).toBeLessThan(150);
-    });
+  it('round-trips 256 MiB in constant memory', { tags: 'release-only' }, async () => {
+    docker('volume', 'create', `${P}-a`);
+    noise(join(mountpoint(`${P}-a`), 'noise'), 256);
+    const dir = mkdtempSync(join(tmpdir(), `${P}-`));
+    const blob = join(dir, 'blob');
+    const adapter = payloads('host-path');
+    // Warm up first, so that one-time allocations do not count as growth.
+    createFilledVolume(`${P}-c`);
+    await read(adapter, `${P}-c`);
+    const before = process.memoryUsage().rss;
+    let peak = before;
+    const timer = setInterval(() => {
+      peak = Math.max(peak, process.memoryUsage().rss);
+    }, 10);
+    const reading = adapter.read({ kind: 'volume', name: `${P}-a` }, { signal: never });
+    await pipeline(reading.stream, createWriteStream(blob));
+    const facts = await reading.done;
+    expect(facts.plainBytes).toBeGreaterThan(256 * 1024 * 1024);
+    const target = { kind: 'volume', name: `${P}-b` } as const;
+    await adapter.write(() => createReadStream(blob), target, { signal: never, expected: facts });
+    clearInterval(timer);
+    rmSync(dir, { recursive: true });
+    expect((peak - before) / 1024 / 1024).toBeLessThan(150);
+  });
 
   it('estimates the size of a volume', async () => {
     const path = createFilledVolume(`${P}-a`);

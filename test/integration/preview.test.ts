@@ -12,7 +12,6 @@ import { createSpecSection } from '../../src/operations/pull-requests/spec-secti
 import { Fleet, until } from '../e2e/fleet.ts';
 import { startGitea } from '../gitea.ts';
 import { PROGRAM } from '../program.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const FOLDER = 'stacks/wlt-preview';
 const FILE = `${FOLDER}/compose.yaml`;
@@ -109,43 +108,42 @@ it('does not follow a link to the host', async () => {
   expect(section?.description).toBe('Plan: 1 stack not previewed');
 });
 
-if (IS_FULL_SWEEP)
-  it('shows the plan on Gitea, and the result after a squash', async () => {
-    const gitea = await startGitea();
-    onTestFinished(() => gitea.stop());
-    const owner = await gitea.createUser('owner');
-    const repository = await gitea.createRepository(owner, 'fleet');
-    const push = (refspec: string) => fleet.git(fleet.clone, 'push', '-q', repository.urlFor(owner), refspec);
-    push(`${base}:refs/heads/main`);
-    fleet.git(fleet.clone, 'reset', '-q', '--hard', base);
-    writeFileSync(join(fleet.clone, FILE), compose('user: "1000"'));
-    fleet.git(fleet.clone, 'commit', '-q', '-a', '-m', 'Drop root');
-    push('HEAD:refs/heads/change');
-    const head = fleet.git(fleet.clone, 'rev-parse', 'HEAD');
-    const number = await repository.openPullRequest('change');
+it('shows the plan on Gitea, and the result after a squash', { tags: 'release-only' }, async () => {
+  const gitea = await startGitea();
+  onTestFinished(() => gitea.stop());
+  const owner = await gitea.createUser('owner');
+  const repository = await gitea.createRepository(owner, 'fleet');
+  const push = (refspec: string) => fleet.git(fleet.clone, 'push', '-q', repository.urlFor(owner), refspec);
+  push(`${base}:refs/heads/main`);
+  fleet.git(fleet.clone, 'reset', '-q', '--hard', base);
+  writeFileSync(join(fleet.clone, FILE), compose('user: "1000"'));
+  fleet.git(fleet.clone, 'commit', '-q', '-a', '-m', 'Drop root');
+  push('HEAD:refs/heads/change');
+  const head = fleet.git(fleet.clone, 'rev-parse', 'HEAD');
+  const number = await repository.openPullRequest('change');
 
-    const tokenFile = join(fleet.dir, 'token');
-    writeFileSync(tokenFile, owner.token, { mode: 0o600 });
-    const forge = { kind: 'gitea', tokenFile };
-    const sources = [{ url: repository.url, username: owner.name, passwordFile: tokenFile, forge }];
-    const config = join(fleet.dir, 'controller.yaml');
-    writeFileSync(config, JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Controller', sources }));
-    const args = ['run', '--config', config, '--state', fleet.state, '--settle', '1s', '--poll', '1s'];
-    const controller = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'ignore', 'inherit'] });
-    const closed = once(controller, 'close');
-    onTestFinished(async () => {
-      controller.kill('SIGKILL');
-      await closed;
-    });
-    const waitForStatus = (expected: string) =>
-      until(
-        () => repository.listStatuses(head),
-        ([status]) => status?.state === 'success' && status.description.includes(expected),
-      );
-
-    await waitForStatus('Plan: 1 stack to change');
-    expect(await repository.listComments(number)).toMatchObject([{ body: expect.stringContaining('user: + 1000') }]);
-    await repository.merge(number, 'squash');
-    await waitForStatus('Deploy: 1 stack succeeded');
-    expect(await repository.listComments(number)).toMatchObject([{ body: expect.stringContaining('| succeeded |') }]);
+  const tokenFile = join(fleet.dir, 'token');
+  writeFileSync(tokenFile, owner.token, { mode: 0o600 });
+  const forge = { kind: 'gitea', tokenFile };
+  const sources = [{ url: repository.url, username: owner.name, passwordFile: tokenFile, forge }];
+  const config = join(fleet.dir, 'controller.yaml');
+  writeFileSync(config, JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Controller', sources }));
+  const args = ['run', '--config', config, '--state', fleet.state, '--settle', '1s', '--poll', '1s'];
+  const controller = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'ignore', 'inherit'] });
+  const closed = once(controller, 'close');
+  onTestFinished(async () => {
+    controller.kill('SIGKILL');
+    await closed;
   });
+  const waitForStatus = (expected: string) =>
+    until(
+      () => repository.listStatuses(head),
+      ([status]) => status?.state === 'success' && status.description.includes(expected),
+    );
+
+  await waitForStatus('Plan: 1 stack to change');
+  expect(await repository.listComments(number)).toMatchObject([{ body: expect.stringContaining('user: + 1000') }]);
+  await repository.merge(number, 'squash');
+  await waitForStatus('Deploy: 1 stack succeeded');
+  expect(await repository.listComments(number)).toMatchObject([{ body: expect.stringContaining('| succeeded |') }]);
+});

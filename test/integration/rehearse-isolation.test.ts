@@ -7,7 +7,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { openInBackground, readPage } from '../e2e/opened-backup.ts';
 import { PROTECTED } from '../protect.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const [SHOP, OTHER] = ['wlt-rh-shop', 'wlt-rh-other'];
 const COPY = `${SHOP}-drill`;
@@ -152,7 +151,9 @@ it('relays the ports of an opened backup, which reaches nothing itself and is re
   expect(docker('exec', `${SHOP}-worker-1`, 'cat', '/rows/count')).toBe('8');
 });
 
-it('runs the new build on the archived data, and reaches no live service, volume, host file or listener', async () => {
+it('runs the new build on the archived data, and reaches no live service, volume, host file or listener', {
+  tags: 'release-too',
+}, async () => {
   const listLive = () => [containersOf(SHOP), docker('images', '-q', `${SHOP}:own`)];
   const before = listLive();
   fleet.push(declare(2));
@@ -174,30 +175,29 @@ it('runs the new build on the archived data, and reaches no live service, volume
   expect(readFileSync(join(hostFolder, 'updates'), 'utf8')).toBe('2\n');
 });
 
-if (IS_FULL_SWEEP)
-  it('leaves nothing behind when its controller is killed', async () => {
-    const files = declare(2, 'echo changed >/host/file || true; sleep 3600');
-    const compose = files[`stacks/${SHOP}/compose.yaml`].replace('sleep 3600', 'sleep 3601');
-    await succeed('backup', SHOP);
-    const before = containersOf(SHOP);
-    fleet.push({ ...files, [`stacks/${SHOP}/compose.yaml`]: compose });
-    const killed = fleet.start();
-    const findJob = () =>
-      docker('ps', '-q', '--filter', `label=com.docker.compose.project=${COPY}`, '--filter', 'label=dev.windlass.job');
-    await expect.poll(findJob, { timeout: 300_000, interval: 500 }).not.toBe('');
-    await killed.kill('SIGKILL');
-    const containers = [findJob(), `${COPY}-app-1`, `${COPY}-worker-1`].map(inspect);
-    expect(containers.map(({ HostConfig }) => HostConfig.Memory)).toEqual(Array(3).fill(2 * 1024 ** 3));
-    expect(containers[1].Config.Labels).not.toHaveProperty('traefik.enable');
-    const anonymous = containers.flatMap(({ Mounts }) => Mounts.filter(({ Destination }) => Destination === '/cache'));
-    expect(anonymous).toHaveLength(3);
+it('leaves nothing behind when its controller is killed', { tags: 'release-only' }, async () => {
+  const files = declare(2, 'echo changed >/host/file || true; sleep 3600');
+  const compose = files[`stacks/${SHOP}/compose.yaml`].replace('sleep 3600', 'sleep 3601');
+  await succeed('backup', SHOP);
+  const before = containersOf(SHOP);
+  fleet.push({ ...files, [`stacks/${SHOP}/compose.yaml`]: compose });
+  const killed = fleet.start();
+  const findJob = () =>
+    docker('ps', '-q', '--filter', `label=com.docker.compose.project=${COPY}`, '--filter', 'label=dev.windlass.job');
+  await expect.poll(findJob, { timeout: 300_000, interval: 500 }).not.toBe('');
+  await killed.kill('SIGKILL');
+  const containers = [findJob(), `${COPY}-app-1`, `${COPY}-worker-1`].map(inspect);
+  expect(containers.map(({ HostConfig }) => HostConfig.Memory)).toEqual(Array(3).fill(2 * 1024 ** 3));
+  expect(containers[1].Config.Labels).not.toHaveProperty('traefik.enable');
+  const anonymous = containers.flatMap(({ Mounts }) => Mounts.filter(({ Destination }) => Destination === '/cache'));
+  expect(anonymous).toHaveLength(3);
 
-    fleet.push(declare(2));
-    const restarted = fleet.start();
-    await restarted.line(/interrupted drill/, 300_000);
-    const waited = await fleet.windlass('wait', SHOP, '--timeout', '5m');
-    await restarted.kill('SIGTERM');
-    const volumes = docker('volume', 'ls', '-q');
-    expect([listLeftovers(), anonymous.filter(({ Name }) => volumes.includes(Name))]).toEqual(['', []]);
-    expect([waited.code, containersOf(SHOP), readFileSync(hostFile, 'utf8')]).toEqual([0, before, 'host']);
-  });
+  fleet.push(declare(2));
+  const restarted = fleet.start();
+  await restarted.line(/interrupted drill/, 300_000);
+  const waited = await fleet.windlass('wait', SHOP, '--timeout', '5m');
+  await restarted.kill('SIGTERM');
+  const volumes = docker('volume', 'ls', '-q');
+  expect([listLeftovers(), anonymous.filter(({ Name }) => volumes.includes(Name))]).toEqual(['', []]);
+  expect([waited.code, containersOf(SHOP), readFileSync(hostFile, 'utf8')]).toEqual([0, before, 'host']);
+});

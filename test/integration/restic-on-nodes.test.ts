@@ -14,7 +14,7 @@ import type { Host, NodeSettings } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { PROTECTED } from '../protect.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { bySuite } from '../sweep.ts';
 
 const NAME = 'wlt-restic-nodes';
 const STACK = `${NAME}@attic`;
@@ -69,7 +69,7 @@ volumes: { data: {} }
 }
 
 beforeAll(async () => {
-  set = await startHosts(IS_FULL_SWEEP ? ['attic', 'cellar'] : ['attic'], { images: [IMAGE] });
+  set = await startHosts(bySuite({ ci: ['attic'], release: ['attic', 'cellar'] }), { images: [IMAGE] });
   ({ attic } = set.hosts);
 });
 
@@ -126,66 +126,65 @@ describe('a backup that is killed midway', () => {
   });
 });
 
-if (IS_FULL_SWEEP)
-  describe('a stack with odd files', () => {
-    const DATA_MIB = 100;
-    let cellar: Host;
+describe('a stack with odd files', { tags: 'release-only' }, () => {
+  const DATA_MIB = 100;
+  let cellar: Host;
 
-    beforeAll(async () => {
-      // The image for files has GNU programs but no restic, like the image of a node with another CPU.
-      const client = openApiClient(resolveEngineHost(process.env), {
-        deadlineMs: 60_000,
-        maxBytes: MIB,
-        maxSockets: 1,
-      });
-      const helperImage = await new HelperImage({ client, run, node: 'local', configured: null }).ensure();
-      client.close();
-      ({ cellar } = set.hosts);
-      // The engine still has the stack of the killed backup, which belongs to another fleet.
-      await attic.replaceEngine();
-      for (const host of [attic, cellar]) await host.loadImages(helperImage);
-      await deploy(DATA_MIB, { cellar: Object.assign({ helperImage }, cellar.getSettings('tls')) });
-      const tree = Buffer.from(buildTar(ODD_TREE)).toString('base64');
-      await inData(attic, `echo ${tree} | base64 -d | ${TAR} -xp`);
+  beforeAll(async () => {
+    // The image for files has GNU programs but no restic, like the image of a node with another CPU.
+    const client = openApiClient(resolveEngineHost(process.env), {
+      deadlineMs: 60_000,
+      maxBytes: MIB,
+      maxSockets: 1,
     });
-
-    afterAll(() => fleet?.dispose());
-
-    it('keeps the progress of a first backup whose connection is cut', async () => {
-      const interrupted = fleet.windlass('backup', STACK);
-      await expect.poll(() => listPacks().length, { interval: 20, timeout: 240_000 }).toBeGreaterThan(0);
-      await attic.cutLink();
-      expect((await interrupted).code).not.toBe(0);
-      await attic.restoreLink();
-      await windlass('backup', STACK);
-      expect(measurePacks()).toBeGreaterThan(DATA_MIB * MIB);
-      expect(measurePacks()).toBeLessThan((DATA_MIB + 5) * MIB);
-      await expect.poll(() => listHelpers(attic), { timeout: 60_000 }).toBe('');
-    });
-
-    it('sends only the changes, and drills the result on the node', async () => {
-      const before = measurePacks();
-      await inData(attic, 'head -c 1M /dev/urandom > xaa');
-      await windlass('backup', STACK);
-      expect(measurePacks() - before).toBeGreaterThan(MIB);
-      expect(measurePacks() - before).toBeLessThan(1.2 * MIB);
-      await windlass('backups', 'drill', STACK);
-      expect(await listHelpers(attic)).toBe('');
-    });
-
-    it('moves the stack to a node without restic, where backups go on as tars', async () => {
-      await inData(attic, 'rm x[b-z]?');
-      const expected = await digestData(attic);
-      await fleet.initTrust();
-      // The controller ignores a request from before the first commit that it has accepted.
-      fleet.startController();
-      await fleet.waitForReady(fleet.push(), STACK);
-      await fleet.submitRequest('relocate', 'move', STACK, '--node', 'cellar');
-      await fleet.waitFor(() => /request relocate (succeeded|failed|indeterminate|refused)/.test(fleet.log), Boolean);
-      expect(fleet.log).toContain('request relocate succeeded');
-      await fleet.stopController();
-      expect(await digestData(cellar)).toBe(expected);
-      expect(await attic.docker('volume', 'ls', '--quiet')).not.toContain('windlass-restore-');
-      expect(await windlass('backup', `${NAME}@cellar`)).toContain('restic cannot walk');
-    });
+    const helperImage = await new HelperImage({ client, run, node: 'local', configured: null }).ensure();
+    client.close();
+    ({ cellar } = set.hosts);
+    // The engine still has the stack of the killed backup, which belongs to another fleet.
+    await attic.replaceEngine();
+    for (const host of [attic, cellar]) await host.loadImages(helperImage);
+    await deploy(DATA_MIB, { cellar: Object.assign({ helperImage }, cellar.getSettings('tls')) });
+    const tree = Buffer.from(buildTar(ODD_TREE)).toString('base64');
+    await inData(attic, `echo ${tree} | base64 -d | ${TAR} -xp`);
   });
+
+  afterAll(() => fleet?.dispose());
+
+  it('keeps the progress of a first backup whose connection is cut', async () => {
+    const interrupted = fleet.windlass('backup', STACK);
+    await expect.poll(() => listPacks().length, { interval: 20, timeout: 240_000 }).toBeGreaterThan(0);
+    await attic.cutLink();
+    expect((await interrupted).code).not.toBe(0);
+    await attic.restoreLink();
+    await windlass('backup', STACK);
+    expect(measurePacks()).toBeGreaterThan(DATA_MIB * MIB);
+    expect(measurePacks()).toBeLessThan((DATA_MIB + 5) * MIB);
+    await expect.poll(() => listHelpers(attic), { timeout: 60_000 }).toBe('');
+  });
+
+  it('sends only the changes, and drills the result on the node', async () => {
+    const before = measurePacks();
+    await inData(attic, 'head -c 1M /dev/urandom > xaa');
+    await windlass('backup', STACK);
+    expect(measurePacks() - before).toBeGreaterThan(MIB);
+    expect(measurePacks() - before).toBeLessThan(1.2 * MIB);
+    await windlass('backups', 'drill', STACK);
+    expect(await listHelpers(attic)).toBe('');
+  });
+
+  it('moves the stack to a node without restic, where backups go on as tars', async () => {
+    await inData(attic, 'rm x[b-z]?');
+    const expected = await digestData(attic);
+    await fleet.initTrust();
+    // The controller ignores a request from before the first commit that it has accepted.
+    fleet.startController();
+    await fleet.waitForReady(fleet.push(), STACK);
+    await fleet.submitRequest('relocate', 'move', STACK, '--node', 'cellar');
+    await fleet.waitFor(() => /request relocate (succeeded|failed|indeterminate|refused)/.test(fleet.log), Boolean);
+    expect(fleet.log).toContain('request relocate succeeded');
+    await fleet.stopController();
+    expect(await digestData(cellar)).toBe(expected);
+    expect(await attic.docker('volume', 'ls', '--quiet')).not.toContain('windlass-restore-');
+    expect(await windlass('backup', `${NAME}@cellar`)).toContain('restic cannot walk');
+  });
+});

@@ -7,7 +7,7 @@ import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
 import { PROTECTED, VARIANTS } from '../protect.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-rkill';
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 10);
@@ -79,40 +79,39 @@ describe.each(sweep(VARIANTS, [PROTECTED]))('a killed restore with $name setting
   });
   afterAll(() => fleet.dispose());
 
-  it(
-    'ends with entirely old or entirely new data',
-    async () => {
-      write('live');
-      const complete = await runRestore('whole');
-      expect([complete.signal, readContents()], complete.err).toEqual([null, ['archived']]);
-      expect(complete.calls).toBeGreaterThan(KILLS);
-      const ends: string[] = [];
-      // Later runs find more in the cache and make fewer calls.
-      for (const at of select(pickKillPoints(KILLS, complete.calls, 13), (_, nth) => nth % 5 === 2)) {
-        const id = `kill-${ends.length}`;
-        write(id);
-        const killed = await runRestore(id, { at });
-        expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
-        // The project's volumes must survive the kill.
-        const kept = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${STACK}`).split('\n');
-        expect(kept.length).toBeGreaterThan(0);
-        const resumed = await runRestore(id);
-        const found = readContents();
-        expect(found, `at call ${at}: ${resumed.err}`).toHaveLength(1);
-        expect(['archived', id]).toContain(found[0]);
-        const deps = await openDependencies({
-          stateDir: fleet.state,
-          source: { name: 'main', url: fleet.bare, ref: 'main' },
-        });
-        const record = deps.state.request.restores.get(id);
-        await deps.close();
-        expect([at, record?.phase]).toEqual([at, found[0] === 'archived' ? 'done' : 'failed']);
-        ends.push(`${at}: ${found[0] === 'archived' ? 'the archived data' : 'the live data'}`);
-      }
-      console.log(`of ${complete.calls} calls, killed before ${ends.join(', ')}`);
-    },
-    600_000 + KILLS * 60_000,
-  );
+  it('ends with entirely old or entirely new data', {
+    tags: 'release-too',
+    timeout: 600_000 + KILLS * 60_000,
+  }, async () => {
+    write('live');
+    const complete = await runRestore('whole');
+    expect([complete.signal, readContents()], complete.err).toEqual([null, ['archived']]);
+    expect(complete.calls).toBeGreaterThan(KILLS);
+    const ends: string[] = [];
+    // Later runs find more in the cache and make fewer calls.
+    for (const at of select(pickKillPoints(KILLS, complete.calls, 13), (_, nth) => nth % 5 === 2)) {
+      const id = `kill-${ends.length}`;
+      write(id);
+      const killed = await runRestore(id, { at });
+      expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
+      // The project's volumes must survive the kill.
+      const kept = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${STACK}`).split('\n');
+      expect(kept.length).toBeGreaterThan(0);
+      const resumed = await runRestore(id);
+      const found = readContents();
+      expect(found, `at call ${at}: ${resumed.err}`).toHaveLength(1);
+      expect(['archived', id]).toContain(found[0]);
+      const deps = await openDependencies({
+        stateDir: fleet.state,
+        source: { name: 'main', url: fleet.bare, ref: 'main' },
+      });
+      const record = deps.state.request.restores.get(id);
+      await deps.close();
+      expect([at, record?.phase]).toEqual([at, found[0] === 'archived' ? 'done' : 'failed']);
+      ends.push(`${at}: ${found[0] === 'archived' ? 'the archived data' : 'the live data'}`);
+    }
+    console.log(`of ${complete.calls} calls, killed before ${ends.join(', ')}`);
+  });
 
   describe('in its switch', () => {
     const env = { KILL_CALLS: 'switch' };
@@ -159,38 +158,33 @@ describe.each(sweep(VARIANTS, [PROTECTED]))('a killed restore with $name setting
     );
   });
 
-  if (IS_FULL_SWEEP)
-    it(
-      'completes a renamed recovery and leaves the original untouched',
-      async () => {
-        write('running');
-        const names = Array.from({ length: RECOVERS + 1 }, (_, nth) => `${STACK}-${nth}`);
-        for (const name of names) fleet.owns(name);
-        const original = inspect(`${STACK}-web-1`).Id;
-        const complete = await runRestore('recover-whole', { target: `${STACK}-0` });
-        expect([complete.signal, readContents(`${STACK}-0`)], complete.err).toEqual([null, ['archived']]);
-        expect(complete.calls).toBeGreaterThan(RECOVERS);
-        const points = select(
-          pickKillPoints(RECOVERS, complete.calls, 13),
-          (_, nth) => nth === Math.floor(RECOVERS / 2),
-        );
-        for (const [nth, at] of points.entries()) {
-          const target = `${STACK}-${nth + 1}`;
-          const id = `recover-${nth}`;
-          const killed = await runRestore(id, { at, target });
-          expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
-          const resumed = await runRestore(id, { target });
-          const deps = await openDependencies({
-            stateDir: fleet.state,
-            source: { name: 'main', url: fleet.bare, ref: 'main' },
-          });
-          const outcome = deps.state.request.recoveries.get(id)?.outcomes[target]?.state;
-          await deps.close();
-          expect([at, outcome, readContents(target)], resumed.err).toEqual([at, 'done', ['archived']]);
-          expect([inspect(`${STACK}-web-1`).Id, readContents()]).toEqual([original, ['running']]);
-        }
-        console.log(`of ${complete.calls} calls of a recover, killed before ${points.join(', ')}`);
-      },
-      600_000 + RECOVERS * 90_000,
-    );
+  it('completes a renamed recovery and leaves the original untouched', {
+    tags: 'release-only',
+    timeout: 600_000 + RECOVERS * 90_000,
+  }, async () => {
+    write('running');
+    const names = Array.from({ length: RECOVERS + 1 }, (_, nth) => `${STACK}-${nth}`);
+    for (const name of names) fleet.owns(name);
+    const original = inspect(`${STACK}-web-1`).Id;
+    const complete = await runRestore('recover-whole', { target: `${STACK}-0` });
+    expect([complete.signal, readContents(`${STACK}-0`)], complete.err).toEqual([null, ['archived']]);
+    expect(complete.calls).toBeGreaterThan(RECOVERS);
+    const points = select(pickKillPoints(RECOVERS, complete.calls, 13), (_, nth) => nth === Math.floor(RECOVERS / 2));
+    for (const [nth, at] of points.entries()) {
+      const target = `${STACK}-${nth + 1}`;
+      const id = `recover-${nth}`;
+      const killed = await runRestore(id, { at, target });
+      expect([at, killed.signal]).toEqual([at, 'SIGKILL']);
+      const resumed = await runRestore(id, { target });
+      const deps = await openDependencies({
+        stateDir: fleet.state,
+        source: { name: 'main', url: fleet.bare, ref: 'main' },
+      });
+      const outcome = deps.state.request.recoveries.get(id)?.outcomes[target]?.state;
+      await deps.close();
+      expect([at, outcome, readContents(target)], resumed.err).toEqual([at, 'done', ['archived']]);
+      expect([inspect(`${STACK}-web-1`).Id, readContents()]).toEqual([original, ['running']]);
+    }
+    console.log(`of ${complete.calls} calls of a recover, killed before ${points.join(', ')}`);
+  });
 });

@@ -20,7 +20,7 @@ import { generateAgeKey } from '../adapters/archive/encryption/encryption-fixtur
 import { PASSWORD, SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { backUpFolder, flipByte, listFiles, signal, type TreeArchive } from '../adapters/restic/store-fixture.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { sweep } from '../sweep.ts';
 
 const TIMEOUT = { timeout: 180_000 };
 const PHOTO = randomBytes(300_000);
@@ -138,7 +138,10 @@ async function expectWhole(store: StoreName): Promise<void> {
   if (store === 'main') execFileSync('restic', [...args, 'check', '--read-data'], { stdio: 'pipe' });
 }
 
-it('finds nothing in intact stores, and gives an older repository its spare key and config', TIMEOUT, async () => {
+it('finds nothing in intact stores, and gives an older repository its spare key and config', {
+  tags: 'release-too',
+  ...TIMEOUT,
+}, async () => {
   fs.rmSync(locate('main', `${REPOSITORY}/spare`), { recursive: true });
   for (const result of await check())
     expect(result).toMatchObject({ damaged: [], failure: null, readBytes: result.storedBytes });
@@ -146,17 +149,24 @@ it('finds nothing in intact stores, and gives an older repository its spare key 
   expect(listStored('main', `${REPOSITORY}/spare`)).toHaveLength(2);
 });
 
-it.each(Object.keys(HARMS))('replaces a %s key file of the encrypted store', TIMEOUT, async (harm) => {
-  const [path = ''] = listStored('offsite', 'keys');
-  const intact = fs.readFileSync(path);
-  HARMS[harm]!(path);
-  await check();
-  expect(listStored('offsite', 'keys')).toHaveLength(2);
-  if (harm !== 'lost') expect(fs.readFileSync(path)).toEqual(intact);
-  expect(takeAlerts()).toEqual(['warning']);
-});
+it.each(Object.keys(HARMS))(
+  'replaces a %s key file of the encrypted store',
+  { tags: 'release-too', ...TIMEOUT },
+  async (harm) => {
+    const [path = ''] = listStored('offsite', 'keys');
+    const intact = fs.readFileSync(path);
+    HARMS[harm]!(path);
+    await check();
+    expect(listStored('offsite', 'keys')).toHaveLength(2);
+    if (harm !== 'lost') expect(fs.readFileSync(path)).toEqual(intact);
+    expect(takeAlerts()).toEqual(['warning']);
+  },
+);
 
-it('marks exactly the archives that need lost data, and repairs them from the live files', TIMEOUT, async () => {
+it('marks exactly the archives that need lost data, and repairs them from the live files', {
+  tags: 'release-too',
+  ...TIMEOUT,
+}, async () => {
   for (const store of STORES) fs.rmSync(FILES['data pack']!(store)!);
   const withPhoto = [archives[2]!.id, archives[1]!.id];
   expect(await check()).toMatchObject([{ damaged: withPhoto }, { damaged: expect.arrayContaining(withPhoto) }]);
@@ -168,7 +178,10 @@ it('marks exactly the archives that need lost data, and repairs them from the li
   for (const store of STORES) await expectWhole(store);
 });
 
-it('refuses a backup that needs a damaged pack which it could not replace', TIMEOUT, async () => {
+it('refuses a backup that needs a damaged pack which it could not replace', {
+  tags: 'release-too',
+  ...TIMEOUT,
+}, async () => {
   const { store, sign, health } = deps.archives!;
   flipByte(FILES['data pack']!('main')!);
   await health!.readSample(null, signal);
@@ -178,7 +191,10 @@ it('refuses a backup that needs a damaged pack which it could not replace', TIME
   expect(takeAlerts()).toEqual(['warning']);
 });
 
-it('keeps failing after a read error, until a sample has read the file', TIMEOUT, async () => {
+it('keeps failing after a read error, until a sample has read the file', {
+  tags: 'release-too',
+  ...TIMEOUT,
+}, async () => {
   const stores = listCheckedStores(deps).slice(0, 1);
   const checkMain = async (sample: 'always' | 'never') => {
     await checkStores(deps, stores, { signal, sample, onDamage() {} });
@@ -192,21 +208,25 @@ it('keeps failing after a read error, until a sample has read the file', TIMEOUT
 
 const MISHAPS = Object.keys(HARMS).flatMap((harm) => STORES.map((store) => ({ harm, store })));
 /** Each round harms every kind of file once, and all rounds together make every combination. */
-const CASES = (IS_FULL_SWEEP ? [2, 3, 5, 1, 0, 4] : [2]).flatMap((round) =>
+const CASES = [2, 3, 5, 1, 0, 4].flatMap((round) =>
   Object.keys(FILES).map((file, turn) => ({ file, ...MISHAPS[(turn * 5 + round) % MISHAPS.length]! })),
 );
 
-it.each(CASES)('repairs a $harm $file in the store $store', TIMEOUT, async ({ file, harm, store }) => {
-  HARMS[harm]!(FILES[file]!(store)!);
-  for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
-  await replicate();
-  // Earlier cases have left damaged packs. A damaged index file may be all that lists them, so it stays until a prune.
-  if (file === 'index' && harm !== 'lost' && store === 'main') await pruneMain();
-  await expectWhole(store);
-  // These two losses look like the work of a prune on another host.
-  const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
-  expect(takeAlerts()).toEqual(isSilent ? [] : ['warning']);
-});
+it.each(sweep(CASES, (_, index) => index < Object.keys(FILES).length))(
+  'repairs a $harm $file in the store $store',
+  { tags: 'release-too', ...TIMEOUT },
+  async ({ file, harm, store }) => {
+    HARMS[harm]!(FILES[file]!(store)!);
+    for (const result of await check()) expect(result).toMatchObject({ damaged: [], failure: null });
+    await replicate();
+    // Earlier cases have left damaged packs. A damaged index file may be all that lists them, so it stays until a prune.
+    if (file === 'index' && harm !== 'lost' && store === 'main') await pruneMain();
+    await expectWhole(store);
+    // These two losses look like the work of a prune on another host.
+    const isSilent = harm === 'lost' && (file === 'index' || (file === 'manifest' && store === 'offsite'));
+    expect(takeAlerts()).toEqual(isSilent ? [] : ['warning']);
+  },
+);
 
 it('sends the data again when a replica has lost both the manifest and a pack of an archive', TIMEOUT, async () => {
   const older = listStored('offsite', 'manifests');

@@ -4,7 +4,6 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const FIXTURE = resolve(import.meta.dirname, '../../fixtures/swarm-fleet/shop');
 const NODES = ['node1', 'node2', 'node3'] as const;
@@ -60,7 +59,7 @@ afterAll(async () => {
 });
 
 describe('a stack on a Swarm of three nodes', () => {
-  it('converges after a push, and its services reach each other across nodes', async () => {
+  it('converges after a push, and its services reach each other across nodes', { tags: 'release-too' }, async () => {
     head = fleet.push(readFixture(SHOP));
     await fleet.waitForReady(head, SHOP_ID);
 
@@ -133,52 +132,51 @@ describe('a stack on a Swarm of three nodes', () => {
     expect((await listConfigs()).map((name) => firstConfigs.includes(name))).toEqual([false, false]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('adopts a stack of `docker stack deploy` and restarts only the service with a secret', async () => {
-      const files = readFixture(LEGACY);
-      files[`${LEGACY}/compose.yaml`] = COMPOSE_FILE.replace('28100', '28101');
-      files[`${LEGACY}/stack.yaml`] += 'adopt: true\n';
-      await swarm.deployStack(LEGACY, files, `${LEGACY}/compose.yaml`);
-      const replicas = { front: 3, api: 2, cache: 1 };
-      const waitForTasks = (): Promise<unknown[]> =>
-        Promise.all(Object.entries(replicas).map(([name, count]) => swarm.waitForTasks(`${LEGACY}_${name}`, count)));
-      const [front, , cache] = await waitForTasks();
+  it('adopts a stack of `docker stack deploy` and restarts only the service with a secret', {
+    tags: 'release-only',
+  }, async () => {
+    const files = readFixture(LEGACY);
+    files[`${LEGACY}/compose.yaml`] = COMPOSE_FILE.replace('28100', '28101');
+    files[`${LEGACY}/stack.yaml`] += 'adopt: true\n';
+    await swarm.deployStack(LEGACY, files, `${LEGACY}/compose.yaml`);
+    const replicas = { front: 3, api: 2, cache: 1 };
+    const waitForTasks = (): Promise<unknown[]> =>
+      Promise.all(Object.entries(replicas).map(([name, count]) => swarm.waitForTasks(`${LEGACY}_${name}`, count)));
+    const [front, , cache] = await waitForTasks();
 
-      head = fleet.push(files);
-      await fleet.waitForReady(head, `${LEGACY}@cluster`);
-      // Swarm does not reveal a secret, so Windlass cannot know that the old one has the declared value.
-      expect(await waitForTasks()).toEqual([front, expect.anything(), cache]);
-      await expectEmptyPlan();
-    });
+    head = fleet.push(files);
+    await fleet.waitForReady(head, `${LEGACY}@cluster`);
+    // Swarm does not reveal a secret, so Windlass cannot know that the old one has the declared value.
+    expect(await waitForTasks()).toEqual([front, expect.anything(), cache]);
+    await expectEmptyPlan();
+  });
 
-  if (IS_FULL_SWEEP)
-    it('is pruned with its networks, but keeps its volume', async () => {
-      head = fleet.push({ [LEGACY]: null });
-      const listObjects = (kind: string): Promise<string> =>
-        swarm.manager.docker(kind, 'ls', '--quiet', '--filter', `label=com.docker.stack.namespace=${LEGACY}`);
-      await fleet.waitFor(
-        () => Promise.all(['service', 'network'].map(listObjects)),
-        (lists) => lists.join('') === '',
-      );
-      expect(await listObjects('volume')).toBe(`${LEGACY}_data`);
-    });
+  it('is pruned with its networks, but keeps its volume', { tags: 'release-only' }, async () => {
+    head = fleet.push({ [LEGACY]: null });
+    const listObjects = (kind: string): Promise<string> =>
+      swarm.manager.docker(kind, 'ls', '--quiet', '--filter', `label=com.docker.stack.namespace=${LEGACY}`);
+    await fleet.waitFor(
+      () => Promise.all(['service', 'network'].map(listObjects)),
+      (lists) => lists.join('') === '',
+    );
+    expect(await listObjects('volume')).toBe(`${LEGACY}_data`);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('returns to Ready without a redeploy after a node is killed', async () => {
-      await fleet.waitForReady(head, SHOP_ID);
-      const [versions, history] = [await readVersions(FRONT, API, CACHE), await readHistory()];
-      await swarm.hosts.node3.kill();
-      await swarm.waitForNode('node3', 'down');
-      await fleet.waitFor(
-        () => swarm.listRunningTasks(API),
-        (tasks) => tasks.length === 2 && tasks.every(({ node }) => node === 'node2'),
-      );
-      // A stored Ready could date from before the kill, so have the controller observe the Swarm again.
-      const reconciled = await fleet.windlass('reconcile', SHOP_ID, '--wait');
-      expect(reconciled.code, reconciled.err).toBe(0);
-      await fleet.waitForReady(head, SHOP_ID);
+  it('returns to Ready without a redeploy after a node is killed', { tags: 'release-only' }, async () => {
+    await fleet.waitForReady(head, SHOP_ID);
+    const [versions, history] = [await readVersions(FRONT, API, CACHE), await readHistory()];
+    await swarm.hosts.node3.kill();
+    await swarm.waitForNode('node3', 'down');
+    await fleet.waitFor(
+      () => swarm.listRunningTasks(API),
+      (tasks) => tasks.length === 2 && tasks.every(({ node }) => node === 'node2'),
+    );
+    // A stored Ready could date from before the kill, so have the controller observe the Swarm again.
+    const reconciled = await fleet.windlass('reconcile', SHOP_ID, '--wait');
+    expect(reconciled.code, reconciled.err).toBe(0);
+    await fleet.waitForReady(head, SHOP_ID);
 
-      await expectEmptyPlan();
-      expect([await readVersions(FRONT, API, CACHE), await readHistory()]).toEqual([versions, history]);
-    });
+    await expectEmptyPlan();
+    expect([await readVersions(FRONT, API, CACHE), await readHistory()]).toEqual([versions, history]);
+  });
 });

@@ -10,7 +10,7 @@ import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, until } from '../e2e/fleet.ts';
 import { runInProcess } from '../e2e/in-process.ts';
 import { PROGRAM } from '../program.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
+import { sweep } from '../sweep.ts';
 
 const PROJECT = 'wlt-trust-shop';
 const VOLUME = `${PROJECT}_data`;
@@ -159,37 +159,25 @@ const image = (): string => docker('ps', '-a', '--filter', `name=^/${PROJECT}-we
 const volumeExists = (): boolean => docker('volume', 'ls', '-q').split('\n').includes(VOLUME);
 
 describe('the purge workflow', () => {
-  if (IS_FULL_SWEEP)
-    it('runs in single passes, and is pending while a container uses the volume', async () => {
-      const workflow = open();
-      const { people } = workflow;
-      const runPass = async (): Promise<number> => (await workflow.windlass('run', '--once', '--settle', '1s')).code;
-      await workflow.begin();
-      expect([await runPass(), volumeExists()]).toEqual([0, true]);
-      const user = docker('create', '--network', 'none', '-v', `${VOLUME}:/data`, 'windlass-test/busybox:1', 'true');
-      try {
-        people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
-        people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
-        await people.runAs(
-          'anna',
-          'request',
-          'purge',
-          PROJECT,
-          '--volumes',
-          'all',
-          '--reason',
-          'retired',
-          '--id',
-          'one',
-        );
-        for (const admin of ['bert', 'cleo'] as const) await people.runAs(admin, 'approve', 'one');
-        workflow.push();
-        expect([await runPass(), image(), volumeExists()]).toEqual([2, '', true]);
-      } finally {
-        docker('rm', user);
-      }
-      expect([await runPass(), volumeExists()]).toEqual([0, false]);
-    });
+  it('runs in single passes, and is pending while a container uses the volume', { tags: 'release-only' }, async () => {
+    const workflow = open();
+    const { people } = workflow;
+    const runPass = async (): Promise<number> => (await workflow.windlass('run', '--once', '--settle', '1s')).code;
+    await workflow.begin();
+    expect([await runPass(), volumeExists()]).toEqual([0, true]);
+    const user = docker('create', '--network', 'none', '-v', `${VOLUME}:/data`, 'windlass-test/busybox:1', 'true');
+    try {
+      people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
+      people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
+      await people.runAs('anna', 'request', 'purge', PROJECT, '--volumes', 'all', '--reason', 'retired', '--id', 'one');
+      for (const admin of ['bert', 'cleo'] as const) await people.runAs(admin, 'approve', 'one');
+      workflow.push();
+      expect([await runPass(), image(), volumeExists()]).toEqual([2, '', true]);
+    } finally {
+      docker('rm', user);
+    }
+    expect([await runPass(), volumeExists()]).toEqual([0, false]);
+  });
 
   it.each(sweep(['a local path', 'http on loopback'], ['http on loopback']))(
     'over %s: runs exactly once after two approvals and a merge',
@@ -262,70 +250,70 @@ describe('the purge workflow', () => {
     },
   );
 
-  if (IS_FULL_SWEEP)
-    it('refuses a squashed request until it is signed again with tags', async () => {
-      const workflow = open();
-      const { people } = workflow;
-      await workflow.begin();
-      await workflow.run();
-      await until(volumeExists, Boolean);
-      people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
-      people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
-      people.git('switch', '-q', '-c', 'pr');
-      await people.runAs('anna', 'request', 'purge', PROJECT, '--volumes', 'all', '--reason', 'retired', '--id', 'one');
-      await people.runAs('bert', 'approve', 'one');
-      people.git('switch', '-q', 'main');
-      people.git('merge', '-q', '--squash', 'pr');
-      people.git('commit', '-q', '--no-gpg-sign', '-m', 'Purge (#1)');
-      workflow.push();
-      const output = await until(
-        async () => (await workflow.query('requests', 'one')).out,
-        (out) => /request-unsigned/.test(out),
+  it('refuses a squashed request until it is signed again with tags', { tags: 'release-only' }, async () => {
+    const workflow = open();
+    const { people } = workflow;
+    await workflow.begin();
+    await workflow.run();
+    await until(volumeExists, Boolean);
+    people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
+    people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
+    people.git('switch', '-q', '-c', 'pr');
+    await people.runAs('anna', 'request', 'purge', PROJECT, '--volumes', 'all', '--reason', 'retired', '--id', 'one');
+    await people.runAs('bert', 'approve', 'one');
+    people.git('switch', '-q', 'main');
+    people.git('merge', '-q', '--squash', 'pr');
+    people.git('commit', '-q', '--no-gpg-sign', '-m', 'Purge (#1)');
+    workflow.push();
+    const output = await until(
+      async () => (await workflow.query('requests', 'one')).out,
+      (out) => /request-unsigned/.test(out),
+    );
+    expect(output).toContain('windlass request sign one --tag');
+    expect(volumeExists()).toBe(true);
+    for (const [name, verb] of [
+      ['anna', 'request'],
+      ['bert', 'approve'],
+      ['cleo', 'approve'],
+    ] as const) {
+      const result = await people.runAs(
+        name,
+        ...(verb === 'request' ? ['request', 'sign', 'one', '--tag'] : ['approve', 'one', '--tag']),
       );
-      expect(output).toContain('windlass request sign one --tag');
-      expect(volumeExists()).toBe(true);
-      for (const [name, verb] of [
-        ['anna', 'request'],
-        ['bert', 'approve'],
-        ['cleo', 'approve'],
-      ] as const) {
-        const result = await people.runAs(
-          name,
-          ...(verb === 'request' ? ['request', 'sign', 'one', '--tag'] : ['approve', 'one', '--tag']),
-        );
-        expect([name, result.code, result.err]).toEqual([name, 0, expect.any(String)]);
-      }
-      workflow.push();
-      people.git('push', '-q', 'origin', '--tags');
-      await until(volumeExists, (exists) => !exists);
-    });
+      expect([name, result.code, result.err]).toEqual([name, 0, expect.any(String)]);
+    }
+    workflow.push();
+    people.git('push', '-q', 'origin', '--tags');
+    await until(volumeExists, (exists) => !exists);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('with trust.deploy: head, refuses an unsigned tip and deploys a signed one', async () => {
-      const workflow = open();
-      const { people } = workflow;
-      await workflow.begin();
-      const config = people.file('windlass.yaml');
-      writeFileSync(config, readFileSync(config, 'utf8').replace('deploy: none', 'deploy: head'));
-      await workflow.run();
-      await until(volumeExists, Boolean);
-      people.commitFile(`stacks/${PROJECT}/compose.yaml`, COMPOSE.replace('busybox:1', 'busybox:2'));
-      people.git('commit', '-q', '--amend', '--no-gpg-sign', '--no-edit');
-      workflow.push();
-      await until(
-        async () => (await workflow.query('get', PROJECT)).out,
-        (out) => /Verified +False +NotVerified/.test(out),
-      );
-      expect(image()).toBe('windlass-test/busybox:1');
-      const applied = await workflow.windlass('apply', '--yes');
-      expect([applied.code, applied.out]).toEqual([5, expect.stringMatching(/NOT_VERIFIED/)]);
-      people.signAs('anna');
-      people.git('commit', '-q', '--allow-empty', '-S', '-m', 'Vouch for it');
-      workflow.push();
-      await until(image, (found) => found === 'windlass-test/busybox:2');
-      await until(
-        async () => (await workflow.query('get', PROJECT)).out,
-        (out) => /Verified +True +Verified.*anna/.test(out),
-      );
-    });
+  it('with trust.deploy: head, refuses an unsigned tip and deploys a signed one', {
+    tags: 'release-only',
+  }, async () => {
+    const workflow = open();
+    const { people } = workflow;
+    await workflow.begin();
+    const config = people.file('windlass.yaml');
+    writeFileSync(config, readFileSync(config, 'utf8').replace('deploy: none', 'deploy: head'));
+    await workflow.run();
+    await until(volumeExists, Boolean);
+    people.commitFile(`stacks/${PROJECT}/compose.yaml`, COMPOSE.replace('busybox:1', 'busybox:2'));
+    people.git('commit', '-q', '--amend', '--no-gpg-sign', '--no-edit');
+    workflow.push();
+    await until(
+      async () => (await workflow.query('get', PROJECT)).out,
+      (out) => /Verified +False +NotVerified/.test(out),
+    );
+    expect(image()).toBe('windlass-test/busybox:1');
+    const applied = await workflow.windlass('apply', '--yes');
+    expect([applied.code, applied.out]).toEqual([5, expect.stringMatching(/NOT_VERIFIED/)]);
+    people.signAs('anna');
+    people.git('commit', '-q', '--allow-empty', '-S', '-m', 'Vouch for it');
+    workflow.push();
+    await until(image, (found) => found === 'windlass-test/busybox:2');
+    await until(
+      async () => (await workflow.query('get', PROJECT)).out,
+      (out) => /Verified +True +Verified.*anna/.test(out),
+    );
+  });
 });

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { DeployRun } from '../../src/operations/deploy/deploy-run.ts';
 import { deploySteps } from '../../src/operations/deploy/steps/registry.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { bySuite } from '../sweep.ts';
 
 const compose = `services:
   web: {image: windlass-test/web:1, networks: {default: {aliases: [www]}, back: {}}, mem_limit: 64m}
@@ -20,7 +20,7 @@ const act = fc.tuple(
 );
 
 describe('drift', () => {
-  it('of any kind and number is healed by one apply, and the next plan is empty', async () => {
+  it('of any kind and number is healed by one apply, and the next plan is empty', { tags: 'release-too' }, async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(act, { minLength: 1, maxLength: 6 }), fc.nat(), async (acts, seed) => {
         const sim = new SimEnvironment(seed);
@@ -46,7 +46,7 @@ describe('drift', () => {
           sim.dispose();
         }
       }),
-      { numRuns: IS_FULL_SWEEP ? 40 : 15 },
+      { numRuns: bySuite({ ci: 15, release: 40 }) },
     );
   });
 

@@ -12,7 +12,7 @@ import { listServiceMounts } from '../../src/core/state/service-mounts.ts';
 import { listDefinedUses } from '../../src/core/storage/stack-uses.ts';
 import { SettleWatch } from '../../src/operations/runtime/compose/settle-watch.ts';
 import { deployNodes, stack } from '../operations/reconcile/node-fleet.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { bySuite } from '../sweep.ts';
 
 const SERVICE = {
   image: 'registry.invalid/nextcloud:1',
@@ -147,23 +147,33 @@ const CHANGES = [
   { suffix: '2' },
 ];
 
-it.each(CHANGES)('plans and does the same for the change %j, whichever path is secret', (change) => {
-  const situation = fc.record({
-    mount: fc.constantFrom('FOLDER:/var/mount-point', 'nextcloud-files:/var/mount-point', 'FOLDER:/var/mount-point:ro'),
-    hasData: fc.boolean(),
-    isDown: fc.boolean(),
-    isOldRecord: fc.boolean(),
-  });
-  const known = { mount: 'FOLDER:/var/mount-point', hasData: true, isDown: false, isOldRecord: true };
-  return fc.assert(
-    fc.asyncProperty(situation, fc.constantFrom('nextcloud-files', 'mount-point'), async (facts, secret) => {
-      expect(await decide({ ...facts, change }, secret)).toEqual(await decide({ ...facts, change }, 'unrelated-value'));
-    }),
-    {
-      seed: 43 + CHANGES.indexOf(change),
-      numRuns: IS_FULL_SWEEP ? 4 : 2,
-      examples: [[known, 'nextcloud-files']],
-      endOnFailure: true,
-    },
-  );
-});
+it.each(CHANGES)(
+  'plans and does the same for the change %j, whichever path is secret',
+  { tags: 'release-too' },
+  (change) => {
+    const situation = fc.record({
+      mount: fc.constantFrom(
+        'FOLDER:/var/mount-point',
+        'nextcloud-files:/var/mount-point',
+        'FOLDER:/var/mount-point:ro',
+      ),
+      hasData: fc.boolean(),
+      isDown: fc.boolean(),
+      isOldRecord: fc.boolean(),
+    });
+    const known = { mount: 'FOLDER:/var/mount-point', hasData: true, isDown: false, isOldRecord: true };
+    return fc.assert(
+      fc.asyncProperty(situation, fc.constantFrom('nextcloud-files', 'mount-point'), async (facts, secret) => {
+        expect(await decide({ ...facts, change }, secret)).toEqual(
+          await decide({ ...facts, change }, 'unrelated-value'),
+        );
+      }),
+      {
+        seed: 43 + CHANGES.indexOf(change),
+        numRuns: bySuite({ ci: 2, release: 4 }),
+        examples: [[known, 'nextcloud-files']],
+        endOnFailure: true,
+      },
+    );
+  },
+);

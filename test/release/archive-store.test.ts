@@ -27,7 +27,6 @@ import {
   startMinio,
   startSshd,
 } from '../servers.ts';
-import { sweep } from '../sweep.ts';
 
 /** Each server starts once for the whole file, and each harness uses its own folder on it. */
 const running = new Map<ServerName, Promise<RunningServer>>();
@@ -103,8 +102,7 @@ const SERVERS: Readonly<Record<string, () => Promise<() => RemoteObjects>>> = {
 
 describe.each(Object.entries(SERVERS))('the archive store %s', (name, prepare) => {
   const knowsSpace = name.startsWith('sftp');
-  // test/contract has the other two combinations, on doubles of the servers.
-  describe.each(sweep([false, true], [name.startsWith('sftp')]))('with encrypt: %s', (isEncrypted) =>
+  describe.each([false, true])('with encrypt: %s', (isEncrypted) =>
     testArchiveStore(async () =>
       remoteHarness(await prepare(), knowsSpace, isEncrypted ? await generateAgeKey() : null),
     ),

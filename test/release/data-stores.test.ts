@@ -12,7 +12,6 @@ import {
 } from '../integration/app-images/data-store-images.ts';
 import { ensureImage, type ImageRecipe } from '../integration/app-images/debian-image.ts';
 import { PROTECTED } from '../protect.ts';
-import { sweep } from '../sweep.ts';
 
 interface DataStore {
   readonly image: string | ImageRecipe;
@@ -90,7 +89,6 @@ const STORES = {
 const CASES = Object.entries<DataStore>(STORES).flatMap(([name, store]) =>
   ['idle', 'busy'].map((load) => ({ name, store, load })),
 );
-const SAMPLE = ['redis idle', 'redis-script idle', 'postgres-unlogged idle'];
 
 const buildWriter = (put: string, condition: string): string =>
   `count=0; while ${condition}; do key=key-$((tries = tries + 1))
@@ -145,7 +143,7 @@ async function deploy(stack: string, store: DataStore) {
   return { fleet, server, client, run, runInClient };
 }
 
-it.for(sweep(CASES, ({ name, load }) => SAMPLE.includes(`${name} ${load}`)))(
+it.for(CASES)(
   'restores every acknowledged write of $name, which was $load',
   { timeout: 900_000 },
   async ({ name, store, load }) => {

@@ -22,7 +22,6 @@ import { MYSQL_APPLICATION } from '../integration/databases/mysql-application.ts
 import { POSTGRES_APPLICATION } from '../integration/databases/postgres-application.ts';
 import { Dice } from '../integration/databases/random-table.ts';
 import { listSeeds } from '../simulation/seeds.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 
 const SERVERS = [
   { kind: 'postgres', image: `${POSTGRES}:15`, ensure: ensurePostgresImages, ...POSTGRES_DATA },
@@ -30,14 +29,14 @@ const SERVERS = [
   { kind: 'postgres', image: `${POSTGRES}:18`, ensure: ensurePostgresImages, ...POSTGRES_DATA },
   { kind: 'mysql', image: MYSQL, ensure: ensureMysqlImage, ...MYSQL_DATA },
 ] as const;
-const SEEDS = listSeeds(IS_FULL_SWEEP ? '1-3' : '1');
+const SEEDS = listSeeds('1-3');
 const NEW_PASSWORD = `it's a \\ "pass" $word`;
 
 const clock = new RealClock();
 const engine = openDockerEngine({ run, clock, host: resolveEngineHost(process.env) });
 afterAll(() => engine.close());
 
-describe.each(sweep(SERVERS, (_, index) => index < 2))('the recipe on $image', ({ kind, image, ...data }) => {
+describe.each(SERVERS)('the recipe on $image', ({ kind, image, ...data }) => {
   const application = kind === 'postgres' ? POSTGRES_APPLICATION : MYSQL_APPLICATION;
   const cleanups: (() => void)[] = [];
   let source: DatabaseServer;

@@ -1,8 +1,7 @@
 // Tests on a real engine that a drill does not affect the running stacks and leaves nothing behind, even after SIGKILL.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, inspect, sleep, watchEvents } from '../e2e/fleet.ts';
-import { PROTECTED, VARIANTS } from '../protect.ts';
-import { sweep } from '../sweep.ts';
+import { VARIANTS } from '../protect.ts';
 
 const DB = 'wlt-dr-db';
 const SSO = 'wlt-dr-sso';
@@ -24,7 +23,7 @@ interface Facts {
   readonly NetworkSettings: { readonly Networks: Record<string, object> };
 }
 
-describe.each(sweep(VARIANTS, [PROTECTED]))('a drill with $name settings', (settings) => {
+describe.each(VARIANTS)('a drill with $name settings', (settings) => {
   let fleet: Fleet;
 
   beforeAll(async () => {

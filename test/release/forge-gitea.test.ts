@@ -16,7 +16,6 @@ import {
   startGitea,
 } from '../gitea.ts';
 import { PROGRAM } from '../program.ts';
-import { sweep } from '../sweep.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'wlt-forge-gitea-'));
 const run = promisify(execFile);
@@ -63,7 +62,7 @@ afterAll(async () => {
 
 const harness: ForgeHarness = {
   manyPullRequests: 6,
-  mergeStyles: sweep(MERGE_STYLES, ['rebase']),
+  mergeStyles: MERGE_STYLES,
   async open(token) {
     const env = { GITEA_TOKEN: tokens[token], GITEA_INSTANCE_URL: repository.url };
     return (await connectForge(repository.url, { env, readCredential: async () => null }))!.forge!;

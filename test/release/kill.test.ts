@@ -2,10 +2,9 @@
 // Set WINDLASS_KILLS=50 for a longer run, and WINDLASS_SEED to repeat the timing of the printed seed.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { containersOf, docker, Fleet, sleep, until } from '../e2e/fleet.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const STACKS = Array.from({ length: 10 }, (_, index) => `wlt-kill-${index}`);
-const KILLS = Number(process.env['WINDLASS_KILLS'] ?? (IS_FULL_SWEEP ? 12 : 6));
+const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 12);
 const SEED = Number(process.env['WINDLASS_SEED'] ?? Date.now() % 1_000_000);
 
 /** Every other stack has a second service. */

@@ -5,7 +5,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
-import { sweep } from '../sweep.ts';
 
 const IMAGE = 'windlass-test/postgres:15';
 const CHECKOUTS = { attic: '/home/anna/fleet', cellar: '/srv/fleet' };
@@ -106,9 +105,7 @@ it('follows the .env on the node, and writes tracked files into its checkout', a
 });
 
 it('backs up the data of each checkout, and restores it there', async () => {
-  const archives = await Promise.all(
-    sweep(NODES, ['attic']).map(async (node) => (await windlass('backup', `shop@${node}`)).trim()),
-  );
+  const archives = await Promise.all(NODES.map(async (node) => (await windlass('backup', `shop@${node}`)).trim()));
   for (const archive of archives) {
     const { payloads } = JSON.parse(await windlass('backups', 'show', archive, '-o', 'json')).manifest;
     expect(payloads.find(({ name }) => name === 'shop/data').entries.count).toBeGreaterThan(500);

@@ -1,5 +1,5 @@
 // Moves PostgreSQL under write load from an SSH node to a TLS node on a signed request, with and without failures.
-// The full sweep kills the controller and cuts the link at each of the ten points.
+// It kills the controller and cuts the link at each of the ten points.
 import { resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Host } from '../hosts/host.ts';
@@ -7,14 +7,11 @@ import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { MOVE_POINTS, type MovePointName } from '../hosts/move-points.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { PLAIN, PROTECTED, type Settings } from '../protect.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 
 const STACK = 'wlt-nmove';
 const IMAGE = 'windlass-test/postgres:15';
 const REQUEST = 'relocate';
 const ALL_POINTS = Object.keys(MOVE_POINTS) as MovePointName[];
-const KILL_POINTS = sweep(ALL_POINTS, ['source-stop']);
-const CUT_POINTS = sweep(ALL_POINTS, ['target-ready']);
 const PAUSE_HOOK = resolve(import.meta.dirname, '../hosts/pause-at-move-point.ts');
 
 /**
@@ -125,20 +122,19 @@ afterEach(async () => {
 
 describe('a move loses no acknowledged row and never has two writers', () => {
   // The generated histories have such a move too.
-  if (IS_FULL_SWEEP)
-    it('without a failure, on plain settings', async () => {
-      await startMove(PLAIN);
-      await expectCompleteMove();
-    });
+  it('without a failure, on plain settings', async () => {
+    await startMove(PLAIN);
+    await expectCompleteMove();
+  });
 
-  it.each(KILL_POINTS)('with the controller killed at %s', async (point) => {
+  it.each(ALL_POINTS)('with the controller killed at %s', async (point) => {
     await startMove(PROTECTED, point);
     await fleet.killController();
     fleet.startController();
     await expectCompleteMove();
   });
 
-  it.each(CUT_POINTS)('with the link cut at %s', async (point) => {
+  it.each(ALL_POINTS)('with the link cut at %s', async (point) => {
     await startMove(PROTECTED, point);
     const host = set.hosts[MOVE_POINTS[point].node];
     await host.cutLink();

@@ -6,7 +6,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type SignerName, SigningFixture } from '../cli/signing-fixture.ts';
 import { type Gitea, type GiteaRepository, MERGE_STYLES, type MergeStyle, startGitea } from '../gitea.ts';
 import { PROGRAM } from '../program.ts';
-import { sweep } from '../sweep.ts';
 
 const people = new SigningFixture();
 let gitea: Gitea;
@@ -76,9 +75,8 @@ it('keeps a working anchor and policy under every merge style, and after the los
   people.commitFile('keys.txt', 'an earlier commit that the squash replaces\n');
   await initialise('anna', 'bert', 'cleo');
   expect(await readStatus()).toMatchObject({ descendsFromGenesis: true, policy: { version: 1 } });
-  const styles = sweep(MERGE_STYLES, ['merge']);
-  for (const style of styles) await publishVersion(style, 'anna', 'bert');
-  expect(await readStatus('new-state')).toMatchObject({ policy: { version: styles.length + 1 }, drift: null });
+  for (const style of MERGE_STYLES) await publishVersion(style, 'anna', 'bert');
+  expect(await readStatus('new-state')).toMatchObject({ policy: { version: MERGE_STYLES.length + 1 }, drift: null });
 
   // Cleo loses her key, and the other two admins replace it.
   people.sshKey('cleo2');
@@ -86,7 +84,7 @@ it('keeps a working anchor and policy under every merge style, and after the los
   await publishVersion('squash', 'anna', 'bert', (text) =>
     text.replace(people.publicKey('cleo'), people.publicKey('cleo2')),
   );
-  expect(await readStatus()).toMatchObject({ policy: { version: styles.length + 2 }, drift: null });
+  expect(await readStatus()).toMatchObject({ policy: { version: MERGE_STYLES.length + 2 }, drift: null });
 
   // Only Anna is left, so she starts a new policy on the same controller.
   people.git('switch', '-qc', 'restart');

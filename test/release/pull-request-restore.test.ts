@@ -9,7 +9,6 @@ import { docker, Fleet, until } from '../e2e/fleet.ts';
 import { type Gitea, type GiteaRepository, type MergeStyle, startGitea } from '../gitea.ts';
 import { PROGRAM, warmStart } from '../program.ts';
 import { PROTECTED } from '../protect.ts';
-import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-pr-shop';
 const CONTAINER = `${STACK}-web-1`;
@@ -175,7 +174,7 @@ afterAll(async () => {
 });
 
 // A rebase rewrites the signed commit. The set-up and the later tests squash, which replaces it.
-describe.each(sweep(['merge', 'rebase', 'squash'], ['rebase']))('merged with %s', (style) => {
+describe.each(['merge', 'rebase', 'squash'])('merged with %s', (style) => {
   it('a restore takes three commands and the merge button, runs once and shows its outcome', async () => {
     showLogOnFailure();
     writeOrders(style);

@@ -12,8 +12,7 @@ import type { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
 import { createAppContext } from '../integration/app-context.ts';
-import { PROTECTED, VARIANTS } from '../protect.ts';
-import { sweep } from '../sweep.ts';
+import { VARIANTS } from '../protect.ts';
 
 const DB = 'wlt-rec-db';
 const SITE = 'wlt-rec-site';
@@ -87,7 +86,7 @@ function writer(container: string) {
   };
 }
 
-describe.each(sweep(VARIANTS, [PROTECTED]))('on the real engine with $name settings', (settings) => {
+describe.each(VARIANTS)('on the real engine with $name settings', (settings) => {
   let fleet: Fleet;
   let deps: OpenDependencies;
   let ctx: OperationContext;

@@ -3,7 +3,6 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { FIFTH_RELEASE, FOURTH_RELEASE, Installation, SIXTH_RELEASE, THIRD_RELEASE } from '../compat/release.ts';
-import { sweep } from '../sweep.ts';
 
 const OFFSITE = ['--store', 'offsite'];
 
@@ -29,25 +28,22 @@ async function readArchived(
   return readFileSync(installation.pathOf(`rescued/${id}/${basename(path)}`), 'utf8');
 }
 
-describe.each(sweep([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE], [THIRD_RELEASE, FIFTH_RELEASE]))(
-  'archives.restic of release $name',
-  (release) => {
-    const { id, manifest } = release.readGolden('backups-show-restic').output;
+describe.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])('archives.restic of release $name', (release) => {
+  const { id, manifest } = release.readGolden('backups-show-restic').output;
 
-    it('gives a volume back', async () => {
-      await using installation = await Installation.unpack(release);
-      expect(manifest.payloads).toMatchObject([{ restic: { snapshot: expect.any(String) } }]);
-      expect(await readArchived(installation, id, 'data/note')).toBe('archived');
-    });
+  it('gives a volume back', async () => {
+    await using installation = await Installation.unpack(release);
+    expect(manifest.payloads).toMatchObject([{ restic: { snapshot: expect.any(String) } }]);
+    expect(await readArchived(installation, id, 'data/note')).toBe('archived');
+  });
 
-    it('is not needed to read the volume from the encrypted replica', async () => {
-      await using installation = await Installation.unpack(release);
-      remove(installation, ['restic', 'state/archives']);
-      removeCaches(installation);
-      expect(await readArchived(installation, id, 'data/note', OFFSITE)).toBe('archived');
-    });
-  },
-);
+  it('is not needed to read the volume from the encrypted replica', async () => {
+    await using installation = await Installation.unpack(release);
+    remove(installation, ['restic', 'state/archives']);
+    removeCaches(installation);
+    expect(await readArchived(installation, id, 'data/note', OFFSITE)).toBe('archived');
+  });
+});
 
 it('reads a repository of release 8e99bf17 through the spares of its key and config', async () => {
   await using installation = await Installation.unpack(SIXTH_RELEASE);
@@ -87,17 +83,14 @@ describe('the plain main store of release 4423572d', () => {
     expect(await readArchived(installation, id, 'data/note', OFFSITE)).toBe(note);
   });
 
-  it.each(sweep(nodes, ({ node }) => node === 'attic'))(
-    'is refilled from the replica for the node $node',
-    async ({ id, note }) => {
-      await using installation = await Installation.unpack(FIFTH_RELEASE);
-      remove(installation, ['restic', 'state/archives']);
-      removeCaches(installation);
-      await installation.run(['backups', 'fetch', id, '--from', 'offsite']);
-      rmSync(installation.pathOnServer('store'), { recursive: true });
-      expect(await readArchived(installation, id, 'data/note')).toBe(note);
-    },
-  );
+  it.each(nodes)('is refilled from the replica for the node $node', async ({ id, note }) => {
+    await using installation = await Installation.unpack(FIFTH_RELEASE);
+    remove(installation, ['restic', 'state/archives']);
+    removeCaches(installation);
+    await installation.run(['backups', 'fetch', id, '--from', 'offsite']);
+    rmSync(installation.pathOnServer('store'), { recursive: true });
+    expect(await readArchived(installation, id, 'data/note')).toBe(note);
+  });
 
   it('is refilled from an export', async () => {
     await using installation = await Installation.unpack(FIFTH_RELEASE);

@@ -15,8 +15,7 @@ import { restore } from '../../src/operations/restore/restore.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { createAppContext } from '../integration/app-context.ts';
-import { PROTECTED, VARIANTS } from '../protect.ts';
-import { sweep } from '../sweep.ts';
+import { VARIANTS } from '../protect.ts';
 
 const STACK = 'wlt-restore';
 const OTHER = 'wlt-restore-copy';
@@ -59,7 +58,7 @@ volumes:
   data: { labels: { kept: "yes" } }
 `;
 
-describe.each(sweep(VARIANTS, [PROTECTED]))('a restore with $name settings', (settings) => {
+describe.each(VARIANTS)('a restore with $name settings', (settings) => {
   let fleet: Fleet;
   let deps: OpenDependencies;
   let ctx: OperationContext;
@@ -244,8 +243,7 @@ describe.each(sweep(VARIANTS, [PROTECTED]))('a restore with $name settings', (se
     sql(PG, "insert into t values ('old')");
     const archiveId = (await backup(ctx, PG, { signal: never })).archive;
     sql(PG, "update t set v = 'new'; create table more (v text)");
-    // CI restores a copy of PostgreSQL in test/e2e/round-trip.test.ts.
-    for (const target of sweep([`${PG}-2`, PG], [PG])) {
+    for (const target of [`${PG}-2`, PG]) {
       const result = await planRestore(ctx, { stack: PG, target, archive: archiveId }, never);
       if (result.kind === 'wait') throw new Error(result.why);
       expect(result.plan.boot.kind).toBe('double');

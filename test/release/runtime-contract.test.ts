@@ -3,7 +3,6 @@ import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { runRuntimeContract } from '../contract/runtime-contract.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
-import { sweep } from '../sweep.ts';
 
 let swarm: TestSwarm<'node1' | 'node2'>;
 
@@ -18,8 +17,7 @@ async function askHosts(...args: readonly string[]): Promise<string[]> {
   return outputs.flatMap((output) => output.split('\n')).filter(Boolean);
 }
 
-// Most other engine tests run Compose.
-describe.each(sweep(['compose', 'swarm'], ['swarm']))('the real %s runtime', (runtime) => {
+describe.each(['compose', 'swarm'] as const)('the real %s runtime', (runtime) => {
   const stack = `wlt-contract-${runtime}`;
   const isSwarm = runtime === 'swarm';
   const inStack = [

@@ -11,7 +11,6 @@ import { CONTINUING, RETURNING } from '../integration/upgrade/kill-points.ts';
 import { PROGRAM } from '../program.ts';
 import { PROTECTED } from '../protect.ts';
 import { Shop } from '../shop/shop.ts';
-import { IS_FULL_SWEEP, sweep } from '../sweep.ts';
 
 const KILLER = join(import.meta.dirname, '../integration/upgrade/kill-at-point.ts');
 const WITHOUT_GATE = 'apiVersion: windlass/v1\nkind: Stack\ndatabases: { db: postgres }\nsafeUpdates: false\n';
@@ -109,7 +108,7 @@ it('ends in the old or the new version after each kill, with every acknowledged 
     fleet.git(fleet.clone, 'pull', '-q', 'origin', 'main');
     fleet.push({ ...release, [stackFile]: stack });
   }
-  for (const [index, point] of (IS_FULL_SWEEP ? Object.keys(RETURNING) : []).entries()) {
+  for (const [index, point] of Object.keys(RETURNING).entries()) {
     // Each gated try rehearses the whole upgrade first, so only the last one has the gate.
     pushNewVersion(point === 'replaying' ? withGate : WITHOUT_GATE);
     await request(`cut-${index}`, '--safety', 'none');
@@ -122,7 +121,7 @@ it('ends in the old or the new version after each kill, with every acknowledged 
 
   pushNewVersion(withGate);
   await request('whole');
-  for (const point of sweep(Object.keys(CONTINUING), ['old files moved'])) await killAt(point);
+  for (const point of Object.keys(CONTINUING)) await killAt(point);
   const { ending, out, err } = await pass();
   expect(out + err).toContain('request whole succeeded');
   expect(ending, out + err).toBe(0);

@@ -8,7 +8,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Inputs } from '../../scripts/test/release/inputs.ts';
 import { RESULTS_FOLDER } from '../../scripts/test/release/results.ts';
 import { estimateSeconds, readTimes, selectShard } from '../../scripts/test/release/shards.ts';
-import { IS_FULL_SWEEP } from '../sweep.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -68,62 +67,58 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-if (IS_FULL_SWEEP)
-  describe('a second run', { timeout: 240_000 }, () => {
-    it('goes on after a kill, repeats a failure, and counts the file that passed only then', async () => {
-      const body =
-        "await expect.poll(() => isSet('go'), { timeout: 60_000 }).toBe(true); expect(isSet('ok')).toBe(true);";
-      write({ 'test/b.test.ts': defineTest('b', body) });
-      const killed = start();
-      await expect.poll(() => existsSync(join(root, RESULTS_FOLDER, 'test/a.test.ts.json'))).toBe(true);
-      await expect.poll(listRan).toContain('b');
-      process.kill(-killed.pid!, 'SIGKILL');
-      await once(killed, 'exit');
+describe('a second run', { tags: 'release-only', timeout: 240_000 }, () => {
+  it('goes on after a kill, repeats a failure, and counts the file that passed only then', async () => {
+    const body =
+      "await expect.poll(() => isSet('go'), { timeout: 60_000 }).toBe(true); expect(isSet('ok')).toBe(true);";
+    write({ 'test/b.test.ts': defineTest('b', body) });
+    const killed = start();
+    await expect.poll(() => existsSync(join(root, RESULTS_FOLDER, 'test/a.test.ts.json'))).toBe(true);
+    await expect.poll(listRan).toContain('b');
+    process.kill(-killed.pid!, 'SIGKILL');
+    await once(killed, 'exit');
 
-      setSwitch('go');
-      expect(await run()).toEqual({
-        code: 1,
-        ran: ['b'],
-        closing: '1 passed, 1 failed; 0 of 2 files passed only on a rerun',
-      });
-      setSwitch('ok');
-      const closing = '2 passed, 0 failed; 1 of 2 files passed only on a rerun';
-      expect(await run()).toEqual({ code: 0, ran: ['b'], closing });
-      expect(await run({ savesTimes: true })).toEqual({ code: 0, ran: [], closing });
-      expect(Object.keys(readTimes(root))).toEqual(['test/a.test.ts', 'test/b.test.ts']);
-
-      const interrupted = start({ isFresh: true });
-      await once(interrupted.stdout, 'data');
-      process.kill(-interrupted.pid!, 'SIGKILL');
-      await once(interrupted, 'exit');
-      expect((await run()).closing).toBe('2 passed, 0 failed; 0 of 2 files passed only on a rerun');
-
-      write({ 'src/program.ts': '// changed' });
-      expect(await run()).toEqual({
-        code: 0,
-        ran: ['a', 'b'],
-        closing: '2 passed, 0 failed; 0 of 2 files passed only on a rerun',
-      });
+    setSwitch('go');
+    expect(await run()).toEqual({
+      code: 1,
+      ran: ['b'],
+      closing: '1 passed, 1 failed; 0 of 2 files passed only on a rerun',
     });
+    setSwitch('ok');
+    const closing = '2 passed, 0 failed; 1 of 2 files passed only on a rerun';
+    expect(await run()).toEqual({ code: 0, ran: ['b'], closing });
+    expect(await run({ savesTimes: true })).toEqual({ code: 0, ran: [], closing });
+    expect(Object.keys(readTimes(root))).toEqual(['test/a.test.ts', 'test/b.test.ts']);
 
-    it('repeats a file that failed outside its tests, crashed, left tests out, or was touched while it ran', async () => {
-      write({
-        'test/crash.test.ts': defineTest('crash', "process.kill(process.pid, 'SIGKILL');"),
-        'test/edit.test.ts': defineTest(
-          'edit',
-          'writeFileSync(import.meta.filename, readFileSync(import.meta.filename));',
-        ),
-        'test/hook.test.ts': `${defineTest('hook')}(await import('vitest')).afterAll(() => { throw new Error('late'); });`,
-        'test/only.test.ts': `${defineTest('left out')}it['only']('only', () => {});`,
-        'test/stray.test.ts': defineTest(
-          'stray',
-          "Promise.reject(new Error('stray')); await new Promise(setImmediate);",
-        ),
-      });
-      expect(await run()).toMatchObject({ code: 1, closing: expect.stringContaining(', 5 failed;') });
-      expect(await run()).toMatchObject({ code: 1, ran: expect.arrayContaining(['crash', 'edit', 'hook', 'stray']) });
+    const interrupted = start({ isFresh: true });
+    await once(interrupted.stdout, 'data');
+    process.kill(-interrupted.pid!, 'SIGKILL');
+    await once(interrupted, 'exit');
+    expect((await run()).closing).toBe('2 passed, 0 failed; 0 of 2 files passed only on a rerun');
+
+    write({ 'src/program.ts': '// changed' });
+    expect(await run()).toEqual({
+      code: 0,
+      ran: ['a', 'b'],
+      closing: '2 passed, 0 failed; 0 of 2 files passed only on a rerun',
     });
   });
+
+  it('repeats a file that failed outside its tests, crashed, left tests out, or was touched while it ran', async () => {
+    write({
+      'test/crash.test.ts': defineTest('crash', "process.kill(process.pid, 'SIGKILL');"),
+      'test/edit.test.ts': defineTest(
+        'edit',
+        'writeFileSync(import.meta.filename, readFileSync(import.meta.filename));',
+      ),
+      'test/hook.test.ts': `${defineTest('hook')}(await import('vitest')).afterAll(() => { throw new Error('late'); });`,
+      'test/only.test.ts': `${defineTest('left out')}it['only']('only', () => {});`,
+      'test/stray.test.ts': defineTest('stray', "Promise.reject(new Error('stray')); await new Promise(setImmediate);"),
+    });
+    expect(await run()).toMatchObject({ code: 1, closing: expect.stringContaining(', 5 failed;') });
+    expect(await run()).toMatchObject({ code: 1, ran: expect.arrayContaining(['crash', 'edit', 'hook', 'stray']) });
+  });
+});
 
 it('runs a file again after a change to what can affect it, and only then', () => {
   write({

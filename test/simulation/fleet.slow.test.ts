@@ -1,12 +1,12 @@
 // Runs the seeded simulation. docs/design/testing.md describes WINDLASS_SEEDS.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { IS_FULL_SWEEP } from '../sweep.ts';
+import { sweep } from '../sweep.ts';
 import { listSeeds } from './seeds.ts';
 import { Simulation } from './simulation.ts';
 
 vi.mock('node:fs/promises', () => import('./blocking-fs.ts'));
 
-const QUICK_SEEDS = IS_FULL_SWEEP ? '1-8' : '1-4';
+const QUICK_SEEDS = '1-8';
 const HISTORY_LINES = 300;
 
 const seeds = listSeeds(QUICK_SEEDS);
@@ -14,7 +14,8 @@ const seeds = listSeeds(QUICK_SEEDS);
 beforeAll(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
 afterAll(() => void vi.useRealTimers());
 
-it.each(seeds)(
+// Seeds that were asked for all run.
+it.each(sweep(seeds, (seed) => seed <= 4 || Boolean(process.env['WINDLASS_SEEDS'])))(
   'seed %i loses no data, is Ready only while running, and converges',
   { timeout: 120_000 },
   async (seed) => {
@@ -25,10 +26,9 @@ it.each(seeds)(
   },
 );
 
-if (IS_FULL_SWEEP)
-  it('gives a seed the same history every time', { timeout: 120_000 }, async () => {
-    const [first, second] = [new Simulation(seeds[0]!), new Simulation(seeds[0]!)];
-    for (const simulation of [first, second]) await simulation.run().catch(() => {});
-    expect(first.history.length).toBeGreaterThan(10);
-    expect(second.history).toEqual(first.history);
-  });
+it('gives a seed the same history every time', { tags: 'release-only', timeout: 120_000 }, async () => {
+  const [first, second] = [new Simulation(seeds[0]!), new Simulation(seeds[0]!)];
+  for (const simulation of [first, second]) await simulation.run().catch(() => {});
+  expect(first.history.length).toBeGreaterThan(10);
+  expect(second.history).toEqual(first.history);
+});

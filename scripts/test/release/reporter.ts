@@ -98,7 +98,10 @@ export class ResultRecorder implements Reporter {
     const errors = [...module.errors(), ...suiteErrors, ...strayErrors];
     const isIncomplete = failures.length === 0 && (!module.ok() || [...children.allTests('pending')].length > 0);
     if (errors.length > 0 || isIncomplete) failures.push(describeFailure('the file', errors));
-    const [passed, skipped] = [[...children.allTests('passed')].length, [...children.allTests('skipped')].length];
-    saveResult(this.#root, file, { inputs, seconds, passed, skipped, failures, hasFailedBefore });
+    const passed = [...children.allTests('passed')].length;
+    const notRun = [...children.allTests('skipped')];
+    const leftToCi = module.project.config.tagsFilter ? notRun.filter(({ tags }) => tags.length === 0).length : 0;
+    const skipped = notRun.length - leftToCi;
+    saveResult(this.#root, file, { inputs, seconds, passed, skipped, leftToCi, failures, hasFailedBefore });
   }
 }

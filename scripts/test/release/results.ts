@@ -10,6 +10,8 @@ export interface FileResult {
   readonly seconds: number;
   readonly passed: number;
   readonly skipped: number;
+  /** The tests of a `*.sweep.*` file that only its own suite runs. They do not count as skipped. */
+  readonly leftToCi: number;
   /** The message of each failure. The file has passed if there is none. */
   readonly failures: readonly string[];
   /** Whether an earlier run with the same inputs failed. */

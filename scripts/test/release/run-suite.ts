@@ -73,11 +73,12 @@ function printSummary(results: ReadonlyMap<string, FileResult | null>): number {
     (result?.failures ?? missing).map((failure) => `${file} > ${failure}`),
   );
   const rerun = [...results].flatMap(([file, result]) => (hasPassed(result) && result.hasFailedBefore ? file : []));
-  const sum = (key: 'passed' | 'skipped'): number =>
+  const sum = (key: 'passed' | 'skipped' | 'leftToCi'): number =>
     [...results.values()].reduce((total, result) => total + (result?.[key] ?? 0), 0);
   for (const failure of failures) console.log(`failed: ${failure.replace(/\s+/g, ' ').slice(0, 600)}`);
   for (const file of rerun) console.log(`passed only on a rerun: ${file}`);
   if (sum('skipped') > 0) console.log(`${sum('skipped')} not run (skipped or todo)`);
+  if (sum('leftToCi') > 0) console.log(`${sum('leftToCi')} left to CI`);
   console.log(
     `${sum('passed')} passed, ${failures.length} failed; ${rerun.length} of ${results.size} files passed only on a rerun`,
   );

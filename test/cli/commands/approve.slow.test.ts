@@ -2,7 +2,6 @@
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { AUTHORISATION_CODES } from '../../../src/core/trust/authorisation-codes.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { type SignerName, SigningFixture } from '../signing-fixture.ts';
 
 const template = new SigningFixture();
@@ -73,16 +72,17 @@ describe('windlass approve', () => {
     expect(result.err).toMatch(/warning: .*not in the policy/);
   });
 
-  if (IS_FULL_SWEEP)
-    it('accepts a repeated approval, which a controller with a newer ledger needs, and counts it once', async () => {
-      const first = await approve('bert');
-      for (const again of [await approve('bert'), await approve('bert', '--tag')]) {
-        expect([again.code, again.json['counts'], again.json['missing']]).toEqual([0, true, first.json['missing']]);
-        expect(again.err).toMatch(/bert already approved/);
-        expect(again.err).toContain(`signed by bert: ${AUTHORISATION_CODES['same-person'].help}`);
-        expect(again.err).not.toMatch(/will not count|undo/);
-      }
-    });
+  it('accepts a repeated approval, which a controller with a newer ledger needs, and counts it once', {
+    tags: 'release-only',
+  }, async () => {
+    const first = await approve('bert');
+    for (const again of [await approve('bert'), await approve('bert', '--tag')]) {
+      expect([again.code, again.json['counts'], again.json['missing']]).toEqual([0, true, first.json['missing']]);
+      expect(again.err).toMatch(/bert already approved/);
+      expect(again.err).toContain(`signed by bert: ${AUTHORISATION_CODES['same-person'].help}`);
+      expect(again.err).not.toMatch(/will not count|undo/);
+    }
+  });
 
   it('does not count if the request has no valid requester signature', async () => {
     people.commitFile('requests/unsigned.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"another"'));
@@ -130,102 +130,97 @@ describe('windlass approve', () => {
     expect(people.git('rev-parse', 'HEAD')).toBe(head);
   });
 
-  if (IS_FULL_SWEEP)
-    it('with --tag replaces the request and approval signatures that a squash dropped', async () => {
-      const main = people.git('rev-parse', `HEAD~1`);
-      await approve('bert');
-      people.git('checkout', '-q', '-b', 'squashed', main);
-      people.git('merge', '-q', '--squash', 'main');
-      people.git('commit', '-q', '-m', 'Ask for purge (#1)');
-      // The released version made no tags.
-      people.git('tag', '-d', ...people.git('tag').split('\n'));
-      const lost = await approve('cleo', '--tag');
-      expect([lost.code, lost.err.includes('request-unsigned')]).toEqual([5, true]);
-      people.git('tag', '-d', String(lost.json['tag']));
-      const again = await people.runAs('anna', 'request', 'sign', ID, '--tag');
-      expect([again.code, again.json['state'], again.json['missing']]).toEqual([0, 'awaitingApprovals', 2]);
-      await approve('bert', '--tag');
-      const { code, json } = await approve('cleo', '--tag');
-      expect([code, json['state']]).toEqual([0, 'ready']);
-    });
+  it('with --tag replaces the request and approval signatures that a squash dropped', {
+    tags: 'release-only',
+  }, async () => {
+    const main = people.git('rev-parse', `HEAD~1`);
+    await approve('bert');
+    people.git('checkout', '-q', '-b', 'squashed', main);
+    people.git('merge', '-q', '--squash', 'main');
+    people.git('commit', '-q', '-m', 'Ask for purge (#1)');
+    // The released version made no tags.
+    people.git('tag', '-d', ...people.git('tag').split('\n'));
+    const lost = await approve('cleo', '--tag');
+    expect([lost.code, lost.err.includes('request-unsigned')]).toEqual([5, true]);
+    people.git('tag', '-d', String(lost.json['tag']));
+    const again = await people.runAs('anna', 'request', 'sign', ID, '--tag');
+    expect([again.code, again.json['state'], again.json['missing']]).toEqual([0, 'awaitingApprovals', 2]);
+    await approve('bert', '--tag');
+    const { code, json } = await approve('cleo', '--tag');
+    expect([code, json['state']]).toEqual([0, 'ready']);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('before the requester signs, shows a deadline and counts once they do', async () => {
-      people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
-      const early = await people.runAs('bert', 'approve', 'lost', '--tag');
-      const { reason, untilMs } = early.json['lacks'] as { reason: string; untilMs: number };
-      expect([early.code, early.json['counts'], reason]).toEqual([5, false, 'nobody-asks']);
-      const waitsMs = untilMs - Date.now();
-      expect([waitsMs > 4 * 60_000, waitsMs <= 5 * 60_000]).toEqual([true, true]);
-      expect(early.err).toMatch(/bert and does not count yet: nobody-asks\n {2}help .*once the requester signs/);
-      expect(early.err).toMatch(/git push origin refs\/tags\/windlass\/approve\/lost/);
-      expect(early.err).not.toMatch(/will not count|git tag -d/);
-      const { json } = await people.runAs('anna', 'request', 'sign', 'lost', '--tag');
-      expect([json['state'], json['missing'], json['mayStillSign']]).toEqual(['awaitingApprovals', 1, ['cleo']]);
-    });
+  it('before the requester signs, shows a deadline and counts once they do', { tags: 'release-only' }, async () => {
+    people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
+    const early = await people.runAs('bert', 'approve', 'lost', '--tag');
+    const { reason, untilMs } = early.json['lacks'] as { reason: string; untilMs: number };
+    expect([early.code, early.json['counts'], reason]).toEqual([5, false, 'nobody-asks']);
+    const waitsMs = untilMs - Date.now();
+    expect([waitsMs > 4 * 60_000, waitsMs <= 5 * 60_000]).toEqual([true, true]);
+    expect(early.err).toMatch(/bert and does not count yet: nobody-asks\n {2}help .*once the requester signs/);
+    expect(early.err).toMatch(/git push origin refs\/tags\/windlass\/approve\/lost/);
+    expect(early.err).not.toMatch(/will not count|git tag -d/);
+    const { json } = await people.runAs('anna', 'request', 'sign', 'lost', '--tag');
+    expect([json['state'], json['missing'], json['mayStillSign']]).toEqual(['awaitingApprovals', 1, ['cleo']]);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('before the requester signs, already rejects a lifetime that is too long', async () => {
-      people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
-      const { code, json, err } = await people.runAs('bert', 'approve', 'lost', '--tag', '--expires', '90d');
-      expect([code, json['lacks']]).toEqual([5, expect.objectContaining({ reason: 'statement-lifetime' })]);
-      expect(err).toMatch(/will not count: statement-lifetime[\s\S]*git tag -d/);
-    });
+  it('before the requester signs, already rejects a lifetime that is too long', { tags: 'release-only' }, async () => {
+    people.commitFile('requests/lost.yaml', people.read(`requests/${ID}.yaml`).replace('"closed"', '"lost"'));
+    const { code, json, err } = await people.runAs('bert', 'approve', 'lost', '--tag', '--expires', '90d');
+    expect([code, json['lacks']]).toEqual([5, expect.objectContaining({ reason: 'statement-lifetime' })]);
+    expect(err).toMatch(/will not count: statement-lifetime[\s\S]*git tag -d/);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('ignores an oversized commit with statement trailers', async () => {
-      const messageFile = people.file('words');
-      writeFileSync(messageFile, `large\n\n${'x'.repeat(2 * 1024 * 1024)}\n\nWindlass-Type: approve\n`);
-      people.git('commit', '-q', '--allow-empty', '--no-gpg-sign', '-F', messageFile);
-      expect((await approve('bert')).code).toBe(0);
-    });
+  it('ignores an oversized commit with statement trailers', { tags: 'release-only' }, async () => {
+    const messageFile = people.file('words');
+    writeFileSync(messageFile, `large\n\n${'x'.repeat(2 * 1024 * 1024)}\n\nWindlass-Type: approve\n`);
+    people.git('commit', '-q', '--allow-empty', '--no-gpg-sign', '-F', messageFile);
+    expect((await approve('bert')).code).toBe(0);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('requires --tag on a detached HEAD', async () => {
-      people.git('checkout', '-q', '--detach');
-      const { code, err } = await approve('bert');
-      expect([code, /HEAD is detached[\s\S]*--tag/.test(err)]).toEqual([3, true]);
-      expect((await approve('bert', '--tag')).code).toBe(0);
-    });
+  it('requires --tag on a detached HEAD', { tags: 'release-only' }, async () => {
+    people.git('checkout', '-q', '--detach');
+    const { code, err } = await approve('bert');
+    expect([code, /HEAD is detached[\s\S]*--tag/.test(err)]).toEqual([3, true]);
+    expect((await approve('bert', '--tag')).code).toBe(0);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('signs with an OpenPGP key', async () => {
-      const { fingerprint, armored } = people.gpgKey('dora');
-      people.git('rm', '-rq', 'trust', 'requests');
-      people.git('commit', '-q', '-m', 'Begin anew');
-      people.signAs('anna');
-      await people.windlass([
-        'trust',
-        'init',
-        '--threshold',
-        '1',
-        '--admin',
-        `dora=${armored}`,
-        '--admin',
-        `anna=${people.file('anna.pub')}`,
-      ]);
-      await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'x', '--id', ID);
-      people.git('config', 'gpg.format', 'openpgp');
-      people.git('config', 'user.signingkey', fingerprint);
-      for (const more of [[], ['--tag']]) {
-        const { code, json } = await people.windlass(['approve', ID, '--yes', '-o', 'json', ...more]);
-        // The second run repeats the approval, which is not an error.
-        expect([code, json['principal'], json['state']]).toEqual([0, 'dora', 'ready']);
-      }
-      expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
-    });
+  it('signs with an OpenPGP key', { tags: 'release-only' }, async () => {
+    const { fingerprint, armored } = people.gpgKey('dora');
+    people.git('rm', '-rq', 'trust', 'requests');
+    people.git('commit', '-q', '-m', 'Begin anew');
+    people.signAs('anna');
+    await people.windlass([
+      'trust',
+      'init',
+      '--threshold',
+      '1',
+      '--admin',
+      `dora=${armored}`,
+      '--admin',
+      `anna=${people.file('anna.pub')}`,
+    ]);
+    await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--reason', 'x', '--id', ID);
+    people.git('config', 'gpg.format', 'openpgp');
+    people.git('config', 'user.signingkey', fingerprint);
+    for (const more of [[], ['--tag']]) {
+      const { code, json } = await people.windlass(['approve', ID, '--yes', '-o', 'json', ...more]);
+      // The second run repeats the approval, which is not an error.
+      expect([code, json['principal'], json['state']]).toEqual([0, 'dora', 'ready']);
+    }
+    expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('lists the known requests if the ID is not in HEAD', async () => {
-      const { code, err } = await people.runAs('bert', 'approve', 'purge-other');
-      expect([
-        code,
-        /requests\/purge-other\.yaml not found.*\n {2}known {4}purge-shop\n {2}help {5}git fetch/.test(err),
-      ]).toEqual([3, true]);
-      writeFileSync(people.pathInClone('requests/draft.yaml'), 'x');
-      expect((await people.runAs('bert', 'approve', 'draft')).err).toMatch(/in the work tree only/);
-      expect((await people.runAs('bert', 'approve', '../x')).code).toBe(3);
-    });
+  it('lists the known requests if the ID is not in HEAD', { tags: 'release-only' }, async () => {
+    const { code, err } = await people.runAs('bert', 'approve', 'purge-other');
+    expect([
+      code,
+      /requests\/purge-other\.yaml not found.*\n {2}known {4}purge-shop\n {2}help {5}git fetch/.test(err),
+    ]).toEqual([3, true]);
+    writeFileSync(people.pathInClone('requests/draft.yaml'), 'x');
+    expect((await people.runAs('bert', 'approve', 'draft')).err).toMatch(/in the work tree only/);
+    expect((await people.runAs('bert', 'approve', '../x')).code).toBe(3);
+  });
 
   it('refuses a request file that is a link, or not valid', async () => {
     people.sh('ln', '-s', 'purge-shop.yaml', people.pathInClone('requests/link.yaml'));

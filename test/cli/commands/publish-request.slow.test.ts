@@ -6,7 +6,6 @@ import { run } from '../../../src/adapters/process/run.ts';
 import type { CloneForge } from '../../../src/app/clone/forge-connection.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Forge, NewPullRequest } from '../../../src/ports/forge.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 import type { TerminalOptions } from '../fake-terminal.ts';
 import { type SignerName, SigningFixture } from '../signing-fixture.ts';
 
@@ -133,18 +132,19 @@ describe('request --pr', () => {
 });
 
 describe('request --push', () => {
-  if (IS_FULL_SWEEP)
-    it('takes neither a copy nor a deleted stack for a misspelling of a similar name', async () => {
-      const purge = async (stack: string) =>
-        (await people.runAs('anna', 'request', 'purge', stack, '--volumes', 'all', '--push')).code;
-      expect(await purge('shop2')).toBe(3);
-      expect((await people.runAs('anna', 'request', 'clone', 'shop', '--target', 'shop2', '--push')).code).toBe(0);
-      people.commitFile('other.yaml', 'name: shop3\n');
-      people.git('rm', '-q', 'other.yaml');
-      people.git('commit', '-qm', 'Remove');
-      people.git('push', '-q', 'origin', 'main');
-      expect([await purge('shop2'), await purge('shop3')]).toEqual([0, 0]);
-    });
+  it('takes neither a copy nor a deleted stack for a misspelling of a similar name', {
+    tags: 'release-only',
+  }, async () => {
+    const purge = async (stack: string) =>
+      (await people.runAs('anna', 'request', 'purge', stack, '--volumes', 'all', '--push')).code;
+    expect(await purge('shop2')).toBe(3);
+    expect((await people.runAs('anna', 'request', 'clone', 'shop', '--target', 'shop2', '--push')).code).toBe(0);
+    people.commitFile('other.yaml', 'name: shop3\n');
+    people.git('rm', '-q', 'other.yaml');
+    people.git('commit', '-qm', 'Remove');
+    people.git('push', '-q', 'origin', 'main');
+    expect([await purge('shop2'), await purge('shop3')]).toEqual([0, 0]);
+  });
 
   it('resumes the same request after a failed push, although main has moved', async () => {
     refusePushes();
@@ -161,15 +161,14 @@ describe('request --push', () => {
     expect([listTags(origin), listLocalTags()]).toEqual([failed.json['tags'], failed.json['tags']]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('resumes only a request with the same --not-before', async () => {
-      refusePushes();
-      const request = async (delay: string) =>
-        (await people.runAs('anna', ...PURGE, '--push', '--not-before', delay)).json['id'];
-      const first = await request('1h');
-      expect(await request('2d')).not.toBe(first);
-      expect(await request('1h')).toBe(first);
-    });
+  it('resumes only a request with the same --not-before', { tags: 'release-only' }, async () => {
+    refusePushes();
+    const request = async (delay: string) =>
+      (await people.runAs('anna', ...PURGE, '--push', '--not-before', delay)).json['id'];
+    const first = await request('1h');
+    expect(await request('2d')).not.toBe(first);
+    expect(await request('1h')).toBe(first);
+  });
 
   it('also signs the approval if the requester alone meets the rules', async () => {
     people.git('reset', '-q', '--hard', 'HEAD~1');
@@ -201,40 +200,40 @@ describe('requests ID in a clone', () => {
 });
 
 describe('approve and reject with --push', () => {
-  if (IS_FULL_SWEEP)
-    it('names ssh-add for a locked key, and leaves no tag behind', async () => {
-      await people.runAs('anna', ...PURGE, '--id', 'one', '--pr');
-      const tags = listLocalTags();
-      people.sh('ssh-keygen', '-q', '-p', '-N', 'a passphrase', '-f', people.file('bert'));
-      const { code, out, err } = await people.runAs('bert', 'approve', 'one', '--push');
-      expect(out + err).toMatch(/SIGNING_FAILED[\s\S]*ssh-add/);
-      expect([code === 0, listLocalTags()]).toEqual([false, tags]);
-    });
+  it('names ssh-add for a locked key, and leaves no tag behind', { tags: 'release-only' }, async () => {
+    await people.runAs('anna', ...PURGE, '--id', 'one', '--pr');
+    const tags = listLocalTags();
+    people.sh('ssh-keygen', '-q', '-p', '-N', 'a passphrase', '-f', people.file('bert'));
+    const { code, out, err } = await people.runAs('bert', 'approve', 'one', '--push');
+    expect(out + err).toMatch(/SIGNING_FAILED[\s\S]*ssh-add/);
+    expect([code === 0, listLocalTags()]).toEqual([false, tags]);
+  });
 
   const request = (reason: string, ...more: string[]) =>
     people.runAs('anna', ...PURGE, '--id', 'one', '--reason', reason, '--pr', ...more);
 
-  if (IS_FULL_SWEEP)
-    it('lets two people sign at once from shallow clones, for a request that only a pull request has', async () => {
-      await request('closed');
-      origin('update-ref', 'refs/pull/1/head', 'request/one');
-      origin('branch', '-D', 'request/one');
-      const clones = [cloneFor('bert'), cloneFor('cleo')];
-      const results = await Promise.all(clones.map((clone) => clone.windlass('approve', 'one', '--push')));
-      expect(results.map(({ code, json }) => [code, json['counts'], json['published']])).toEqual(
-        Array(2).fill([0, true, true]),
-      );
-      expect([clones[0]!.git('status', '-sb'), clones[0]!.git('ls-files', 'requests')]).toEqual([
-        '## main...origin/main',
-        '',
-      ]);
-      const again = await clones[0]!.windlass('approve', 'one', '--push');
-      expect([again.json['state'], again.json['tag'], listTags(origin).length]).toEqual([
-        'ready',
-        results[0]!.json['tag'],
-        3,
-      ]);
-    });
+  it('lets two people sign at once from shallow clones, for a request that only a pull request has', {
+    tags: 'release-only',
+  }, async () => {
+    await request('closed');
+    origin('update-ref', 'refs/pull/1/head', 'request/one');
+    origin('branch', '-D', 'request/one');
+    const clones = [cloneFor('bert'), cloneFor('cleo')];
+    const results = await Promise.all(clones.map((clone) => clone.windlass('approve', 'one', '--push')));
+    expect(results.map(({ code, json }) => [code, json['counts'], json['published']])).toEqual(
+      Array(2).fill([0, true, true]),
+    );
+    expect([clones[0]!.git('status', '-sb'), clones[0]!.git('ls-files', 'requests')]).toEqual([
+      '## main...origin/main',
+      '',
+    ]);
+    const again = await clones[0]!.windlass('approve', 'one', '--push');
+    expect([again.json['state'], again.json['tag'], listTags(origin).length]).toEqual([
+      'ready',
+      results[0]!.json['tag'],
+      3,
+    ]);
+  });
 
   it('exits with 1 while a rejection is unpublished, and then pushes the same tag', async () => {
     await request('closed');
@@ -254,16 +253,15 @@ describe('approve and reject with --push', () => {
     expect(err).toMatch(/not published.*can still run/s);
   });
 
-  if (IS_FULL_SWEEP)
-    it('withdraws an approval, and then the request', async () => {
-      await request('closed');
-      const [anna, bert] = [cloneFor('anna'), cloneFor('bert')];
-      expect((await bert.windlass('approve', 'one', '--push')).json['missing']).toBe(1);
-      expect((await bert.windlass('withdraw', 'one', '--push')).json).toMatchObject({ published: true, missing: 2 });
-      const { code, json } = await anna.windlass('withdraw', 'one', '--push');
-      expect([code, json['state'], json['published']]).toEqual([0, 'withdrawn', true]);
-      expect([(await bert.windlass('approve', 'one', '--push')).code, listTags(origin).length]).toEqual([5, 4]);
-    });
+  it('withdraws an approval, and then the request', { tags: 'release-only' }, async () => {
+    await request('closed');
+    const [anna, bert] = [cloneFor('anna'), cloneFor('bert')];
+    expect((await bert.windlass('approve', 'one', '--push')).json['missing']).toBe(1);
+    expect((await bert.windlass('withdraw', 'one', '--push')).json).toMatchObject({ published: true, missing: 2 });
+    const { code, json } = await anna.windlass('withdraw', 'one', '--push');
+    expect([code, json['state'], json['published']]).toEqual([0, 'withdrawn', true]);
+    expect([(await bert.windlass('approve', 'one', '--push')).code, listTags(origin).length]).toEqual([5, 4]);
+  });
 
   it('signs one of two files with the same ID only if it is named or chosen', async () => {
     const first = String((await request('first')).json['sha256']);

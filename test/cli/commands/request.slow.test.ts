@@ -7,7 +7,7 @@ import { getTrustHelp } from '../../../src/core/trust/authorisation-codes.ts';
 import { hashFileBytes } from '../../../src/core/trust/policy/policy-file.ts';
 import { readRequest } from '../../../src/core/trust/request/request-file.ts';
 import { parseStatement } from '../../../src/core/trust/statement.ts';
-import { everyNth, IS_FULL_SWEEP, sweep } from '../../sweep.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 
 const ARCHIVE = 'ab12'.repeat(16);
@@ -66,13 +66,12 @@ describe('windlass request', () => {
     });
   });
 
-  if (IS_FULL_SWEEP)
-    it('generates a unique ID from the kind, stack and date', async () => {
-      const first = (await people.runAs('anna', ...purge())).json['id'];
-      const second = (await people.runAs('anna', ...purge('--expires', '2d'))).json['id'];
-      expect(first).toMatch(/^purge-shop-\d{8}-[0-9a-f]{4}$/);
-      expect(second).not.toBe(first);
-    });
+  it('generates a unique ID from the kind, stack and date', { tags: 'release-only' }, async () => {
+    const first = (await people.runAs('anna', ...purge())).json['id'];
+    const second = (await people.runAs('anna', ...purge('--expires', '2d'))).json['id'];
+    expect(first).toMatch(/^purge-shop-\d{8}-[0-9a-f]{4}$/);
+    expect(second).not.toBe(first);
+  });
 
   it('writes the flags of every request kind to the file', async () => {
     const createRequest = async (...argv: readonly string[]) => {
@@ -240,19 +239,20 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  if (IS_FULL_SWEEP)
-    it('shows the required git configuration if there is no signing key, and writes nothing', async () => {
-      people.signAs('anna');
-      people.git('config', '--unset', 'user.signingkey');
-      for (const format of ['ssh', 'openpgp', 'x509']) {
-        people.git('config', 'gpg.format', format);
-        const { code, err } = await people.windlass(purge('--yes'));
-        expect(code).toBe(3);
-        expect(err).toMatch(/git config gpg\.format ssh\n +git config user\.signingkey ~\/\.ssh\/id_ed25519\.pub/);
-        expect(err).toMatch(/git config user\.signingkey FINGERPRINT/);
-      }
-      expect(people.git('status', '--porcelain')).toBe('');
-    });
+  it('shows the required git configuration if there is no signing key, and writes nothing', {
+    tags: 'release-only',
+  }, async () => {
+    people.signAs('anna');
+    people.git('config', '--unset', 'user.signingkey');
+    for (const format of ['ssh', 'openpgp', 'x509']) {
+      people.git('config', 'gpg.format', format);
+      const { code, err } = await people.windlass(purge('--yes'));
+      expect(code).toBe(3);
+      expect(err).toMatch(/git config gpg\.format ssh\n +git config user\.signingkey ~\/\.ssh\/id_ed25519\.pub/);
+      expect(err).toMatch(/git config user\.signingkey FINGERPRINT/);
+    }
+    expect(people.git('status', '--porcelain')).toBe('');
+  });
 
   it('exits with 1 if signing fails, and creates neither commit nor branch', async () => {
     people.sh('ssh-keygen', '-q', '-p', '-N', 'secret words', '-f', people.file('anna'));
@@ -266,20 +266,19 @@ describe('windlass request', () => {
     expect(people.git('status', '--porcelain')).toBe('');
   });
 
-  if (IS_FULL_SWEEP)
-    it('signs through ssh-agent when only the public key is on disk', async () => {
-      const agent = people.sh('ssh-agent', '-s');
-      const pid = /SSH_AGENT_PID=(\d+)/.exec(agent)?.[1] ?? '';
-      try {
-        people.env['SSH_AUTH_SOCK'] = /SSH_AUTH_SOCK=([^;]+)/.exec(agent)?.[1] ?? '';
-        people.sh('ssh-add', '-q', people.file('anna'));
-        people.sh('mv', people.file('anna'), people.file('gone'));
-        const { code, json } = await people.runAs('anna', ...purge());
-        expect([code, json['counts']]).toEqual([0, true]);
-      } finally {
-        process.kill(Number(pid));
-      }
-    });
+  it('signs through ssh-agent when only the public key is on disk', { tags: 'release-only' }, async () => {
+    const agent = people.sh('ssh-agent', '-s');
+    const pid = /SSH_AGENT_PID=(\d+)/.exec(agent)?.[1] ?? '';
+    try {
+      people.env['SSH_AUTH_SOCK'] = /SSH_AUTH_SOCK=([^;]+)/.exec(agent)?.[1] ?? '';
+      people.sh('ssh-add', '-q', people.file('anna'));
+      people.sh('mv', people.file('anna'), people.file('gone'));
+      const { code, json } = await people.runAs('anna', ...purge());
+      expect([code, json['counts']]).toEqual([0, true]);
+    } finally {
+      process.kill(Number(pid));
+    }
+  });
 
   it('signs with an OpenPGP key that the policy names, in a way that git verifies', async () => {
     const { fingerprint, armored } = people.gpgKey('dora');
@@ -386,17 +385,16 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'HEAD')).toBe(before);
   });
 
-  if (IS_FULL_SWEEP)
-    it('works from a subdirectory of a linked work tree', async () => {
-      people.git('worktree', 'add', '-q', '-b', 'other', people.file('linked'));
-      people.signAs('anna');
-      const linked = () => openClone({ folder: people.file('linked/stacks/shop'), run, env: people.env });
-      const { code, json } = await people.windlass([...purge(), '--yes', '-o', 'json'], { clone: linked });
-      expect([code, json['counts']]).toEqual([0, true]);
-      expect(people.git('rev-parse', 'other')).toBe(json['commit']);
-      expect(people.sh('git', '-C', people.file('linked'), 'status', '--porcelain')).toBe('');
-      expect(people.git('status', '--porcelain')).toBe('');
-    });
+  it('works from a subdirectory of a linked work tree', { tags: 'release-only' }, async () => {
+    people.git('worktree', 'add', '-q', '-b', 'other', people.file('linked'));
+    people.signAs('anna');
+    const linked = () => openClone({ folder: people.file('linked/stacks/shop'), run, env: people.env });
+    const { code, json } = await people.windlass([...purge(), '--yes', '-o', 'json'], { clone: linked });
+    expect([code, json['counts']]).toEqual([0, true]);
+    expect(people.git('rev-parse', 'other')).toBe(json['commit']);
+    expect(people.sh('git', '-C', people.file('linked'), 'status', '--porcelain')).toBe('');
+    expect(people.git('status', '--porcelain')).toBe('');
+  });
 
   it('never overwrites an existing request, committed or not', async () => {
     await people.runAs('anna', ...purge('--id', 'one'));

@@ -13,7 +13,6 @@ import { SftpDouble, USER } from '../../adapters/archive/sftp/sftp-double.ts';
 import { type GitServer, serve } from '../../adapters/git/fixture.ts';
 import { PROGRAM } from '../../program.ts';
 import { findServerProgram, freePort, MINIO_KEYS, startMinio } from '../../servers.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 import type { TerminalOptions } from '../fake-terminal.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 
@@ -104,25 +103,26 @@ it('sets everything up from flags, can be repeated, and replaces no anchor', asy
   ]);
 });
 
-if (IS_FULL_SWEEP)
-  it('names the file of an expired token, and replaces it only with one that works', async () => {
-    const accept = (token: string): void => {
-      server.options = { authorization: `Basic ${btoa(`x-access-token:${token}`)}` };
-    };
-    accept(TOKEN);
-    expect((await setUp(`--git-token-file=${save('token', TOKEN)}`)).code).toBe(0);
-    accept('the-next-token');
-    const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
-    const { err } = await people.windlass(['plan', ...places], {
-      installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}) },
-    });
-    expect(err).toContain(people.file('etc/git-token'));
-    expect((await setUp(`--git-token-file=${save('token', 'a-mistyped-token')}`)).err).toContain('GIT_AUTH');
-    expect(read('etc/git-token')).toBe(`${TOKEN}\n`);
-    expect((await setUp(`--git-token-file=${save('token', 'the-next-token')}`)).code).toBe(0);
-    expect(read('etc/git-token')).toBe('the-next-token\n');
-    expect(read('etc/git-token.old')).toBe(`${TOKEN}\n`);
+it('names the file of an expired token, and replaces it only with one that works', {
+  tags: 'release-only',
+}, async () => {
+  const accept = (token: string): void => {
+    server.options = { authorization: `Basic ${btoa(`x-access-token:${token}`)}` };
+  };
+  accept(TOKEN);
+  expect((await setUp(`--git-token-file=${save('token', TOKEN)}`)).code).toBe(0);
+  accept('the-next-token');
+  const places = ['--config', people.file('etc/windlass.yaml'), '--state', people.file('state')];
+  const { err } = await people.windlass(['plan', ...places], {
+    installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}) },
   });
+  expect(err).toContain(people.file('etc/git-token'));
+  expect((await setUp(`--git-token-file=${save('token', 'a-mistyped-token')}`)).err).toContain('GIT_AUTH');
+  expect(read('etc/git-token')).toBe(`${TOKEN}\n`);
+  expect((await setUp(`--git-token-file=${save('token', 'the-next-token')}`)).code).toBe(0);
+  expect(read('etc/git-token')).toBe('the-next-token\n');
+  expect(read('etc/git-token.old')).toBe(`${TOKEN}\n`);
+});
 
 it('writes nothing if an answer fails its test', async () => {
   for (const flags of [
@@ -168,15 +168,16 @@ it('trusts a policy from the repository only if the user identifies it', async (
   expect(readSettings().trust.anchor.policy).toBe(policy);
 });
 
-if (IS_FULL_SWEEP)
-  it('keeps the YAML for --verbose, and ends with a line that agrees with its warnings', async () => {
-    const { out, err } = await setUp();
-    expect(out).not.toContain('+ ');
-    expect(err).toMatch(/Nobody gets alerts.*\nSetup is complete, but read the warnings above\.\n$/s);
-    expect((await setUp('--verbose', `--offsite=${people.file('offsite')}`)).out).toMatch(
-      /yaml: archives\n.*\+ archives:/s,
-    );
-  });
+it('keeps the YAML for --verbose, and ends with a line that agrees with its warnings', {
+  tags: 'release-only',
+}, async () => {
+  const { out, err } = await setUp();
+  expect(out).not.toContain('+ ');
+  expect(err).toMatch(/Nobody gets alerts.*\nSetup is complete, but read the warnings above\.\n$/s);
+  expect((await setUp('--verbose', `--offsite=${people.file('offsite')}`)).out).toMatch(
+    /yaml: archives\n.*\+ archives:/s,
+  );
+});
 
 it("accepts an unknown SFTP server's key only from a person or by its fingerprint, and never a changed one", async () => {
   const store = await SftpDouble.start();
@@ -209,18 +210,20 @@ it("accepts an unknown SFTP server's key only from a person or by its fingerprin
 });
 
 // Only the release suite provides MinIO.
-if (IS_FULL_SWEEP)
-  it('tests the key of an S3 store, and backs the controller up there', { timeout: 300_000 }, async () => {
-    const minio = await startMinio(findServerProgram('minio').path);
-    onTestFinished(() => minio.stop());
-    const attempt = (secret: string) =>
-      setUp(
-        `--offsite=http://127.0.0.1:${minio.port}/archives/fleet`,
-        `--offsite-credentials-file=${save('s3', `AWS_ACCESS_KEY_ID=${MINIO_KEYS.accessKeyId}\nAWS_SECRET_ACCESS_KEY=${secret}`)}`,
-        `--kit=${people.file('kit.age')}`,
-        `--passphrase-file=${save('passphrase', 'seven blue anchors\n')}`,
-      );
-    expect((await attempt('a-wrong-secret')).err).toContain('ARCHIVE_DENIED');
-    expect(await attempt(MINIO_KEYS.secretAccessKey)).toMatchObject({ code: 0 });
-    expect(readSettings().archives.replicas).toMatchObject([{ bucket: 'archives', prefix: 'fleet', encrypt: true }]);
-  });
+it('tests the key of an S3 store, and backs the controller up there', {
+  tags: 'release-only',
+  timeout: 300_000,
+}, async () => {
+  const minio = await startMinio(findServerProgram('minio').path);
+  onTestFinished(() => minio.stop());
+  const attempt = (secret: string) =>
+    setUp(
+      `--offsite=http://127.0.0.1:${minio.port}/archives/fleet`,
+      `--offsite-credentials-file=${save('s3', `AWS_ACCESS_KEY_ID=${MINIO_KEYS.accessKeyId}\nAWS_SECRET_ACCESS_KEY=${secret}`)}`,
+      `--kit=${people.file('kit.age')}`,
+      `--passphrase-file=${save('passphrase', 'seven blue anchors\n')}`,
+    );
+  expect((await attempt('a-wrong-secret')).err).toContain('ARCHIVE_DENIED');
+  expect(await attempt(MINIO_KEYS.secretAccessKey)).toMatchObject({ code: 0 });
+  expect(readSettings().archives.replicas).toMatchObject([{ bucket: 'archives', prefix: 'fleet', encrypt: true }]);
+});

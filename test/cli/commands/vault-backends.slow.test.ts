@@ -8,7 +8,6 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { type Kv2Double, startKv2 } from '../../adapters/vault/kv2-double.ts';
 import { PROGRAM, warmStart } from '../../program.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 
 // Each test starts a few processes.
 vi.setConfig({ testTimeout: 90_000 });
@@ -72,42 +71,41 @@ describe('a KV v2 store', () => {
     expect(store.secrets.size).toBe(0);
   });
 
-  if (IS_FULL_SWEEP)
-    it('sends the namespace, and renews the token even in a short command', async () => {
-      openbao(', namespace: admin/team');
-      const namespaces = new Set<unknown>();
-      store.misbehave = (request, response) => {
-        namespaces.add(request.headers['x-vault-namespace']);
-        response.writeHead(404).end('{"errors":[]}');
-      };
-      expect((await windlass('vault list', { env: { WINDLASS_VAULT_TOKEN: store.token } })).code).toBe(0);
-      expect([...namespaces]).toEqual(['admin/team']);
-      expect(store.requests).toContain('POST /v1/auth/token/renew-self');
-    });
+  it('sends the namespace, and renews the token even in a short command', { tags: 'release-only' }, async () => {
+    openbao(', namespace: admin/team');
+    const namespaces = new Set<unknown>();
+    store.misbehave = (request, response) => {
+      namespaces.add(request.headers['x-vault-namespace']);
+      response.writeHead(404).end('{"errors":[]}');
+    };
+    expect((await windlass('vault list', { env: { WINDLASS_VAULT_TOKEN: store.token } })).code).toBe(0);
+    expect([...namespaces]).toEqual(['admin/team']);
+    expect(store.requests).toContain('POST /v1/auth/token/renew-self');
+  });
 
-  if (IS_FULL_SWEEP)
-    it('uses the token from the environment and the configured mount and prefix', async () => {
-      await store.close();
-      store = await startKv2('kv/team');
-      openbao(', mount: kv/team, prefix: fleets/one');
-      const env = { WINDLASS_VAULT_TOKEN: store.token };
-      expect((await windlass('vault set smtp', { input: SECRET, env })).code).toBe(0);
-      expect([...store.secrets.keys()]).toEqual(['fleets/one/fleet/smtp']);
-    });
+  it('uses the token from the environment and the configured mount and prefix', { tags: 'release-only' }, async () => {
+    await store.close();
+    store = await startKv2('kv/team');
+    openbao(', mount: kv/team, prefix: fleets/one');
+    const env = { WINDLASS_VAULT_TOKEN: store.token };
+    expect((await windlass('vault set smtp', { input: SECRET, env })).code).toBe(0);
+    expect([...store.secrets.keys()]).toEqual(['fleets/one/fleet/smtp']);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('fails with help if the token is missing or wrong, or the store is unreachable', async () => {
-      openbao();
-      const none = await windlass('vault get smtp');
-      expect([none.code, none.err]).toEqual([1, expect.stringMatching(/VAULT_DENIED[\s\S]*WINDLASS_VAULT_TOKEN/)]);
-      const wrong = await windlass('vault get smtp', { env: { WINDLASS_VAULT_TOKEN: 'hvs.wrong-token' } });
-      expect([wrong.code, wrong.err]).toEqual([1, expect.stringMatching(/VAULT_DENIED[\s\S]*help/)]);
-      expect(wrong.err).not.toContain('hvs.wrong-token');
-      await store.close();
-      const unreachable = await windlass('vault get smtp', { env: { WINDLASS_VAULT_TOKEN: store.token } });
-      expect([unreachable.code, unreachable.err]).toEqual([1, expect.stringMatching(/VAULT_UNREACHABLE/)]);
-      store = await startKv2();
-    });
+  it('fails with help if the token is missing or wrong, or the store is unreachable', {
+    tags: 'release-only',
+  }, async () => {
+    openbao();
+    const none = await windlass('vault get smtp');
+    expect([none.code, none.err]).toEqual([1, expect.stringMatching(/VAULT_DENIED[\s\S]*WINDLASS_VAULT_TOKEN/)]);
+    const wrong = await windlass('vault get smtp', { env: { WINDLASS_VAULT_TOKEN: 'hvs.wrong-token' } });
+    expect([wrong.code, wrong.err]).toEqual([1, expect.stringMatching(/VAULT_DENIED[\s\S]*help/)]);
+    expect(wrong.err).not.toContain('hvs.wrong-token');
+    await store.close();
+    const unreachable = await windlass('vault get smtp', { env: { WINDLASS_VAULT_TOKEN: store.token } });
+    expect([unreachable.code, unreachable.err]).toEqual([1, expect.stringMatching(/VAULT_UNREACHABLE/)]);
+    store = await startKv2();
+  });
 
   it('requires an address in the configuration', async () => {
     config('vault: { kind: openbao }\n');
@@ -165,10 +163,9 @@ describe('the embedded vault', () => {
     expect(help).toMatch(/replacement host.*vault\.db/);
   });
 
-  if (IS_FULL_SWEEP)
-    it('warns that an address needs vault.kind: openbao', async () => {
-      config(`vault: { address: "${store.address}" }\n`);
-      expect((await windlass('vault list')).err).toMatch(/vault\.address without vault\.kind: openbao/);
-      expect(store.requests).toEqual([]);
-    });
+  it('warns that an address needs vault.kind: openbao', { tags: 'release-only' }, async () => {
+    config(`vault: { address: "${store.address}" }\n`);
+    expect((await windlass('vault list')).err).toMatch(/vault\.address without vault\.kind: openbao/);
+    expect(store.requests).toEqual([]);
+  });
 });

@@ -5,7 +5,6 @@ import type { Dashboard } from '../../browser/dashboard.ts';
 import { createSampleFiles } from '../../browser/sample-files.ts';
 import { MARKUP } from '../../browser/sample-fleet.ts';
 import { docker } from '../../e2e/fleet.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 
 const SLOW = { timeout: 180_000 };
 
@@ -71,30 +70,31 @@ export function describeActions(ui: Dashboard): void {
       }
     });
 
-    if (IS_FULL_SWEEP)
-      it('plans a return to a run of the history, and does not run a plan that is out of date', async () => {
-        const { shop } = ui.sample.names;
-        const page = await ui.open(`/stacks/${shop}/history`, {
-          phone: true,
-          theme: 'dark',
-          prepare: (target) =>
-            target.route(/\/rollback\?/, async (route) => {
-              const plan = await (await route.fetch()).json();
-              await route.fulfill({ json: { ...plan, digest: 'outdated' } });
-            }),
-        });
-        await page
-          .getByRole('button', { name: /^Return to/ })
-          .last()
-          .click();
-        await page.getByRole('dialog').getByRole('insertion').getByText('windlass-test/web:1').waitFor(SLOW);
-        await ui.checkLayout(page, 'phone-rollback-plan');
-        await confirm(page, 'Roll back');
-        await page.getByRole('alert').getByText('Nothing was rolled back').waitFor(SLOW);
-        await ui.checkLayout(page, 'phone-rollback-stale');
-        await findButton(page, 'Show the new plan').click();
-        await page.getByRole('dialog').getByText('Back to').waitFor(SLOW);
+    it('plans a return to a run of the history, and does not run a plan that is out of date', {
+      tags: 'release-only',
+    }, async () => {
+      const { shop } = ui.sample.names;
+      const page = await ui.open(`/stacks/${shop}/history`, {
+        phone: true,
+        theme: 'dark',
+        prepare: (target) =>
+          target.route(/\/rollback\?/, async (route) => {
+            const plan = await (await route.fetch()).json();
+            await route.fulfill({ json: { ...plan, digest: 'outdated' } });
+          }),
       });
+      await page
+        .getByRole('button', { name: /^Return to/ })
+        .last()
+        .click();
+      await page.getByRole('dialog').getByRole('insertion').getByText('windlass-test/web:1').waitFor(SLOW);
+      await ui.checkLayout(page, 'phone-rollback-plan');
+      await confirm(page, 'Roll back');
+      await page.getByRole('alert').getByText('Nothing was rolled back').waitFor(SLOW);
+      await ui.checkLayout(page, 'phone-rollback-stale');
+      await findButton(page, 'Show the new plan').click();
+      await page.getByRole('dialog').getByText('Back to').waitFor(SLOW);
+    });
 
     it('gives the exit code, the lack of memory, the restarts and a link to the commit', async () => {
       const { proxy } = ui.sample.names;

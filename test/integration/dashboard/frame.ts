@@ -1,7 +1,6 @@
 // What all pages share: signing in, the keyboard, the theme and the live connection.
 import { describe, expect, it } from 'vitest';
 import type { Dashboard } from '../../browser/dashboard.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { findRow } from './overview.ts';
 
 export function describeFrame(ui: Dashboard): void {
@@ -67,29 +66,30 @@ export function describeFrame(ui: Dashboard): void {
       expect(response.status()).toBe(200);
     });
 
-    if (IS_FULL_SWEEP)
-      it('marks the data as stale while the controller is down, and catches up afterwards', async () => {
-        const { mailer } = ui.sample.names;
-        const page = await ui.open('/', { allowErrors: /net::ERR_|status of 503/ });
-        const connection = page.getByRole('status', { name: 'Connection' });
+    it('marks the data as stale while the controller is down, and catches up afterwards', {
+      tags: 'release-only',
+    }, async () => {
+      const { mailer } = ui.sample.names;
+      const page = await ui.open('/', { allowErrors: /net::ERR_|status of 503/ });
+      const connection = page.getByRole('status', { name: 'Connection' });
+      await connection.getByText('Live').waitFor();
+      await ui.sample.stopController();
+      try {
+        await page.getByRole('alert').getByText('may be out of date').waitFor();
+        await page.locator('[data-stale]').getByRole('link', { name: mailer }).first().waitFor();
+        await ui.checkLayout(page, 'disconnected');
+        await ui.sample.windlass('suspend', mailer, '--reason', 'changed during the outage');
+      } finally {
+        await ui.sample.startController();
+      }
+      try {
         await connection.getByText('Live').waitFor();
-        await ui.sample.stopController();
-        try {
-          await page.getByRole('alert').getByText('may be out of date').waitFor();
-          await page.locator('[data-stale]').getByRole('link', { name: mailer }).first().waitFor();
-          await ui.checkLayout(page, 'disconnected');
-          await ui.sample.windlass('suspend', mailer, '--reason', 'changed during the outage');
-        } finally {
-          await ui.sample.startController();
-        }
-        try {
-          await connection.getByText('Live').waitFor();
-          await findRow(page, mailer).getByText('changed during the outage').waitFor();
-          expect(await page.locator('[data-stale]').count()).toBe(0);
-        } finally {
-          await ui.sample.windlass('resume', mailer);
-        }
-        await findRow(page, mailer).getByText('Ready', { exact: true }).waitFor();
-      });
+        await findRow(page, mailer).getByText('changed during the outage').waitFor();
+        expect(await page.locator('[data-stale]').count()).toBe(0);
+      } finally {
+        await ui.sample.windlass('resume', mailer);
+      }
+      await findRow(page, mailer).getByText('Ready', { exact: true }).waitFor();
+    });
   });
 }

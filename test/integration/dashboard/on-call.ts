@@ -19,7 +19,7 @@ const PROXY_LOGIN = { username: 'team', password: 'the-password-of-the-proxy' };
 const PREFIX = '/windlass';
 
 export function describeOnCall(ui: Dashboard): void {
-  describe('someone on call', { timeout: 600_000 }, () => {
+  describe('someone on call', { tags: 'release-only', timeout: 600_000 }, () => {
     const servers: Server[] = [];
     const alerts: { stack?: string; status: string; url: string }[] = [];
     let gitea: Gitea;

@@ -6,7 +6,6 @@ import type { Dashboard } from '../../browser/dashboard.ts';
 import { createSampleFiles, type StackRole } from '../../browser/sample-files.ts';
 import { MARKUP } from '../../browser/sample-fleet.ts';
 import { docker } from '../../e2e/fleet.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 
 const POLL = { timeout: 120_000 };
 
@@ -171,34 +170,33 @@ export function describeStack(ui: Dashboard): void {
       await ui.checkLayout(page, 'stack-history-attempts');
     });
 
-    if (IS_FULL_SWEEP)
-      it('shows a failed hook and every tab at phone width', async () => {
-        const page = await open('billing', 'hooks', { phone: true, theme: 'dark' });
-        await page
-          .getByRole('link', { name: /pre_update\s*Failed/ })
-          .first()
-          .click();
-        await findLog(page).getByText(`already exists ${MARKUP}`).waitFor();
-        await expect.poll(() => listResults(page), POLL).toEqual(['failed', 'unreached', 'done', 'failed']);
-        await ui.checkLayout(page, 'phone-hooks');
-        await page.getByRole('switch', { name: 'Show all transitions' }).check();
-        await page.getByText('Restore failed').waitFor();
-        await ui.checkLayout(page, 'hook-all-transitions');
-        const tabs = {
-          Services: 'api',
-          Dependencies: 'Deploy order',
-          Diff: 'Hooks that would run',
-          History: 'History',
-        };
-        for (const [tab, panel] of Object.entries(tabs)) {
-          await openTab(page, tab);
-          await findPanel(page, panel).waitFor();
-          await ui.checkLayout(page, `phone-${tab.toLowerCase()}`);
-        }
-        await openTab(page, 'Logs');
-        await findLog(page).waitFor();
-        await ui.checkLayout(page, 'phone-logs');
-      });
+    it('shows a failed hook and every tab at phone width', { tags: 'release-only' }, async () => {
+      const page = await open('billing', 'hooks', { phone: true, theme: 'dark' });
+      await page
+        .getByRole('link', { name: /pre_update\s*Failed/ })
+        .first()
+        .click();
+      await findLog(page).getByText(`already exists ${MARKUP}`).waitFor();
+      await expect.poll(() => listResults(page), POLL).toEqual(['failed', 'unreached', 'done', 'failed']);
+      await ui.checkLayout(page, 'phone-hooks');
+      await page.getByRole('switch', { name: 'Show all transitions' }).check();
+      await page.getByText('Restore failed').waitFor();
+      await ui.checkLayout(page, 'hook-all-transitions');
+      const tabs = {
+        Services: 'api',
+        Dependencies: 'Deploy order',
+        Diff: 'Hooks that would run',
+        History: 'History',
+      };
+      for (const [tab, panel] of Object.entries(tabs)) {
+        await openTab(page, tab);
+        await findPanel(page, panel).waitFor();
+        await ui.checkLayout(page, `phone-${tab.toLowerCase()}`);
+      }
+      await openTab(page, 'Logs');
+      await findLog(page).waitFor();
+      await ui.checkLayout(page, 'phone-logs');
+    });
 
     it('follows a running hook and its log to the end', { timeout: 180_000 }, async () => {
       const { names } = ui.sample;

@@ -24,7 +24,6 @@ import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '..
 import { entry } from '../../program.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 
 const signal = new AbortController().signal;
 const MIB = 1024 * 1024;
@@ -304,29 +303,28 @@ describe('replication', () => {
     }, 120_000);
 
     // This copy takes most of the file's time, so only the release suite runs it.
-    if (IS_FULL_SWEEP)
-      it('copies 512 MiB with bounded memory', async () => {
-        const hash = createHash('sha256');
-        const block = randomBytes(4 * MIB);
-        const generated = async function* (): AsyncGenerator<Uint8Array> {
-          for (let index = 0; index < 128; index++) {
-            block.writeUInt32BE(index, 0);
-            const chunk = Buffer.from(block);
-            hash.update(chunk);
-            yield chunk;
-          }
-        };
-        for (const text of SAMPLE_TEXTS) await main.putBlob(chunksOf(text));
-        const blob = await main.putBlob(generated());
-        expect(blob.sizeBytes).toBe(512 * MIB);
-        const payloads = [{ ...payloadOf('data', ''), blob }];
-        const id = await main.putManifest(encodeManifest(sampleManifest({ payloads })).bytes, 'signed');
-        const output = await start(id).ended;
-        expect(output).not.toBeNull();
-        const { peakBytes } = JSON.parse(output!) as { peakBytes: number };
-        expect(peakBytes / MIB).toBeLessThan(320);
-        expect(await openRemote().verify(id)).toMatchObject({ wrong: [] });
-        expect(blob.digest).toBe(hash.digest('hex'));
-      }, 180_000);
+    it('copies 512 MiB with bounded memory', { tags: 'release-only', timeout: 180_000 }, async () => {
+      const hash = createHash('sha256');
+      const block = randomBytes(4 * MIB);
+      const generated = async function* (): AsyncGenerator<Uint8Array> {
+        for (let index = 0; index < 128; index++) {
+          block.writeUInt32BE(index, 0);
+          const chunk = Buffer.from(block);
+          hash.update(chunk);
+          yield chunk;
+        }
+      };
+      for (const text of SAMPLE_TEXTS) await main.putBlob(chunksOf(text));
+      const blob = await main.putBlob(generated());
+      expect(blob.sizeBytes).toBe(512 * MIB);
+      const payloads = [{ ...payloadOf('data', ''), blob }];
+      const id = await main.putManifest(encodeManifest(sampleManifest({ payloads })).bytes, 'signed');
+      const output = await start(id).ended;
+      expect(output).not.toBeNull();
+      const { peakBytes } = JSON.parse(output!) as { peakBytes: number };
+      expect(peakBytes / MIB).toBeLessThan(320);
+      expect(await openRemote().verify(id)).toMatchObject({ wrong: [] });
+      expect(blob.digest).toBe(hash.digest('hex'));
+    });
   });
 });

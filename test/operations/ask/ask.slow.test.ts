@@ -9,7 +9,7 @@ import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { compose, SlowWorkFleet, stack } from '../../controller/slow-work-fleet.ts';
 import { never } from '../../sim/restore-world.ts';
-import { IS_FULL_SWEEP, named, sweep } from '../../sweep.ts';
+import { named, sweep } from '../../sweep.ts';
 
 const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
 const GATE = 'hooks: { pre_update: [{ rehearse: true }] }';
@@ -213,15 +213,14 @@ describe('a rehearsal', () => {
     expect(result.evidence.answers).toMatchObject([{ service: 'site', after: { status: 500 } }]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('takes no longer for good answers or for a service that does not listen', async () => {
-      const { result: asked } = await rehearseChange(OK, OK);
-      const { result: mute } = await rehearseChange({}, {});
-      const { result: spared } = await rehearseChange(OK, OK, 'ask: { web: false, db: false }');
-      expect(asked.durationMs).toBe(spared.durationMs);
-      expect(mute.durationMs).toBe(spared.durationMs);
-      expect(asked.evidence).toMatchObject({ hasTests: false, healthchecks: ['web'] });
-    });
+  it('takes no longer for good answers or for a service that does not listen', { tags: 'release-only' }, async () => {
+    const { result: asked } = await rehearseChange(OK, OK);
+    const { result: mute } = await rehearseChange({}, {});
+    const { result: spared } = await rehearseChange(OK, OK, 'ask: { web: false, db: false }');
+    expect(asked.durationMs).toBe(spared.durationMs);
+    expect(mute.durationMs).toBe(spared.durationMs);
+    expect(asked.evidence).toMatchObject({ hasTests: false, healthchecks: ['web'] });
+  });
 
   it('waits for the old version to listen where the live service does', async () => {
     const fleet = await deploy(({ version, isCopy, ageMs }) =>
@@ -237,21 +236,20 @@ describe('a rehearsal', () => {
     expect(result.evidence.answers).toMatchObject([{ before: { status: 200, isTls: true }, verdict: 'failed' }]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('passes a new domain for which the copy has no certificate', async () => {
-      const { sim, world, commands, call } = await deploy(({ version }) =>
-        toHttps(version < 3 ? page(200) : () => 'other'),
-      );
-      const push = (version) =>
-        sim.source.push({
-          'shop/compose.yaml': compose(version).replace('environment: {', `environment: { DOMAIN: v${version}.test,`),
-        });
-      push(2);
-      await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
-      const subject = createSubject(world.ctx, stack, push(3));
-      const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
-      expect(listVerdicts(result)).toEqual(['unproven', 'unproven']);
-    });
+  it('passes a new domain for which the copy has no certificate', { tags: 'release-only' }, async () => {
+    const { sim, world, commands, call } = await deploy(({ version }) =>
+      toHttps(version < 3 ? page(200) : () => 'other'),
+    );
+    const push = (version) =>
+      sim.source.push({
+        'shop/compose.yaml': compose(version).replace('environment: {', `environment: { DOMAIN: v${version}.test,`),
+      });
+    push(2);
+    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+    const subject = createSubject(world.ctx, stack, push(3));
+    const result = await sim.run(rehearse(world.ctx, subject, { signal: never, trigger: 'test', turn: 'wait' }));
+    expect(listVerdicts(result)).toEqual(['unproven', 'unproven']);
+  });
 
   it('shows the new errors in the log, and holds nothing for them', async () => {
     let lines = [];
@@ -349,16 +347,17 @@ describe('the live stack', () => {
     expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('does not accept a second broken version because the first one answers as badly', async () => {
-      const fleet = await failRelease('', ({ version, isCopy }) => ({ 80: page(version > 2 && !isCopy ? 500 : 200) }));
-      const commit = fleet.release(4);
-      await fleet.until(() =>
-        fleet.listRuns('deploy').some((run) => run.revision === commit && run.outcome === 'failed'),
-      );
-      fleet.release(2);
-      expect(await fleet.within(30_000, () => fleet.runs(2))).toBe(true);
-    });
+  it('does not accept a second broken version because the first one answers as badly', {
+    tags: 'release-only',
+  }, async () => {
+    const fleet = await failRelease('', ({ version, isCopy }) => ({ 80: page(version > 2 && !isCopy ? 500 : 200) }));
+    const commit = fleet.release(4);
+    await fleet.until(() =>
+      fleet.listRuns('deploy').some((run) => run.revision === commit && run.outcome === 'failed'),
+    );
+    fleet.release(2);
+    expect(await fleet.within(30_000, () => fleet.runs(2))).toBe(true);
+  });
 
   it('rolls back, and tries again once the stack turns the question off', async () => {
     const fleet = await failRelease('onFailure: rollback');
@@ -367,13 +366,12 @@ describe('the live stack', () => {
     await fleet.until(() => fleet.runs(3));
   });
 
-  if (IS_FULL_SWEEP)
-    it('fails the deploy if only a metrics port still answers', async () => {
-      const fleet = await failRelease('timeout: 60s', ({ version, isCopy }) =>
-        version === 3 && !isCopy ? { 9090: page(200) } : { ...OK, 9090: page(200) },
-      );
-      expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
-    });
+  it('fails the deploy if only a metrics port still answers', { tags: 'release-only' }, async () => {
+    const fleet = await failRelease('timeout: 60s', ({ version, isCopy }) =>
+      version === 3 && !isCopy ? { 9090: page(200) } : { ...OK, 9090: page(200) },
+    );
+    expect(fleet.sim.deps.store.attempt(stack).lastFault.code).toBe('ANSWER_FAILED');
+  });
 
   it.each(
     sweep(
@@ -397,15 +395,14 @@ describe('the live stack', () => {
     expect(listLiveRequests(fleet).filter(({ port }) => port !== 80)).toEqual([]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('lets a fix end the wait for an answer', async () => {
-      const fleet = await deploy(({ version, isCopy }) => (version === 3 && !isCopy ? {} : OK), GATE);
-      await fleet.startController();
-      fleet.release(3);
-      await fleet.until(() => listLiveRequests(fleet).length > 3);
-      fleet.release(4);
-      expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
-    });
+  it('lets a fix end the wait for an answer', { tags: 'release-only' }, async () => {
+    const fleet = await deploy(({ version, isCopy }) => (version === 3 && !isCopy ? {} : OK), GATE);
+    await fleet.startController();
+    fleet.release(3);
+    await fleet.until(() => listLiveRequests(fleet).length > 3);
+    fleet.release(4);
+    expect(await fleet.within(30_000, () => fleet.runs(4))).toBe(true);
+  });
 
   it('takes an update that is no worse than the version before it', async () => {
     const fleet = await deploy(({ isCopy }) => ({ 80: page(isCopy ? 200 : 500) }), GATE);
@@ -502,15 +499,14 @@ describe('a new secret', () => {
     expect(await apply(6, 'first-password')).toBe('deployed');
   });
 
-  if (IS_FULL_SWEEP)
-    it('passes if the live data has got it since the last backup', async () => {
-      const { fleet, world, apply } = await prepare();
-      const earlier = fleet.listRuns('rehearsal').length;
-      world.data.set('shop_data', 'second-password');
-      expect(await apply(4, 'second-password')).toBe('deployed');
-      expect(fleet.listRuns('rehearsal')).toHaveLength(earlier + 1);
-      expect(await apply(9, 'second-password')).toBe('REHEARSAL_FAILED');
-    });
+  it('passes if the live data has got it since the last backup', { tags: 'release-only' }, async () => {
+    const { fleet, world, apply } = await prepare();
+    const earlier = fleet.listRuns('rehearsal').length;
+    world.data.set('shop_data', 'second-password');
+    expect(await apply(4, 'second-password')).toBe('deployed');
+    expect(fleet.listRuns('rehearsal')).toHaveLength(earlier + 1);
+    expect(await apply(9, 'second-password')).toBe('REHEARSAL_FAILED');
+  });
 });
 
 describe('a drill', () => {
@@ -542,16 +538,15 @@ describe('a drill', () => {
     expect(listLiveRequests(fleet)).toEqual([]);
   });
 
-  if (IS_FULL_SWEEP)
-    it("compares with a rehearsal's copy too, and obeys the settings in git", async () => {
-      const { fleet, ports, run } = await prepare(OK);
-      await rehearseRelease(fleet);
-      ports.copy = { 80: page(500) };
-      await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
-      fleet.sim.source.push({ 'shop/compose.yaml': compose(2), 'shop/stack.yaml': `${HEAD}ask: { web: false }\n` });
-      await fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
-      expect(await run()).toMatchObject({ outcome: 'verified' });
-    });
+  it("compares with a rehearsal's copy too, and obeys the settings in git", { tags: 'release-only' }, async () => {
+    const { fleet, ports, run } = await prepare(OK);
+    await rehearseRelease(fleet);
+    ports.copy = { 80: page(500) };
+    await expect(run()).rejects.toMatchObject({ code: 'ANSWER_FAILED' });
+    fleet.sim.source.push({ 'shop/compose.yaml': compose(2), 'shop/stack.yaml': `${HEAD}ask: { web: false }\n` });
+    await fleet.sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+    expect(await run()).toMatchObject({ outcome: 'verified' });
+  });
 
   it('passes an application that has never worked in isolation', async () => {
     const { run } = await prepare({ 80: page(500) });
@@ -585,11 +580,10 @@ describe('a drill', () => {
     expect(await sim.run(getStack(world.ctx, { stack }))).not.toHaveProperty('blindSpot');
   });
 
-  if (IS_FULL_SWEEP)
-    it('passes if the live service has closed its port too', async () => {
-      const { ports, run } = await prepare(OK);
-      await run();
-      Object.assign(ports, { copy: {}, live: {} });
-      expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [] } });
-    });
+  it('passes if the live service has closed its port too', { tags: 'release-only' }, async () => {
+    const { ports, run } = await prepare(OK);
+    await run();
+    Object.assign(ports, { copy: {}, live: {} });
+    expect(await run()).toMatchObject({ outcome: 'verified', evidence: { answers: [] } });
+  });
 });

@@ -21,7 +21,7 @@ import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashError } from '../../sim/docker/world.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
+import { bySuite } from '../../sweep.ts';
 
 const IMAGE = 'windlass-test/busybox:1';
 const APP = {
@@ -420,10 +420,13 @@ describe('a crash in a backup', async () => {
     return sim.world.count() - before;
   };
 
-  it('at any engine call leaves no partial archive, and the next process recovers', async () => {
+  it('at any engine call leaves no partial archive, and the next process recovers', {
+    tags: 'release-too',
+    timeout: 120_000,
+  }, async () => {
     const count = await calls();
     expect(count).toBeGreaterThan(5);
-    for (let call = 1; call <= count; call += IS_FULL_SWEEP ? 1 : 3)
+    for (let call = 1; call <= count; call += bySuite({ ci: 3, release: 1 }))
       for (const when of ['before', 'after'] as const) {
         const where = `${when} call ${call} of ${count}`;
         const { sim, archives } = await setUp();
@@ -452,7 +455,7 @@ describe('a crash in a backup', async () => {
         sim.dispose();
         opened.splice(opened.indexOf(sim), 1);
       }
-  }, 120_000);
+  });
 });
 
 describe('a backup of a group', () => {

@@ -7,7 +7,10 @@ const twoServices = (image = 'windlass-test/busybox:1') =>
   `services:\n  web:\n    image: ${image}\n  side:\n    image: windlass-test/busybox:1\n`;
 
 describe('a crash of the controller', () => {
-  it('at any engine call of a rollout is repaired by the next run, which leaves external containers alone', async () => {
+  it('at any engine call of a rollout is repaired by the next run, which leaves external containers alone', {
+    tags: 'release-too',
+    timeout: 60_000,
+  }, async () => {
     const count = async (sim: SimEnvironment): Promise<number> => {
       sim.source.push({ 'stacks/shop/compose.yaml': twoServices(), 'stacks/blog/compose.yaml': twoServices() });
       await sim.apply();
@@ -55,5 +58,5 @@ describe('a crash of the controller', () => {
           sim.dispose();
         }
       }
-  }, 60_000);
+  });
 });

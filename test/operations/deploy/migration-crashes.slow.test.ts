@@ -44,6 +44,7 @@ it.each<[string, Release, RegExp]>([
   ],
 ])(
   'after a crash at any engine call, %s',
+  { tags: 'release-too', timeout: 180_000 },
   async (_name, update, expected) => {
     /** Returns the number of engine calls. */
     const deploy = async (crash?: [number, 'before' | 'after']): Promise<number> => {
@@ -70,5 +71,4 @@ it.each<[string, Release, RegExp]>([
     );
     for (const crash of sweep(crashes, everyNth(5))) await deploy(crash);
   },
-  180_000,
 );

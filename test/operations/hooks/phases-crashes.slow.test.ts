@@ -29,7 +29,7 @@ describe('containers that a phase added by scaling up', () => {
     expect(evaluated).toMatchObject({ diff: { situation: 'same', changes: [] } });
   });
 
-  it('are removed after a crash at any engine call', async () => {
+  it('are removed after a crash at any engine call', { tags: 'release-too', timeout: 60_000 }, async () => {
     const probe = open();
     await deploy(probe);
     const before = probe.world.count();
@@ -52,7 +52,7 @@ describe('containers that a phase added by scaling up', () => {
         sim.dispose();
       }
     }
-  }, 60_000);
+  });
 });
 
 describe('a controller crash during a deploy with hooks', () => {
@@ -60,7 +60,10 @@ describe('a controller crash during a deploy with hooks', () => {
     '  pre_update: [{ scale: { web: 0 } }, { job: say }]\n' +
     '  post_update: [{ scale: { side: 0 } }, { job: say, once: revision }, { scale: { side: "ref+hook://previous" } }]\n';
 
-  it('at any engine call: the next run finishes the deploy and restores all replica counts', async () => {
+  it('at any engine call: the next run finishes the deploy and restores all replica counts', {
+    tags: 'release-too',
+    timeout: 120_000,
+  }, async () => {
     const deploy = async (sim: SimEnvironment): Promise<void> => {
       sim.source.push(files(HOOKS));
       await sim.apply();
@@ -95,9 +98,12 @@ describe('a controller crash during a deploy with hooks', () => {
           sim.dispose();
         }
       }
-  }, 120_000);
+  });
 
-  it('at any engine call of an uninstall: each phase succeeds exactly once', async () => {
+  it('at any engine call of an uninstall: each phase succeeds exactly once', {
+    tags: 'release-too',
+    timeout: 120_000,
+  }, async () => {
     const hooks = '  pre_uninstall: [{ job: say }, { scale: { web: 0 } }]\n  post_uninstall: [{ job: say }]\n';
     const { signal } = new AbortController();
     const deploy = async (sim: SimEnvironment): Promise<void> => {
@@ -134,5 +140,5 @@ describe('a controller crash during a deploy with hooks', () => {
         sim.dispose();
       }
     }
-  }, 120_000);
+  });
 });

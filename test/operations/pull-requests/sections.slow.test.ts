@@ -16,7 +16,7 @@ import { type SignerName, SigningFixture } from '../../cli/signing-fixture.ts';
 import { openSimContainerEngine } from '../../sim/docker/container-engine.ts';
 import { SimWorld } from '../../sim/docker/world.ts';
 import { SimulatedClock } from '../../sim/simulated-clock.ts';
-import { IS_FULL_SWEEP, named, sweep } from '../../sweep.ts';
+import { named, sweep } from '../../sweep.ts';
 
 const { signal } = new AbortController();
 const ID = 'purge-shop';
@@ -142,23 +142,25 @@ it('fails a rejected request before the merge', async () => {
   expect(listCommands(section)).toEqual([]);
 });
 
-if (IS_FULL_SWEEP)
-  it('says why signatures do not count, and its commands repair, approve and reject an edited request', async () => {
-    const { people, describe, runPrinted } = await setUp(createRequestSection());
-    await request(people);
-    people.commitFile(REQUEST, people.read(REQUEST).replace('closed', 'closed for good'));
-    await runPrinted('anna', await describe(), 'request sign');
-    for (const name of ['anna', 'mallory'] as const) await people.runAs(name, 'approve', ID, '--tag');
-    const signed = await describe();
-    for (const part of ['`anna` (`requester-may-not-approve`)', '(`unknown-key`)'])
-      expect(signed?.markdown).toContain(part);
-    await runPrinted('bert', signed, 'approve');
-    await runPrinted('cleo', signed, 'approve');
-    const approved = await describe();
-    expect(approved?.state).toBe('success');
-    await runPrinted('cleo', approved, 'reject');
-    expect(await describe()).toMatchObject({ state: 'failure', description: `Rejected: ${ID}` });
-  }, 120_000);
+it('says why signatures do not count, and its commands repair, approve and reject an edited request', {
+  tags: 'release-only',
+  timeout: 120_000,
+}, async () => {
+  const { people, describe, runPrinted } = await setUp(createRequestSection());
+  await request(people);
+  people.commitFile(REQUEST, people.read(REQUEST).replace('closed', 'closed for good'));
+  await runPrinted('anna', await describe(), 'request sign');
+  for (const name of ['anna', 'mallory'] as const) await people.runAs(name, 'approve', ID, '--tag');
+  const signed = await describe();
+  for (const part of ['`anna` (`requester-may-not-approve`)', '(`unknown-key`)'])
+    expect(signed?.markdown).toContain(part);
+  await runPrinted('bert', signed, 'approve');
+  await runPrinted('cleo', signed, 'approve');
+  const approved = await describe();
+  expect(approved?.state).toBe('success');
+  await runPrinted('cleo', approved, 'reject');
+  expect(await describe()).toMatchObject({ state: 'failure', description: `Rejected: ${ID}` });
+});
 
 it.each(
   sweep(

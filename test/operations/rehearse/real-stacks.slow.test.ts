@@ -12,7 +12,7 @@ import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { recordFailedReplay } from '../../../src/state/dump-proofs.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
-import { everyNth, IS_FULL_SWEEP, named, sweep } from '../../sweep.ts';
+import { everyNth, named, sweep } from '../../sweep.ts';
 import { captureState } from '../restore/drill-fixture.ts';
 
 const image = 'windlass-test/busybox:1';
@@ -201,16 +201,17 @@ describe('the copy', () => {
     });
   });
 
-  if (IS_FULL_SWEEP)
-    it('advises a new backup only if the failing `test` hooks of the archive differ from those in git', async () => {
-      const withUnsortedKeys = { timeout: '1m', ...FAILING_HOOKS.pre_update[0] };
-      const t = await deployShop({ settings: { hooks: { test: [withUnsortedKeys] } } });
-      await t.backUp();
-      const failDrill = () => t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never })).catch((fault) => fault);
-      expect((await failDrill()).data.cure).toBeUndefined();
-      await t.apply({ version: 1, settings: { hooks: { test: [{ sleep: '1s' }] } } });
-      expect((await failDrill()).data.cure).toContain('windlass backup shop');
-    });
+  it('advises a new backup only if the failing `test` hooks of the archive differ from those in git', {
+    tags: 'release-only',
+  }, async () => {
+    const withUnsortedKeys = { timeout: '1m', ...FAILING_HOOKS.pre_update[0] };
+    const t = await deployShop({ settings: { hooks: { test: [withUnsortedKeys] } } });
+    await t.backUp();
+    const failDrill = () => t.world.sim.run(drill(t.world.ctx, 'shop', { signal: never })).catch((fault) => fault);
+    expect((await failDrill()).data.cure).toBeUndefined();
+    await t.apply({ version: 1, settings: { hooks: { test: [{ sleep: '1s' }] } } });
+    expect((await failDrill()).data.cure).toContain('windlass backup shop');
+  });
 
   const withDatabase = (settings, volumes = ['data:/data']) => ({
     app: { networks: ['shared'], environment: { URL: 'postgres://web:x@postgres/web' } },
@@ -251,12 +252,11 @@ describe('the copy', () => {
     },
   );
 
-  if (IS_FULL_SWEEP)
-    it('needs no earlier backup of a stack without data', async () => {
-      const t = await deployShop(withDatabase({ dependsOn: ['pg'] }, []));
-      await t.backUp();
-      expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
-    });
+  it('needs no earlier backup of a stack without data', { tags: 'release-only' }, async () => {
+    const t = await deployShop(withDatabase({ dependsOn: ['pg'] }, []));
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+  });
 
   it('mounts the copy of a volume that a dependency backs up', async () => {
     const top = { volumes: { data: {}, theirs: { name: 'pg_data', external: true } } };
@@ -272,24 +272,22 @@ describe('the copy', () => {
     expect(seen).toEqual(['archived']);
   });
 
-  if (IS_FULL_SWEEP)
-    it('gets its archives from the gate, whose plan names what they stop', async () => {
-      const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
-      t.push();
-      expect((await windlass(t.world.sim, ['plan'])).out).toContain('the backup stops app, pg/postgres');
-      expect(await t.apply()).toBeNull();
-      expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
-    });
+  it('gets its archives from the gate, whose plan names what they stop', { tags: 'release-only' }, async () => {
+    const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
+    t.push();
+    expect((await windlass(t.world.sim, ['plan'])).out).toContain('the backup stops app, pg/postgres');
+    expect(await t.apply()).toBeNull();
+    expect(t.listRuns('rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('gets a new archive from the gate if its dump could not be replayed', async () => {
-      const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
-      await t.backUp('pg');
-      const failure = { dump: 'digest', reason: 'its replay failed', atMs: 0 };
-      recordFailedReplay(t.world.sim.deps.state, { stack: 'pg', service: 'postgres' }, failure);
-      expect(await t.apply()).toBeNull();
-      expect(t.listRuns('backup', 'pg')).toHaveLength(2);
-    });
+  it('gets a new archive from the gate if its dump could not be replayed', { tags: 'release-only' }, async () => {
+    const t = await deployShop(withDatabase({ dependsOn: ['pg'], safeUpdates: true }));
+    await t.backUp('pg');
+    const failure = { dump: 'digest', reason: 'its replay failed', atMs: 0 };
+    recordFailedReplay(t.world.sim.deps.state, { stack: 'pg', service: 'postgres' }, failure);
+    expect(await t.apply()).toBeNull();
+    expect(t.listRuns('backup', 'pg')).toHaveLength(2);
+  });
 });
 
 describe('data that is not in the archive', () => {
@@ -302,27 +300,25 @@ describe('data that is not in the archive', () => {
     expect(result.neverHadData).toBeUndefined();
   });
 
-  if (IS_FULL_SWEEP)
-    it('does not count while its folder is empty, and then ends the earlier pass', async () => {
-      const host = createHostFolder();
-      const t = await deployShop({ mounts: [`${host}:/db`], settings: { safeUpdates: true } });
-      await t.backUp();
-      expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
-      writeFileSync(join(host, 'rows'), '1');
-      expect(await t.apply()).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
-    });
+  it('does not count while its folder is empty, and then ends the earlier pass', { tags: 'release-only' }, async () => {
+    const host = createHostFolder();
+    const t = await deployShop({ mounts: [`${host}:/db`], settings: { safeUpdates: true } });
+    await t.backUp();
+    expect(await t.rehearse()).toMatchObject({ outcome: 'passed' });
+    writeFileSync(join(host, 'rows'), '1');
+    expect(await t.apply()).toMatchObject({ code: 'REHEARSAL_INCONCLUSIVE' });
+  });
 
-  if (IS_FULL_SWEEP)
-    it('is backed up by the gate if the archive is merely older than its volume', async () => {
-      const t = await deployShop();
-      await t.backUp();
-      const grown = { mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } };
-      await t.apply(grown);
-      t.world.data.set('shop_more', 'uploads');
-      const update = { ...grown, version: 3, settings: { safeUpdates: true } };
-      expect(await t.rehearse(update)).toMatchObject({ outcome: 'inconclusive' });
-      expect(await t.apply(update)).toBeNull();
-    });
+  it('is backed up by the gate if the archive is merely older than its volume', { tags: 'release-only' }, async () => {
+    const t = await deployShop();
+    await t.backUp();
+    const grown = { mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } };
+    await t.apply(grown);
+    t.world.data.set('shop_more', 'uploads');
+    const update = { ...grown, version: 3, settings: { safeUpdates: true } };
+    expect(await t.rehearse(update)).toMatchObject({ outcome: 'inconclusive' });
+    expect(await t.apply(update)).toBeNull();
+  });
 
   it('is backed up by the gate if its volume was empty at the last backup', async () => {
     const t = await deployShop({ mounts: ['more:/more'], top: { volumes: { data: {}, more: {} } } });
@@ -431,15 +427,16 @@ describe('a migration that fails where the old version does not come up', () => 
     expect(rehearsal).toMatchObject({ outcome: 'inconclusive', code: 'ONE_SHOT_FAILED' });
   });
 
-  if (IS_FULL_SWEEP)
-    it('holds the update whatever the migration has lost, if a failed release explains the old version', async () => {
-      const t = await deployShop({ settings, ...asOneShot('echo fine', VPN) });
-      await t.backUp();
-      expect(await t.apply({ settings: {}, ...asOneShot('exit 2', VPN) })).toMatchObject({ code: 'ONE_SHOT_FAILED' });
-      await t.backUp();
-      t.breakService('shop-drill/app');
-      expect(await t.apply(asOneShot('echo duplicate key; exit 1', VPN))).toMatchObject({ code: 'REHEARSAL_FAILED' });
-    });
+  it('holds the update whatever the migration has lost, if a failed release explains the old version', {
+    tags: 'release-only',
+  }, async () => {
+    const t = await deployShop({ settings, ...asOneShot('echo fine', VPN) });
+    await t.backUp();
+    expect(await t.apply({ settings: {}, ...asOneShot('exit 2', VPN) })).toMatchObject({ code: 'ONE_SHOT_FAILED' });
+    await t.backUp();
+    t.breakService('shop-drill/app');
+    expect(await t.apply(asOneShot('echo duplicate key; exit 1', VPN))).toMatchObject({ code: 'REHEARSAL_FAILED' });
+  });
 });
 
 describe('an application that migrates as it starts, after a failed release was backed up', () => {
@@ -472,24 +469,22 @@ describe('a `pre_start` hook', () => {
     expect(await t.rehearse(withHook('echo no table; exit 3'))).toMatchObject({ outcome: 'failed', log: ['no table'] });
   });
 
-  if (IS_FULL_SWEEP)
-    it('cannot pass without a key that Windlass does not know', async () => {
-      const t = await deployShop();
-      await t.backUp();
-      const result = await t.rehearse({ app: { pre_start: [{ command: ['true'], later: 1 }] } });
-      expect(result).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_INCONCLUSIVE' });
-      expect(result.message).toContain('`later`');
-    });
+  it('cannot pass without a key that Windlass does not know', { tags: 'release-only' }, async () => {
+    const t = await deployShop();
+    await t.backUp();
+    const result = await t.rehearse({ app: { pre_start: [{ command: ['true'], later: 1 }] } });
+    expect(result).toMatchObject({ outcome: 'inconclusive', code: 'REHEARSAL_INCONCLUSIVE' });
+    expect(result.message).toContain('`later`');
+  });
 });
 
 describe('safe updates', () => {
   const settings = { safeUpdates: true };
 
-  if (IS_FULL_SWEEP)
-    it('hold a failing update also with `when-possible`', async () => {
-      const t = await deployShop({ settings: { safeUpdates: 'when-possible' } });
-      expect(await t.apply({ app: CRASH })).toMatchObject({ code: 'REHEARSAL_FAILED' });
-    });
+  it('hold a failing update also with `when-possible`', { tags: 'release-only' }, async () => {
+    const t = await deployShop({ settings: { safeUpdates: 'when-possible' } });
+    expect(await t.apply({ app: CRASH })).toMatchObject({ code: 'REHEARSAL_FAILED' });
+  });
 
   it.each(sweep(['archived', 'deployed'], ['archived']))(
     'let the fix of a broken %s version through',

@@ -7,7 +7,6 @@ import { createBackupAction } from '../../../src/operations/backup/backup.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 
 const image = 'windlass-test/busybox:1';
 const SETTLE_MS = 10_000;
@@ -119,39 +118,38 @@ describe('an update that needs another host', () => {
     expect((await tryUpdate(wrongPort)).outcome).toBe('failed');
   });
 
-  if (IS_FULL_SWEEP)
-    it('is inconclusive only if it fails on a host that exists', async () => {
-      const { sim, ctx, tryUpdate } = await deployShop();
-      sim.deps.settings.settleMs = 0;
-      const lookup = vi.fn(async (name) => (name === 'api.example.org' ? ['192.0.2.1'] : []));
-      ctx.deps.net = { ...ctx.deps.net, lookup };
-      for (const [url, output, outcome, change] of [
-        ['http://stats/', 'cannot reach stats', 'inconclusive'],
-        ['http://stats/', 'relation "stats" does not exist', 'failed'],
-        ['http://nas.test/', 'cannot reach nas.test', 'inconclusive', { extra_hosts: ['nas.test=192.0.2.1'] }],
-        ['https://private.user:p@private.word@api.example.org', 'EAI_AGAIN', 'inconclusive'],
-        ['', 'EAI_AGAIN', 'failed', { environment: { PASSWORD: 'p@private.word' } }],
-        ['http://statz/', 'cannot resolve host statz', 'failed'],
-        ['http://stats/ http://statz/', 'cannot resolve host stats', 'failed'],
-        ['https://api.example.org', 'Temporary failure in name resolution', 'inconclusive'],
-        ['https://apo.example.org', 'no such host apo.example.org', 'failed'],
-        ['https://api.example.org', 'no such host api.example.org\nduplicate key', 'failed'],
-        ['', 'no such host models.vendor.org', 'failed'],
-        ['', 'no such host models.vendor.org', 'inconclusive', { image: 'windlass-test/busybox:2' }],
-        ['', 'java.net.UnknownHostException: postgres', 'failed', { image: 'windlass-test/busybox:2' }],
-        ['https://apo.example.org', 'EAI_AGAIN', 'failed'],
-      ]) {
-        vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* () {
-          yield* output.split('\n').map((text) => ({ stream: 'stderr', text }));
-        });
-        const result = await tryUpdate({ ...needing(url), ...run('exit 1'), ...change });
-        expect(result.outcome, `${url}: ${output}`).toBe(outcome);
-      }
-      expect(new Set(lookup.mock.calls.map(([name]) => name))).toEqual(new Set(['api.example.org', 'apo.example.org']));
-      lookup.mockRejectedValue(new Fault('HOOK_FAILED', 'no server responds'));
-      const unchecked = await tryUpdate({ ...needing('https://api.example.org'), ...run('exit 1') });
-      expect(unchecked).toMatchObject({ outcome: 'inconclusive', code: 'DNS_FAILED' });
-    });
+  it('is inconclusive only if it fails on a host that exists', { tags: 'release-only' }, async () => {
+    const { sim, ctx, tryUpdate } = await deployShop();
+    sim.deps.settings.settleMs = 0;
+    const lookup = vi.fn(async (name) => (name === 'api.example.org' ? ['192.0.2.1'] : []));
+    ctx.deps.net = { ...ctx.deps.net, lookup };
+    for (const [url, output, outcome, change] of [
+      ['http://stats/', 'cannot reach stats', 'inconclusive'],
+      ['http://stats/', 'relation "stats" does not exist', 'failed'],
+      ['http://nas.test/', 'cannot reach nas.test', 'inconclusive', { extra_hosts: ['nas.test=192.0.2.1'] }],
+      ['https://private.user:p@private.word@api.example.org', 'EAI_AGAIN', 'inconclusive'],
+      ['', 'EAI_AGAIN', 'failed', { environment: { PASSWORD: 'p@private.word' } }],
+      ['http://statz/', 'cannot resolve host statz', 'failed'],
+      ['http://stats/ http://statz/', 'cannot resolve host stats', 'failed'],
+      ['https://api.example.org', 'Temporary failure in name resolution', 'inconclusive'],
+      ['https://apo.example.org', 'no such host apo.example.org', 'failed'],
+      ['https://api.example.org', 'no such host api.example.org\nduplicate key', 'failed'],
+      ['', 'no such host models.vendor.org', 'failed'],
+      ['', 'no such host models.vendor.org', 'inconclusive', { image: 'windlass-test/busybox:2' }],
+      ['', 'java.net.UnknownHostException: postgres', 'failed', { image: 'windlass-test/busybox:2' }],
+      ['https://apo.example.org', 'EAI_AGAIN', 'failed'],
+    ]) {
+      vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* () {
+        yield* output.split('\n').map((text) => ({ stream: 'stderr', text }));
+      });
+      const result = await tryUpdate({ ...needing(url), ...run('exit 1'), ...change });
+      expect(result.outcome, `${url}: ${output}`).toBe(outcome);
+    }
+    expect(new Set(lookup.mock.calls.map(([name]) => name))).toEqual(new Set(['api.example.org', 'apo.example.org']));
+    lookup.mockRejectedValue(new Fault('HOOK_FAILED', 'no server responds'));
+    const unchecked = await tryUpdate({ ...needing('https://api.example.org'), ...run('exit 1') });
+    expect(unchecked).toMatchObject({ outcome: 'inconclusive', code: 'DNS_FAILED' });
+  });
 
   it.each([
     [true, 'nginx: [emerg] host not found in upstream "api" in /etc/nginx/nginx.conf:9'],

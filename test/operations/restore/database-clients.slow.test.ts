@@ -115,7 +115,10 @@ it('repeats no finished action after a shutdown, and reports a failed one once',
   expect(events.filter(({ reason }) => reason === 'HookIncomplete')).toHaveLength(1);
 });
 
-it('runs the hooks once, wherever the end of the request crashes', { timeout: 300_000 }, async () => {
+it('runs the hooks once, wherever the end of the request crashes', {
+  tags: 'release-too',
+  timeout: 300_000,
+}, async () => {
   const start = async (process: CrashingProcess) => {
     const { world, request } = await deployClients();
     const work = await planWork(world, request);

@@ -5,18 +5,21 @@ import { describe, expect, it } from 'vitest';
 import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src/operations/restore/drill/clean-up.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, never } from '../../sim/restore-world.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
+import { bySuite } from '../../sweep.ts';
 import { captureState, deployShop, run, worlds } from './drill-fixture.ts';
 
 describe('an interrupted drill', () => {
-  it('is cleaned up by the next process without affecting live stacks', async () => {
+  it('is cleaned up by the next process without affecting live stacks', {
+    tags: 'release-too',
+    timeout: 240_000,
+  }, async () => {
     const counting = await deployShop();
     const process = new CrashingProcess();
     counting.world.restart(process);
     await run(counting.world);
     const points = process.calls;
     expect(points).toBeGreaterThanOrEqual(60);
-    for (let call = 1; call <= points; call += IS_FULL_SWEEP ? 7 : 35) {
+    for (let call = 1; call <= points; call += bySuite({ ci: 35, release: 7 })) {
       const { world } = await deployShop();
       const before = captureState(world);
       const crashing = new CrashingProcess(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');
@@ -37,5 +40,5 @@ describe('an interrupted drill', () => {
       worlds.splice(worlds.indexOf(world), 1);
       world.dispose();
     }
-  }, 240_000);
+  });
 });

@@ -22,7 +22,10 @@ describe('a move to another node', () => {
       fleet.expectOnlyOn(survivor, context);
     };
 
-    it('survives a kill and a reboot of both hosts at any point', { timeout: 600_000 }, async () => {
+    it('survives a kill and a reboot of both hosts at any point', {
+      tags: 'release-too',
+      timeout: 600_000,
+    }, async () => {
       for (const call of sweep(await listInterruptionPoints(prepare), everyNth(2))) {
         const fleet = await Fleet.deploy();
         prepare(fleet);
@@ -33,7 +36,7 @@ describe('a move to another node', () => {
       }
     });
 
-    it('waits out an outage of both nodes at any point', { timeout: 600_000 }, async () => {
+    it('waits out an outage of both nodes at any point', { tags: 'release-too', timeout: 600_000 }, async () => {
       for (const call of sweep(await listInterruptionPoints(prepare), (_, index) => index % 4 === 1)) {
         const fleet = await Fleet.deploy();
         prepare(fleet);
@@ -50,7 +53,10 @@ describe('a move to another node', () => {
 });
 
 describe('a recovery onto another node', () => {
-  it('survives a kill at any point, after which the old node returns', { timeout: 600_000 }, async () => {
+  it('survives a kill at any point, after which the old node returns', {
+    tags: 'release-too',
+    timeout: 600_000,
+  }, async () => {
     const counting = new CrashingProcess();
     const first = await loseNode();
     await first.fleet.run(first.work, counting);

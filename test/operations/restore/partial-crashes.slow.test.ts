@@ -50,7 +50,7 @@ async function expectNoLoss(process: CrashingProcess, fails: boolean): Promise<v
 it.each([
   { name: 'a partial restore', fails: false },
   { name: 'the rollback of a partial restore', fails: true },
-])('loses nothing to a kill at any step of $name', { timeout: 900_000 }, async ({ fails }) => {
+])('loses nothing to a kill at any step of $name', { tags: 'release-too', timeout: 900_000 }, async ({ fails }) => {
   const counting = new CrashingProcess();
   await runUntilCrash(counting, fails);
   const first = fails ? counting.callLog.indexOf('runtime.up') + 1 : 1;
@@ -63,7 +63,10 @@ it.each([
     });
 });
 
-it('runs each hook once, and keeps what it overwrites, after a kill at any step', { timeout: 900_000 }, async () => {
+it('runs each hook once, and keeps what it overwrites, after a kill at any step', {
+  tags: 'release-too',
+  timeout: 900_000,
+}, async () => {
   const restoreWith = async (process: CrashingProcess): Promise<void> => {
     const { world, archive, jobs } = await deployWithHooks();
     const work = await planWork(world, { archive, only: ['db'], hooks: 'run' });

@@ -2,12 +2,15 @@
 import { describe, expect, it } from 'vitest';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess } from '../../sim/restore-world.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
+import { bySuite } from '../../sweep.ts';
 import { APPS, container, deployShop, listHoldReasons, planned, run } from './recover-fixture.ts';
 
 describe('an interrupted recovery', () => {
   const TWO = ['pg', 'api'];
-  it('is completed after a crash without restoring any stack twice', async () => {
+  it('is completed after a crash without restoring any stack twice', {
+    tags: 'release-too',
+    timeout: 120_000,
+  }, async () => {
     const counting = await deployShop(APPS, TWO);
     const process = new CrashingProcess();
     const plan = await planned(counting.world, { archive: counting.archive, stacks: TWO });
@@ -15,7 +18,7 @@ describe('an interrupted recovery', () => {
     await run(counting.world, plan);
     const points = process.calls;
     expect(points).toBeGreaterThanOrEqual(60);
-    for (let call = 1; call <= points; call += IS_FULL_SWEEP ? 11 : 33) {
+    for (let call = 1; call <= points; call += bySuite({ ci: 33, release: 11 })) {
       const { world, archive } = await deployShop(APPS, TWO);
       const again = await planned(world, { archive, stacks: TWO });
       const crashing = new CrashingProcess(call, Math.floor(call / 11) % 2 === 0 ? 'before' : 'after');
@@ -35,5 +38,5 @@ describe('an interrupted recovery', () => {
         expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
       }
     }
-  }, 120_000);
+  });
 });

@@ -23,7 +23,10 @@ describe('a crash', async () => {
     ['one boot', {}],
     ['two boots', DOUBLE],
   ] as const) {
-    it(`at any point of a restore with ${name} ends with entirely old or entirely new data`, async () => {
+    it(`at any point of a restore with ${name} ends with entirely old or entirely new data`, {
+      tags: 'release-too',
+      timeout: 600_000,
+    }, async () => {
       const counting = await deployShop(change, QUIET_STACK);
       const process = new CrashingProcess();
       const plan = await planned(counting.world, { archive: counting.archive });
@@ -61,10 +64,10 @@ describe('a crash', async () => {
         worlds.splice(worlds.indexOf(world), 1);
         world.dispose();
       }
-    }, 600_000);
+    });
   }
 
-  it('during a rollback never mixes old and new data', async () => {
+  it('during a rollback never mixes old and new data', { tags: 'release-too', timeout: 600_000 }, async () => {
     const failing = async (crashing: CrashingProcess) => {
       const { world, archive } = await deployShop({}, QUIET_STACK);
       const plan = await planned(world, { archive });
@@ -98,5 +101,5 @@ describe('a crash', async () => {
       worlds.splice(worlds.indexOf(world), 1);
       world.dispose();
     }
-  }, 600_000);
+  });
 });

@@ -40,7 +40,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
   it.each([
     ['switch', 'booted', 'done'],
     ['rollback', 'back', 'failed'],
-  ] as const)('completes its %s after a crash', { timeout: 600_000 }, async (_, phase, end) => {
+  ] as const)('completes its %s after a crash', { tags: 'release-too', timeout: 600_000 }, async (_, phase, end) => {
     for (const { at } of await listCalls(phase)) {
       const { world, archive } = await deployShop(method);
       const planned = await plan(world, { archive });
@@ -58,7 +58,10 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
     }
   });
 
-  it('keeps the writes of the restored stack through a crash of its rollback', { timeout: 600_000 }, async () => {
+  it('keeps the writes of the restored stack through a crash of its rollback', {
+    tags: 'release-too',
+    timeout: 600_000,
+  }, async () => {
     const counting = await deployShop(method);
     const counted = await plan(counting.world, { archive: counting.archive });
     const calls: { at: number; name: string }[] = [];
@@ -84,7 +87,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
       }
   });
 
-  it('rolls back after an error', { timeout: 600_000 }, async () => {
+  it('rolls back after an error', { tags: 'release-too', timeout: 600_000 }, async () => {
     for (const { at } of sweep(await listCalls('booted'), everyNth(2))) {
       const { world, archive } = await deployShop(method);
       const planned = await plan(world, { archive });

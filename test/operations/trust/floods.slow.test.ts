@@ -8,7 +8,6 @@ import { Fault } from '../../../src/core/fault.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { checkRevisionSignatures } from '../../../src/operations/source/verify-revision.ts';
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { HOUR, open } from './signed-fleet.ts';
 
 describe('a flood of files', () => {
@@ -53,71 +52,75 @@ describe('a flood of statements', () => {
     expect(await fleet.poll()).toEqual({ one: 'verifying too-many-statements', two: 'succeeded done' });
   }, 60_000);
 
-  if (IS_FULL_SWEEP)
-    it('of 70 MiB about a policy blocks neither deploys nor later admin signatures', async () => {
-      const fleet = await open({ deploy: 'head' });
-      fleet.commit({}, 'vouch', 'anna');
-      await fleet.poll();
-      const text = fleet.policy(2);
-      fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
-      const subject = fleet.subject('trust/policy/v0002.yaml');
-      const policy = fleet.subject('trust/policy/v0001.yaml');
-      const main = fleet.git('rev-parse', 'HEAD');
-      const flood = (sizeBytes: number, count: number, from = '') => {
-        const message = fleet.message('policy', subject, { policy, body: 'x'.repeat(sizeBytes) });
-        return Array.from(
-          { length: count },
-          (_, index) =>
-            `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? from : ''}\n`,
-        );
-      };
-      const input = [...flood(60_000, 700, `from ${main}\n`), ...flood(1_000_000, 28)].join('');
-      execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
-      fleet.git('merge', '-q', '--ff-only', 'flood');
-      fleet.commit({}, 'vouch', 'anna');
-      const { deps, reader } = fleet.ctx;
-      const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
-      const version = async () => (await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version;
-      expect([await verdict(), await version()]).toEqual([null, 1]);
-      for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
-      expect([await verdict(), await version()]).toEqual([null, 2]);
-    }, 120_000);
-
-  if (IS_FULL_SWEEP)
-    it('about many versions is read within limits, and the next version still takes effect', async () => {
-      const fleet = await open({ deploy: 'head' });
-      fleet.commit({}, 'vouch', 'anna');
-      await fleet.poll();
-      const [path, policy] = ['trust/policy/v0002.yaml', fleet.subject('trust/policy/v0001.yaml')];
-      const later = Array.from(
-        { length: 6 },
-        (_, index) => [`trust/policy/v000${index + 3}.yaml`, `# ${index}\n`] as const,
+  it('of 70 MiB about a policy blocks neither deploys nor later admin signatures', {
+    tags: 'release-only',
+    timeout: 120_000,
+  }, async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.commit({}, 'vouch', 'anna');
+    await fleet.poll();
+    const text = fleet.policy(2);
+    fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
+    const subject = fleet.subject('trust/policy/v0002.yaml');
+    const policy = fleet.subject('trust/policy/v0001.yaml');
+    const main = fleet.git('rev-parse', 'HEAD');
+    const flood = (sizeBytes: number, count: number, from = '') => {
+      const message = fleet.message('policy', subject, { policy, body: 'x'.repeat(sizeBytes) });
+      return Array.from(
+        { length: count },
+        (_, index) =>
+          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? from : ''}\n`,
       );
-      const main = fleet.commit({ [path]: fleet.policy(2), ...Object.fromEntries(later) }, 'draft', 'anna');
-      const commits = later.flatMap(([file]) => {
-        const message = fleet.message('policy', fleet.subject(file), { policy, body: 'x'.repeat(60_000) });
-        return Array.from(
-          { length: 280 },
-          (_, index) =>
-            `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && index === 0 ? `from ${main}\n` : ''}\n`,
-        );
-      });
-      execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
-      fleet.git('merge', '-q', '--ff-only', 'flood');
-      fleet.commit({}, 'vouch', 'anna');
-      const { deps } = fleet.ctx;
-      const version = async (tip: string) => (await loadTrustSnapshot(deps, tip)).chain.effective?.version;
-      const tip = await deps.source.fetch();
-      expect(await version(tip)).toBe(1);
-      const reads = vi.spyOn(deps.source, 'object');
-      expect(await version(tip)).toBe(1);
-      const read = await Promise.all(reads.mock.results.map(({ value }) => value as Promise<{ bytes: Uint8Array }>));
-      expect(read.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024).toBeLessThan(66);
-      reads.mockRestore();
-      for (const admin of ['bert', 'anna'])
-        fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
-      expect(await version(await deps.source.fetch())).toBe(2);
-    }, 120_000);
+    };
+    const input = [...flood(60_000, 700, `from ${main}\n`), ...flood(1_000_000, 28)].join('');
+    execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
+    fleet.git('merge', '-q', '--ff-only', 'flood');
+    fleet.commit({}, 'vouch', 'anna');
+    const { deps, reader } = fleet.ctx;
+    const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
+    const version = async () => (await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version;
+    expect([await verdict(), await version()]).toEqual([null, 1]);
+    for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
+    expect([await verdict(), await version()]).toEqual([null, 2]);
+  });
+
+  it('about many versions is read within limits, and the next version still takes effect', {
+    tags: 'release-only',
+    timeout: 120_000,
+  }, async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.commit({}, 'vouch', 'anna');
+    await fleet.poll();
+    const [path, policy] = ['trust/policy/v0002.yaml', fleet.subject('trust/policy/v0001.yaml')];
+    const later = Array.from(
+      { length: 6 },
+      (_, index) => [`trust/policy/v000${index + 3}.yaml`, `# ${index}\n`] as const,
+    );
+    const main = fleet.commit({ [path]: fleet.policy(2), ...Object.fromEntries(later) }, 'draft', 'anna');
+    const commits = later.flatMap(([file]) => {
+      const message = fleet.message('policy', fleet.subject(file), { policy, body: 'x'.repeat(60_000) });
+      return Array.from(
+        { length: 280 },
+        (_, index) =>
+          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && index === 0 ? `from ${main}\n` : ''}\n`,
+      );
+    });
+    execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
+    fleet.git('merge', '-q', '--ff-only', 'flood');
+    fleet.commit({}, 'vouch', 'anna');
+    const { deps } = fleet.ctx;
+    const version = async (tip: string) => (await loadTrustSnapshot(deps, tip)).chain.effective?.version;
+    const tip = await deps.source.fetch();
+    expect(await version(tip)).toBe(1);
+    const reads = vi.spyOn(deps.source, 'object');
+    expect(await version(tip)).toBe(1);
+    const read = await Promise.all(reads.mock.results.map(({ value }) => value as Promise<{ bytes: Uint8Array }>));
+    expect(read.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024).toBeLessThan(66);
+    reads.mockRestore();
+    for (const admin of ['bert', 'anna'])
+      fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
+    expect(await version(await deps.source.fetch())).toBe(2);
+  });
 
   it('in tags does not block later admin signatures in tags', async () => {
     const fleet = await open({ deploy: 'head' });

@@ -25,7 +25,6 @@ import type { FollowedPullRequest } from '../../../src/state/records/pull-reques
 import { recordRollback } from '../../app/record-rollback.ts';
 import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
 import { MemoryForge } from '../../sim/memory-forge.ts';
-import { IS_FULL_SWEEP } from '../../sweep.ts';
 import { type Fleet, HOUR, open, runCommand } from './signed-fleet.ts';
 
 describe('a finished request', () => {
@@ -212,51 +211,53 @@ describe('a request', () => {
     expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
   });
 
-  if (IS_FULL_SWEEP)
-    it('shows how to replace signatures lost in a squash, and runs once they are replaced', async () => {
-      const fleet = await open();
-      fleet.git('switch', '-q', '-c', 'pr');
-      const text = `apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: all\nreason: squashed\nexpires: ${formatInstant(Math.floor((fleet.sim.clock.nowMs() + 48 * HOUR) / 1000) * 1000)}\n`;
-      const subject = createHash('sha256').update(text).digest('hex');
-      const asked = fleet.message('request', subject);
-      fleet.git('switch', '-q', 'main');
-      fleet.commit({ 'requests/one.yaml': text }, `squashed (#7)\n\n${asked}`);
-      expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
-      expect(await showRequest(fleet, 'one')).toMatch(/unsigned .* squash[\s\S]*fix +windlass request sign one --tag/);
-      const file = join(fleet.dir, 'tag');
-      for (const [type, key] of [
-        ['request', 'anna'],
-        ['approve', 'bert'],
-        ['approve', 'cleo'],
-      ] as const) {
-        writeFileSync(file, fleet.message(type, subject));
-        fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/one/${key}`);
-      }
-      expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
-    });
+  it('shows how to replace signatures lost in a squash, and runs once they are replaced', {
+    tags: 'release-only',
+  }, async () => {
+    const fleet = await open();
+    fleet.git('switch', '-q', '-c', 'pr');
+    const text = `apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: all\nreason: squashed\nexpires: ${formatInstant(Math.floor((fleet.sim.clock.nowMs() + 48 * HOUR) / 1000) * 1000)}\n`;
+    const subject = createHash('sha256').update(text).digest('hex');
+    const asked = fleet.message('request', subject);
+    fleet.git('switch', '-q', 'main');
+    fleet.commit({ 'requests/one.yaml': text }, `squashed (#7)\n\n${asked}`);
+    expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
+    expect(await showRequest(fleet, 'one')).toMatch(/unsigned .* squash[\s\S]*fix +windlass request sign one --tag/);
+    const file = join(fleet.dir, 'tag');
+    for (const [type, key] of [
+      ['request', 'anna'],
+      ['approve', 'bert'],
+      ['approve', 'cleo'],
+    ] as const) {
+      writeFileSync(file, fleet.message(type, subject));
+      fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/one/${key}`);
+    }
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
 
-  if (IS_FULL_SWEEP)
-    it('shows specific help for an unknown key, a revoked key and an invalid revocation list', async () => {
-      const fleet = await open();
-      const revoked = join(fleet.dir, 'revoked');
-      const subject = fleet.request('one', 'mallory');
-      await fleet.poll();
-      let output = await showRequest(fleet, 'one');
-      expect(output).toMatch(/untrusted +[0-9a-f]{12}[\s\S]*fix .*key.*policy/);
-      expect(output).not.toMatch(/squash|--tag/);
-      fleet.commit({}, fleet.message('request', subject), 'anna');
-      fleet.approve(subject, 'cleo');
-      writeFileSync(revoked, readFileSync(join(fleet.dir, 'cleo.pub')));
-      await fleet.poll();
-      output = await showRequest(fleet, 'one');
-      expect(output).toMatch(/revoked +[0-9a-f]{12} [\s\S]*fix .* windlass approve one .*key/);
-      expect(output).not.toMatch(/squash|request sign/);
-      writeFileSync(revoked, 'no key at all\n');
-      await fleet.poll();
-      output = await showRequest(fleet, 'one');
-      expect(output).toMatch(/unverified .*revocation list[\s\S]*fix .*trust\.revokedFile/);
-      expect(output).not.toMatch(/squash|request sign|windlass approve/);
-    });
+  it('shows specific help for an unknown key, a revoked key and an invalid revocation list', {
+    tags: 'release-only',
+  }, async () => {
+    const fleet = await open();
+    const revoked = join(fleet.dir, 'revoked');
+    const subject = fleet.request('one', 'mallory');
+    await fleet.poll();
+    let output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/untrusted +[0-9a-f]{12}[\s\S]*fix .*key.*policy/);
+    expect(output).not.toMatch(/squash|--tag/);
+    fleet.commit({}, fleet.message('request', subject), 'anna');
+    fleet.approve(subject, 'cleo');
+    writeFileSync(revoked, readFileSync(join(fleet.dir, 'cleo.pub')));
+    await fleet.poll();
+    output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/revoked +[0-9a-f]{12} [\s\S]*fix .* windlass approve one .*key/);
+    expect(output).not.toMatch(/squash|request sign/);
+    writeFileSync(revoked, 'no key at all\n');
+    await fleet.poll();
+    output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/unverified .*revocation list[\s\S]*fix .*trust\.revokedFile/);
+    expect(output).not.toMatch(/squash|request sign|windlass approve/);
+  });
 
   it('is not disturbed by malformed commits anywhere in the history', async () => {
     const fleet = await open();
@@ -339,22 +340,23 @@ describe('a request', () => {
     expect(fleet.removed).toEqual([]);
   });
 
-  if (IS_FULL_SWEEP)
-    it('that ran after a rename and new signatures shows the new ID under its old ID', async () => {
-      const fleet = await open();
-      const subject = fleet.request('q9');
-      fleet.approve(subject, 'bert');
-      await fleet.poll();
-      fleet.approve(subject, 'cleo');
-      fleet.git('mv', 'requests/q9.yaml', 'requests/a0.yaml');
-      fleet.commit({}, 'another name');
-      expect(await fleet.poll()).toEqual({ a0: 'verifying request-cancelled', q9: 'verifying left-the-branch' });
-      await fleet.sim.clock.advance(1_000);
-      fleet.commit({}, fleet.message('request', subject), 'anna');
-      for (const key of ['bert', 'cleo']) fleet.approve(subject, key);
-      expect(await fleet.poll()).toEqual({ a0: 'succeeded done', q9: 'verifying left-the-branch' });
-      expect(await showRequest(fleet, 'q9')).toMatch(/left-the-branch: .*a0 \(succeeded\)/);
-    });
+  it('that ran after a rename and new signatures shows the new ID under its old ID', {
+    tags: 'release-only',
+  }, async () => {
+    const fleet = await open();
+    const subject = fleet.request('q9');
+    fleet.approve(subject, 'bert');
+    await fleet.poll();
+    fleet.approve(subject, 'cleo');
+    fleet.git('mv', 'requests/q9.yaml', 'requests/a0.yaml');
+    fleet.commit({}, 'another name');
+    expect(await fleet.poll()).toEqual({ a0: 'verifying request-cancelled', q9: 'verifying left-the-branch' });
+    await fleet.sim.clock.advance(1_000);
+    fleet.commit({}, fleet.message('request', subject), 'anna');
+    for (const key of ['bert', 'cleo']) fleet.approve(subject, key);
+    expect(await fleet.poll()).toEqual({ a0: 'succeeded done', q9: 'verifying left-the-branch' });
+    expect(await showRequest(fleet, 'q9')).toMatch(/left-the-branch: .*a0 \(succeeded\)/);
+  });
 
   it('is deleted from the ledger if it was invalid and is removed, but never after a claim', async () => {
     const fleet = await open();
@@ -585,50 +587,48 @@ describe('the volumes of a purge', () => {
     expect([...fleet.sim.world.engine.volumes.keys()]).toEqual(['bank_data']);
   });
 
-  if (IS_FULL_SWEEP)
-    it('are shown with their size before, during and after the purge', async () => {
-      const fleet = await open();
-      const { payloads } = fleet.ctx.deps;
-      const sizes = { volumeSizeBytes: async () => 3 * 1024 * 1024 };
-      const removeVolume = payloads!.removeVolume.bind(payloads);
-      const gone = { ...sizes, removeVolume: () => Promise.reject(new Fault('ENGINE_UNREACHABLE', 'it is away')) };
-      Object.assign(payloads!, gone);
-      const readLines = async (): Promise<readonly string[]> =>
-        (await showRequest(fleet, 'one')).split('\n').filter((line) => /shop_data/.test(line));
-      const subject = fleet.request('one', 'anna', '[data]');
-      const discards = expect.stringMatching(/^ {2}discards +.*volume shop_data \(up to 3\.0 MiB\)/);
-      expect(await readLines()).toEqual([discards]);
-      for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-      await fleet.poll().catch(() => {});
-      expect(fleet.states()).toEqual({ one: 'executing executing' });
-      expect(await readLines()).toEqual([discards]);
-      Object.assign(payloads!, { removeVolume });
-      await fleet.poll();
-      expect(await readLines()).toEqual([
-        expect.stringMatching(/done: .*shop_data$/),
-        expect.stringMatching(/^ {2}discarded +volume shop_data \(up to 3\.0 MiB\)/),
-      ]);
-      const later = fleet.request('two', 'anna', '[data]');
-      expect(await showRequest(fleet, 'two')).toMatch(/discards +unknown.*volumes/);
-      expect(later).not.toBe(subject);
-    });
+  it('are shown with their size before, during and after the purge', { tags: 'release-only' }, async () => {
+    const fleet = await open();
+    const { payloads } = fleet.ctx.deps;
+    const sizes = { volumeSizeBytes: async () => 3 * 1024 * 1024 };
+    const removeVolume = payloads!.removeVolume.bind(payloads);
+    const gone = { ...sizes, removeVolume: () => Promise.reject(new Fault('ENGINE_UNREACHABLE', 'it is away')) };
+    Object.assign(payloads!, gone);
+    const readLines = async (): Promise<readonly string[]> =>
+      (await showRequest(fleet, 'one')).split('\n').filter((line) => /shop_data/.test(line));
+    const subject = fleet.request('one', 'anna', '[data]');
+    const discards = expect.stringMatching(/^ {2}discards +.*volume shop_data \(up to 3\.0 MiB\)/);
+    expect(await readLines()).toEqual([discards]);
+    for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    await fleet.poll().catch(() => {});
+    expect(fleet.states()).toEqual({ one: 'executing executing' });
+    expect(await readLines()).toEqual([discards]);
+    Object.assign(payloads!, { removeVolume });
+    await fleet.poll();
+    expect(await readLines()).toEqual([
+      expect.stringMatching(/done: .*shop_data$/),
+      expect.stringMatching(/^ {2}discarded +volume shop_data \(up to 3\.0 MiB\)/),
+    ]);
+    const later = fleet.request('two', 'anna', '[data]');
+    expect(await showRequest(fleet, 'two')).toMatch(/discards +unknown.*volumes/);
+    expect(later).not.toBe(subject);
+  });
 
-  if (IS_FULL_SWEEP)
-    it('are logged once when missing, as are missing approvals', async () => {
-      const fleet = await open();
-      const { deps } = fleet.ctx;
-      const readLines = async (): Promise<readonly string[]> =>
-        (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).messages;
-      const subject = fleet.request('one', 'anna', '[pgdata]');
-      await acceptRevision(deps, await deps.source.fetch());
-      expect(await readLines()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);
-      for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-      expect(await readLines()).toEqual([
-        'request one scheduled: authorised',
-        expect.stringMatching(/^request one scheduled: waits: .*no volume pgdata.*data \(shop_data\)$/),
-      ]);
-      expect(await readLines()).toEqual([]);
-    });
+  it('are logged once when missing, as are missing approvals', { tags: 'release-only' }, async () => {
+    const fleet = await open();
+    const { deps } = fleet.ctx;
+    const readLines = async (): Promise<readonly string[]> =>
+      (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).messages;
+    const subject = fleet.request('one', 'anna', '[pgdata]');
+    await acceptRevision(deps, await deps.source.fetch());
+    expect(await readLines()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);
+    for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    expect(await readLines()).toEqual([
+      'request one scheduled: authorised',
+      expect.stringMatching(/^request one scheduled: waits: .*no volume pgdata.*data \(shop_data\)$/),
+    ]);
+    expect(await readLines()).toEqual([]);
+  });
 
   it('must exist and belong to the stack, or the request waits unclaimed', async () => {
     const fleet = await open();
@@ -1155,19 +1155,18 @@ describe('a deploy that needs signatures', () => {
     expect(await verifyDeploy(deps, signed, null)).toEqual({ signer: 'anna' });
   });
 
-  if (IS_FULL_SWEEP)
-    it('all: refuses an oversized commit without a repository error', async () => {
-      const fleet = await open({ deploy: 'all' });
-      const before = await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch());
-      fleet.commit({ 'a.txt': '1' }, `large\n\n${'x'.repeat(9 * 1024 * 1024)}`, 'anna');
-      fleet.commit({ 'a.txt': '2' }, 'change', 'anna');
-      const { deps, reader } = fleet.ctx;
-      const snapshot = await reader.read(await deps.source.fetch());
-      expect((await checkRevisionSignatures(fleet.ctx, snapshot, before))?.data['reason']).toBe('object-too-large');
-      fleet.request('one');
-      await acceptRevision(deps, await deps.source.fetch());
-      expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
-    });
+  it('all: refuses an oversized commit without a repository error', { tags: 'release-only' }, async () => {
+    const fleet = await open({ deploy: 'all' });
+    const before = await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch());
+    fleet.commit({ 'a.txt': '1' }, `large\n\n${'x'.repeat(9 * 1024 * 1024)}`, 'anna');
+    fleet.commit({ 'a.txt': '2' }, 'change', 'anna');
+    const { deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    expect((await checkRevisionSignatures(fleet.ctx, snapshot, before))?.data['reason']).toBe('object-too-large');
+    fleet.request('one');
+    await acceptRevision(deps, await deps.source.fetch());
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+  });
 
   it('all: a controller continues past unsigned commits once the operator accepts a signed tip', async () => {
     const fleet = await open({ deploy: 'all' });
