@@ -1,5 +1,5 @@
 // Tests payloads against a fake Docker API, with the real tar or a script that simulates its failures. Helper
-// containers, owners and setuid bits need a real engine; see test/integration/payload.test.ts.
+// containers, owners and setuid bits need a real engine; see test/integration/payload.sweep.test.ts.
 import { createHash, randomBytes } from 'node:crypto';
 import {
   chmodSync,
