@@ -1,6 +1,8 @@
 // Describes a request for the people who decide on it. The status document and pull request comments both show this.
 // It is for display only, and all of its text may come from anyone who can push.
+
 import type { RequestKind } from '../spec/kinds/request.ts';
+import type { RequestAccount } from './account.ts';
 import type { Discard } from './discard.ts';
 import type { RequestSnapshot } from './lifecycle.ts';
 
@@ -28,6 +30,10 @@ export interface RequestSummary {
   readonly kind: RequestKind | null;
   /** The stacks that the request reads or changes. */
   readonly stacks: readonly string[];
+  /** Those of `stacks` that get restored data. */
+  readonly targets?: readonly string[];
+  /** The request's effects; for a claimed request, those of the plan that ran. Absent if it ended without running. */
+  readonly account?: RequestAccount;
   /** The `reason` in the request file. */
   readonly justification: string;
   readonly expires: string | null;

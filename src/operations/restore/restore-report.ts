@@ -97,7 +97,7 @@ export async function reportRestore(
   return { same, differing };
 }
 
-const formatPort = ({ hostIp, published, target, protocol }: PublishedPort): string => {
+export const formatPort = ({ hostIp, published, target, protocol }: PublishedPort): string => {
   const address = hostIp.includes(':') ? `[${hostIp}]:` : hostIp === '' ? '' : `${hostIp}:`;
   return `${address}${published === 0 ? '' : published}:${target}${protocol === 'tcp' ? '' : `/${protocol}`}`;
 };

@@ -5,6 +5,7 @@ import type { Manifest } from '../../core/archive/manifest.ts';
 import type { PayloadPart } from '../../core/archive/payload-part.ts';
 import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
+import type { StackEffects } from '../../core/request/account.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
@@ -202,6 +203,8 @@ export interface RestorePlan {
   readonly only?: PartialRestore;
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
+  /** What signers are told of the plan. It is excluded from the digest. */
+  readonly effects?: StackEffects;
   /** What the restore or upgrade cannot bring back by itself. Absent if there is nothing. */
   readonly caveats?: readonly RestoreCaveat[];
 }

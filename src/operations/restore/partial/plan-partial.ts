@@ -23,6 +23,7 @@ import { assertStageable } from '../plan/check-archive.ts';
 import { assertSpace, listStagedData, listStagingNeeds } from '../plan/free-space.ts';
 import { reviewSharing } from '../plan/other-owners.ts';
 import { allocateStaging, toGeneration } from '../plan/plan-staging.ts';
+import { readDeployedEffects } from '../plan/stack-effects.ts';
 import { checkSwitch } from '../plan/switch-checks.ts';
 import { toSafetyBackup } from '../safety/take-safety-archive.ts';
 import { assertStoppableUsers, openRestoreContext } from '../swarm/restore-context.ts';
@@ -99,7 +100,9 @@ export async function planPartialRestore(
     ...switching.lines,
     ...(backup?.warnings ?? []),
   ];
-  return { kind: 'plan', plan: { ...plan, ...(caveats.length > 0 && { caveats }), lines } };
+  const writable = [...facts.exposed, ...facts.unarchived];
+  const effects = { ...(await readDeployedEffects(nodeCtx, applied, stack)), replaced: plan.replaced, writable };
+  return { kind: 'plan', plan: { ...plan, ...(caveats.length > 0 && { caveats }), lines, effects } };
 }
 
 /** Whether some containers may run a newer version than the applied one, which must not get the data that stays. */

@@ -50,13 +50,18 @@ import { rejectAmbiguousPorts } from './overrides.ts';
 import { allocateStaging, matchStaging, type Staging, toGeneration } from './plan-staging.ts';
 import { describePrivateData } from './private-data.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
+import { readRestoreEffects } from './stack-effects.ts';
 import { checkSwitch } from './switch-checks.ts';
 import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
 import { listTakenNames, reviewDroppedNames } from './taken-names.ts';
 
 /** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
-export const computeRestoreDigest = ({ lines: _lines, caveats: _caveats, ...content }: RestorePlan): string =>
-  sha256(canonicalJson(content));
+export const computeRestoreDigest = ({
+  lines: _lines,
+  caveats: _caveats,
+  effects: _effects,
+  ...content
+}: RestorePlan): string => sha256(canonicalJson(content));
 
 /**
  * Changes no stack, but pulls the archived images and records an archive that it finds damaged. Throws ARCHIVE_* for a
@@ -330,6 +335,9 @@ async function completePlan(
   const needs = [...earlyNeeds, ...switching.needs];
   assertSpace(needs);
   const droppedByGit = await listDataDroppedByGit(planCtx, plan, manifest, { ...switching, live }, signal);
+  const notes = describeImageChanges(evaluated, manifest);
+  const { locations } = switching;
+  const effects = await readRestoreEffects(ctx, { plan, request, manifest, evaluated, model, locations, notes });
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, rendered.isVerified, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
@@ -337,7 +345,7 @@ async function completePlan(
     ...droppedByGit,
     ...describeOverlayData(deps, plan, origins),
     ...describePrivateData(plan.made.private, plan.target),
-    ...describeImageChanges(evaluated, manifest),
+    ...notes,
     ...switching.lines,
     ...rendered.lines,
     ...reviewDroppedNames(deps, request, desired).lines,
@@ -345,7 +353,7 @@ async function completePlan(
   ];
   return {
     kind: 'plan',
-    plan: { ...plan, ...markCaveats(manifest), lines: description },
+    plan: { ...plan, ...markCaveats(manifest), lines: description, effects },
     desired,
     getModel: () => model,
     origins,

@@ -5,7 +5,7 @@ import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
-import { describeLocation, getLocationName } from '../../../ports/data-mover.ts';
+import { type DataLocation, describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
@@ -20,6 +20,8 @@ export type SwitchCheck =
       readonly kind: 'ready';
       readonly lines: readonly string[];
       readonly generation: SwitchPlan['generation'];
+      /** The volumes and folders that get the restored data. */
+      readonly locations: readonly DataLocation[];
       readonly needs: readonly SpaceNeed[];
     }
   | { readonly kind: 'wait'; readonly why: string };
@@ -52,7 +54,7 @@ export async function checkSwitch(
       .filter((user) => user.project !== getProjectName(plan.target) && isActiveContainer(user))
       .map(({ name }) => `container ${name} also uses the data: it is stopped for the switch and started again`),
   ];
-  return { kind: 'ready', lines, generation: planned.generation, needs: moves.needs };
+  return { kind: 'ready', lines, locations, generation: planned.generation, needs: moves.needs };
 }
 
 /** Moving a share's data to a local volume would take it away from the other hosts that mount the share. */

@@ -1,0 +1,108 @@
+// Reads from a plan what it does to one stack, for the account that signers read.
+
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
+import { ignoreFault } from '../../../core/fault.ts';
+import type { StackEffects } from '../../../core/request/account.ts';
+import type { ReplacedData } from '../../../core/request/discard.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
+import type { RestoreOverrides, RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { OperationContext } from '../../context.ts';
+import { loadStackAtRevision } from '../../hooks/load-revision.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { formatPort } from '../restore-report.ts';
+import { isKeptWhole } from './other-owners.ts';
+
+export interface PlannedStack {
+  readonly plan: RestorePlan;
+  readonly request: RestoreOverrides;
+  readonly manifest: Manifest;
+  readonly evaluated: EvaluatedStack;
+  readonly model: ComposeProject;
+  /** The volumes and folders that get the restored data. They may not exist yet. */
+  readonly locations: readonly DataLocation[];
+  readonly notes: readonly string[];
+}
+
+export async function readRestoreEffects(ctx: OperationContext, planned: PlannedStack): Promise<StackEffects> {
+  const { plan, request, manifest, evaluated, model, locations, notes } = planned;
+  const { desired } = evaluated.resolved;
+  const { volumes } = evaluated.index.observed;
+  const exists = (name: string): boolean => volumes.some((volume) => volume.name === name);
+  const isNew = plan.live === null;
+  const isCopy = plan.target !== plan.stack;
+  // A stack that was removed leaves its volumes and folders behind.
+  const leftover = locations
+    .map((data): ReplacedData => ({ kind: data.kind === 'volume' ? 'volume' : 'folder', name: getLocationName(data) }))
+    .filter(({ kind, name }) => (kind === 'volume' ? exists(name) : !isCopy));
+  const writable = listMounts(model)
+    .filter(({ source, read_only }) => !read_only && !plan.volumes.some(({ key }) => key === source))
+    .flatMap(({ named }) => (named && exists(named.name) ? named.name : []));
+  const hasSecrets = plan.vaultKeys.length > 0 || plan.made.files.some(({ sealed }) => sealed?.salt);
+  const copied = hasSecrets ? 'archived' : 'none';
+  return {
+    stack: plan.target,
+    isNew,
+    replaced: (isNew ? leftover : plan.replaced).filter((data) => !isKeptWhole(plan.kept, data)),
+    writable: [...new Set(writable)],
+    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
+    ports: listPorts(desired),
+    secrets: request.secrets === 'mint' ? 'new' : copied,
+    providers: listProviders(evaluated.stack.integrate),
+    notes: [...notes, ...(isCopy ? describeNetworks(plan.target, desired) : [])],
+  };
+}
+
+/** Serves the plans that keep the deployed version: a partial restore, and a clone or move that names no archive. */
+export async function readDeployedEffects(
+  ctx: OperationContext,
+  { stack, revision, desired }: Applied,
+  target: string,
+  overrides: RestoreOverrides = {},
+): Promise<StackEffects> {
+  const { integrate } = (await loadStackAtRevision(ctx, revision, stack)).stack;
+  const { ports = {}, vars, secrets } = overrides;
+  // Another provider has another network, whose name is known only once the stack is rendered.
+  const isRewired = overrides.integrate !== undefined || overrides.skipIntegration !== undefined;
+  const notes = target === stack || isRewired ? [] : [...describeNetworks(target, desired)];
+  if (vars) notes.push("The request's variables can change the ports and networks, which shows only after the backup.");
+  return {
+    stack: target,
+    isNew: target !== stack,
+    replaced: [],
+    writable: [],
+    version: { source: 'deployed', commit: await findGitCommit(ctx, revision) },
+    ports: [
+      ...listPorts(desired).filter(({ service }) => !Object.hasOwn(ports, service)),
+      ...Object.entries(ports).flatMap(([service, mappings]) => mappings.map((mapping) => ({ service, mapping }))),
+    ],
+    secrets: secrets === 'mint' ? 'new' : 'current',
+    providers: listProviders(integrate, overrides),
+    notes,
+  };
+}
+
+export const listProviders = (
+  declared: Readonly<Record<string, string>>,
+  { integrate, skipIntegration }: RestoreOverrides = {},
+): StackEffects['providers'] =>
+  Object.entries({ ...declared, ...integrate })
+    .filter(([plug]) => !skipIntegration?.includes(plug))
+    .map(([plug, provider]) => ({ plug, provider }));
+
+const listPorts = ({ services }: Desired): StackEffects['ports'] =>
+  services.flatMap(({ name, ports }) => ports.map((port) => ({ service: name, mapping: formatPort(port) })));
+
+/** A stack without plugs can still reach another stack's database by its host name. */
+function describeNetworks(target: string, { networks }: Desired): readonly string[] {
+  const names = networks.flatMap(({ name, external }) => (external ? name : []));
+  return names.length === 0 ? [] : [`${target} can reach the services on these networks: ${names.join(', ')}.`];
+}
+
+/** A restored stack runs a commit that Windlass has built from the archive, and that the repository does not have. */
+async function findGitCommit({ deps }: OperationContext, commit: string | undefined): Promise<string | null> {
+  if (commit === undefined || deps.source.variant(commit)) return null;
+  return (await deps.source.commit(commit).catch(ignoreFault)) ? commit : null;
+}

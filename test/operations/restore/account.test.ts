@@ -1,0 +1,83 @@
+// Tests that the account of a request says what its plan does.
+import { expect, it } from 'vitest';
+import { buildAccount } from '../../../src/core/request/account.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { accountForRequest } from '../../../src/operations/requests/request-account.ts';
+import { never, RestoreWorld } from '../../sim/restore-world.ts';
+import { execute, plan, planWork, toRequest } from './partial-fixture.ts';
+import { worlds } from './restore-fixture.ts';
+
+const IMAGE = 'image: windlass-test/busybox:1';
+const COPY = { target: 'copy', ports: { web: ['8081:80'] } };
+const PLUGGED = [{ plug: 'rows', provider: 'store' }];
+const toDocument = (kind: string, fields: object): string =>
+  JSON.stringify({ apiVersion: 'windlass/v1', kind, ...fields });
+
+async function deployPlugged() {
+  const world = new RestoreWorld();
+  worlds.push(world);
+  world.sim.source.push({
+    'apps/server/app.yaml': toDocument('App', { name: 'server', version: '1', provides: { sql: { host: 'db' } } }),
+    'apps/server/compose.yaml': `services: { db: { ${IMAGE} } }`,
+    'apps/site/app.yaml': toDocument('App', { name: 'site', version: '1', plugs: { rows: { interface: 'sql' } } }),
+    'apps/site/compose.yaml': `services: { web: { ${IMAGE}, ports: ["8080:80"], volumes: [data:/data] } }
+volumes: { data: {} }`,
+    'stacks/store.yaml': toDocument('Stack', { app: 'server' }),
+    'stacks/shop.yaml': toDocument('Stack', { app: 'site', integrate: { rows: 'store' } }),
+  });
+  await world.sim.apply();
+  world.data.set('shop_data', 'old');
+  const backUp = async () => (await world.sim.run(backup(world.ctx, 'shop', { signal: never }))).archive;
+  const archive = await backUp();
+  const readAccount = async (fields: object) => {
+    const planned = await plan(world, { archive, ...fields });
+    const work = planned.kind === 'plan' ? planned.work : null;
+    return world.sim.run(accountForRequest(world.ctx, toRequest({ archive, ...fields }), work, never));
+  };
+  return { world, archive, backUp, readAccount };
+}
+
+it('names the data, version, ports and providers of a stack that goes back', async () => {
+  const { world, readAccount } = await deployPlugged();
+  for (const fields of [{}, { only: ['data'] }, { kind: 'Recover', stacks: ['shop'] }]) {
+    const [effects] = (await readAccount(fields)).stacks;
+    expect(effects?.isNew).toBe(false);
+    expect(effects?.replaced).toEqual([{ kind: 'volume', name: 'shop_data' }]);
+    expect(effects?.version.commit).toBe(world.sim.deps.store.applied('shop')?.revision);
+    expect(effects?.ports).toEqual([{ service: 'web', mapping: '8080:80' }]);
+    expect(effects?.providers).toEqual(PLUGGED);
+  }
+  // The 20 lines of an ordinary restore leave three for its account.
+  expect((await readAccount({})).lines).toHaveLength(3);
+});
+
+it('names the live provider of a copy, and promises no backup of a stack that does not exist', async () => {
+  const { readAccount } = await deployPlugged();
+  const clone = { ...COPY, kind: 'Clone', integrate: { rows: 'store' } };
+  for (const fields of [COPY, clone, { ...clone, archive: undefined }]) {
+    const { stacks, lines } = await readAccount(fields);
+    expect(stacks[0]?.isNew).toBe(true);
+    expect(stacks[0]?.replaced).toEqual([]);
+    expect(stacks[0]?.ports).toEqual([{ service: 'web', mapping: '8081:80' }]);
+    expect(stacks[0]?.providers).toEqual(PLUGGED);
+    expect(lines.join()).not.toContain('backed up first');
+  }
+});
+
+it('names the provider of a copy that waits for its port', async () => {
+  const { stacks, lines } = await (await deployPlugged()).readAccount({ target: 'copy' });
+  expect(stacks).toEqual([]);
+  expect(lines.join()).toContain('copy is plugged into store');
+});
+
+it('names no commit that the repository lacks', async () => {
+  const { world, archive, backUp, readAccount } = await deployPlugged();
+  await execute(world, await planWork(world, { archive, safety: 'none' }));
+  expect((await readAccount({ archive: await backUp() })).stacks[0]?.version.commit).toBeNull();
+});
+
+it("says what a signer's clone cannot know", () => {
+  const { lines } = buildAccount(toRequest({ ...COPY, archive: 'ab' }), null);
+  expect(lines[0]).toContain('Any data of copy');
+  expect(lines[1]).toContain('does not know the version, ports, secrets and providers');
+});
