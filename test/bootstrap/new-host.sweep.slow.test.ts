@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Encrypter } from 'age-encryption';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { generateAgeIdentity } from '../../src/adapters/vault/age.ts';
 import { checkRecovery } from '../../src/app/system/doctor/recovery-check.ts';
 import { SelfBackupSchedule } from '../../src/controller/schedules/self-backup.ts';
 import type { ControllerScope } from '../../src/controller/scope.ts';
@@ -363,4 +364,19 @@ it('doctor reports a missing or outdated kit, and backups that stay on the host'
   expect((await readChecks()).filter(({ warning }) => warning)).toHaveLength(1);
   rmSync(host.replica, { recursive: true });
   expect((await readChecks()).at(-1)).toMatchObject({ check: 'recovery', ok: false });
+});
+
+it('backs the controller up with a new age key, and a new kit restores it', { timeout: 120_000 }, async () => {
+  vi.stubEnv('WINDLASS_SECRET_MAIL', 'only-in-the-variable');
+  await host.writeKit();
+  const key = await generateAgeIdentity();
+  for (const suffix of ['', '-wal', '-shm']) rmSync(join(host.state, `vault.db${suffix}`), { force: true });
+  host.write('state/age.key', `${key}\n`);
+  await host.writeKit();
+  vi.stubEnv('WINDLASS_SECRET_MAIL', '');
+  host.lose();
+
+  expect(await host.bootstrap()).toMatchObject({ code: 0 });
+  expect(host.read('state/age.key')).toContain(key);
+  expect(host.read('etc/environment')).toContain('only-in-the-variable');
 });

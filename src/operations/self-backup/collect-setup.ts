@@ -1,5 +1,6 @@
 // Collects what configures the controller outside its databases: settings, variables, keys and the files of stacks.
 import { dirname, join, resolve } from 'node:path';
+import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { SavedFiles, SavedSetup, Variables } from '../../core/self-backup/contents.ts';
 import { listNamedFiles, listNamedPaths } from '../../core/self-backup/named-paths.ts';
@@ -20,9 +21,11 @@ export type BackupDependencies = Dependencies & { readonly installation: Install
 export const canBackUp = (deps: Dependencies): deps is BackupDependencies =>
   deps.installation !== undefined && deps.envelope !== undefined;
 
+/** Variables that were recorded with an earlier age key count as none, until the controller records them again. */
 export async function readRecordedVariables({ state, envelope }: BackupDependencies): Promise<Variables> {
   const sealed = state.controller.variables.get();
-  return sealed === null ? {} : (JSON.parse(await envelope.open(sealed)) as Variables);
+  const text = sealed && (await envelope.open(sealed).catch(ignoreCodes('VAULT_KEY_WRONG')));
+  return text ? (JSON.parse(text) as Variables) : {};
 }
 
 /**
