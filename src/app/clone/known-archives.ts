@@ -2,6 +2,7 @@
 
 import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
 import { compareNewestFirst } from '../../core/archive/order.ts';
+import { describeOtherChoice, isNewerThanGroup } from '../../core/archive/recovery-choice.ts';
 import { isArchiveIdPrefix, LATEST, selectArchive } from '../../core/archive/select-archive.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive, SharedServer } from '../../core/published/document.ts';
@@ -62,11 +63,12 @@ export function describeKnownCaveats(request: Request, archives: readonly Publis
   const isUsed = ({ id, stack }: (typeof own)[number]): boolean =>
     Object.values(from).some(({ archive }) => archive === id) ||
     (isNamed(id) && (request.kind !== 'Recover' || (stacks.includes(stack) && !Object.hasOwn(from, stack))));
-  return own
+  const lines = own
     .filter(isUsed)
     .flatMap(({ stack, caveats = [] }) =>
       caveats.map((caveat) => `in the archive of ${stack}, ${formatRestoreCaveat(caveat)}`),
     );
+  return [...lines, ...describeOtherChoice(request, archives)];
 }
 
 export interface ArchiveNeed {
@@ -78,16 +80,26 @@ export interface ArchiveNeed {
 const fitsNeed = (archive: ReadableArchive, { stacks, acceptsGroup }: ArchiveNeed): boolean =>
   (acceptsGroup || archive.kind === 'archive') && stacks.every((stack) => listArchiveStacks(archive).includes(stack));
 
-export const hasCommonArchive = (inventory: ControllerInventory | null, need: ArchiveNeed): boolean =>
-  inventory?.archives?.some((archive) => archive.kind !== 'damaged' && fitsNeed(archive, need)) ?? false;
+/** Whether `latest` means a group archive: one holds all the stacks, and not each of them has a newer backup. */
+export function prefersGroupArchive(inventory: ControllerInventory | null, need: ArchiveNeed): boolean {
+  const group = selectLatest(listUsable(inventory, need));
+  if (group?.kind !== 'group') return false;
+  return need.stacks.some((stack) => {
+    const backup = selectLatest(listUsable(inventory, { stacks: [stack], acceptsGroup: false }));
+    return !backup || !isNewerThanGroup(backup, group);
+  });
+}
+
+const listUsable = (inventory: ControllerInventory | null, need: ArchiveNeed): readonly ReadableArchive[] =>
+  (inventory?.archives ?? [])
+    .filter((archive) => archive.kind !== 'damaged')
+    .filter((archive) => archive.damagedAtMs === null && fitsNeed(archive, need))
+    .sort(compareNewestFirst);
 
 /** Lists the undamaged archives that could serve the request, newest first. Throws UsageError if there are none. */
 export function listCandidates(inventory: ControllerInventory | null, need: ArchiveNeed): readonly ReadableArchive[] {
   if (!inventory?.archives) throw createUnknownListError();
-  const candidates = inventory.archives
-    .filter((archive) => archive.kind !== 'damaged')
-    .filter((archive) => archive.damagedAtMs === null && fitsNeed(archive, need))
-    .sort(compareNewestFirst);
+  const candidates = listUsable(inventory, need);
   if (candidates.length > 0) return candidates;
   throw new UsageError(
     `${inventory.origin} lists no usable archive of ${need.stacks.join(', ')}\n  help     see windlass backups list`,
@@ -95,12 +107,14 @@ export function listCandidates(inventory: ControllerInventory | null, need: Arch
 }
 
 /** Safety archives are skipped: each holds the data that an earlier restore was meant to replace. */
-export function findLatestArchive(inventory: ControllerInventory | null, need: ArchiveNeed): ReadableArchive {
-  const backups = listCandidates(inventory, need).filter(
-    (archive) => archive.kind === 'group' || archive.purpose !== 'safety',
-  );
+function selectLatest(newestFirst: readonly ReadableArchive[]): ReadableArchive | undefined {
+  const backups = newestFirst.filter((archive) => archive.kind === 'group' || archive.purpose !== 'safety');
   // The main store goes first, because a replica may still have a newer backup that the operator has removed.
-  const latest = backups.find(({ store }) => store === undefined) ?? backups[0];
+  return backups.find(({ store }) => store === undefined) ?? backups[0];
+}
+
+export function findLatestArchive(inventory: ControllerInventory | null, need: ArchiveNeed): ReadableArchive {
+  const latest = selectLatest(listCandidates(inventory, need));
   if (latest !== undefined) return latest;
   throw new UsageError(`${need.stacks.join(', ')} has only safety archives\n  help     name one with --archive ID`);
 }

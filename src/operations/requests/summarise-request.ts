@@ -3,6 +3,7 @@
 import { formatRestoreCaveat, listCaveats } from '../../core/archive/caveats.ts';
 import { readManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../core/archive/partial.ts';
+import { describeOtherChoice } from '../../core/archive/recovery-choice.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
@@ -123,6 +124,8 @@ async function describeArchive(
     ...((await archives.store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []),
     ...listRememberedCopies(deps).map(({ listed }) => listed),
   ];
+  const isIntact = (entry: ArchiveStoreEntry): boolean => deps.state.archive.damagedAtMs.get(entry.id) === null;
+  if (members) for (const line of describeOtherChoice(request, entries.filter(isIntact))) warnings.add(line);
   const sizes = [...new Set(ids)].map((member) => {
     const entry = entries.find((candidate) => candidate.id === member);
     return entry?.kind === 'archive' ? entry.sizeBytes : 0;

@@ -2,11 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import {
   type ControllerInventory,
+  describeKnownCaveats,
   findArchive,
   findLatestArchive,
-  hasCommonArchive,
+  prefersGroupArchive,
 } from '../../../src/app/clone/known-archives.ts';
 import type { PublishedArchive } from '../../../src/core/published/document.ts';
+import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { UsageError } from '../../../src/core/usage-error.ts';
 
 const facts = { readAtMs: null, verifiedAtMs: null, damagedAtMs: null, durationMs: null, replicas: [], wasOf: null };
@@ -90,6 +92,43 @@ describe('the archive of a new request', () => {
 });
 
 it('tells whether one archive holds all stacks of a recovery', () => {
-  expect(hasCommonArchive(inventory, { stacks: ['shop', 'blog'], acceptsGroup: true })).toBe(true);
-  expect(hasCommonArchive(inventory, { stacks: ['shop', 'wiki'], acceptsGroup: true })).toBe(false);
+  expect(prefersGroupArchive(inventory, { stacks: ['shop', 'blog'], acceptsGroup: true })).toBe(true);
+  expect(prefersGroupArchive(inventory, { stacks: ['shop', 'wiki'], acceptsGroup: true })).toBe(false);
+});
+
+describe('a recovery of stacks that have a group archive', () => {
+  const need = { stacks: ['shop', 'blog'], acceptsGroup: true };
+  const [newShop, newBlog] = [archive('1', 8), archive('2', 9, { stack: 'blog' })];
+  const add = (...more: PublishedArchive[]) => ({ ...inventory, archives: [...inventory.archives!, ...more] });
+  function listOffers(starts: readonly string[], ...more: PublishedArchive[]) {
+    const [first, ...moreArchives] = starts.map(toId);
+    const request = { kind: 'Recover', stacks: need.stacks, archive: first, moreArchives } as Request;
+    return describeKnownCaveats(request, add(...more).archives).map((line) => line.split('--archive ')[1]);
+  }
+
+  it('passes over it if each stack has a newer backup, and offers it', () => {
+    expect(prefersGroupArchive(add(newShop, newBlog), need)).toBe(false);
+    expect(listOffers(['2', '1'], newShop, newBlog)).toEqual(['ffffffffffff']);
+  });
+
+  it.each([{ purpose: 'safety' }, { damagedAtMs: 10 }, { stack: 'wiki' }])(
+    'takes it if one of the newer archives has %o, and offers the other',
+    (overrides) => {
+      const unusable = archive('2', 9, { stack: 'blog', ...overrides });
+      expect(prefersGroupArchive(add(newShop, unusable), need)).toBe(true);
+      expect(listOffers(['f'], newShop, unusable)).toEqual(['111111111111,ffffffffffff']);
+    },
+  );
+
+  it('passes over it if it is damaged', () => {
+    const archives = inventory.archives!.map((entry) =>
+      entry.kind === 'group' ? { ...entry, damagedAtMs: 8 } : entry,
+    );
+    expect(prefersGroupArchive({ ...inventory, archives }, need)).toBe(false);
+  });
+
+  it('offers nothing if the group has the newest backups', () => {
+    expect(listOffers(['f'])).toEqual([]);
+    expect(listOffers(['b', 'e'])).toEqual([]);
+  });
 });

@@ -8,10 +8,10 @@ import {
   describeKnownCaveats,
   findArchive,
   findLatestArchive,
-  hasCommonArchive,
   listArchiveStacks,
   listCandidates,
   listKnownStacks,
+  prefersGroupArchive,
 } from '../../../app/clone/known-archives.ts';
 import { checkStacks } from '../../../app/clone/known-stacks.ts';
 import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
@@ -90,7 +90,7 @@ async function pinWithInventory(
   if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };
   if (kind === 'Recover' && typeof given === 'string' && given.includes(','))
     return pinSeveral(inventory, document, { given, need, allowsUnknown, warnings }, service.nowMs());
-  const isUngrouped = document['node'] !== undefined || !hasCommonArchive(inventory, need);
+  const isUngrouped = document['node'] !== undefined || !prefersGroupArchive(inventory, need);
   if (given === 'latest' && isUngrouped && need.stacks.length > 1) {
     // The stacks need not form a group, so each gets the newest archive that holds it.
     const latest = need.stacks.map((name) => findLatestArchive(inventory, { ...need, stacks: [name] }));
