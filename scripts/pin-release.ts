@@ -1,6 +1,6 @@
 // `node scripts/pin-release.ts CHECKOUT FOLDER [--small]`: records what a built release stores and prints, for test/compat.
 // Needs root, the engine, the test images and restic. Run it once per release; never rewrite an existing folder.
-// `--small` records four local stacks and a partial restore, and leaves out the other stacks and the second controller.
+// `--small` records five local stacks and a partial restore, and leaves out the other stacks and the second controller.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -27,10 +27,12 @@ import {
   IS_SMALL,
   isRecorded,
   PLAIN_COMPOSE,
+  QUEUE_KEY,
   ROOT,
   removeStacks,
   retireResticRepository,
   scheduledJob,
+  writeFiles,
 } from './pin-release/installation.ts';
 import { signIn } from './pin-release/sign-ins.ts';
 
@@ -72,17 +74,23 @@ async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<vo
 async function deployAndBackUp(): Promise<Archives> {
   await windlass('apply', '--yes');
   await exec(ROOT, program, ['vault', 'set', 'token'], 'pinned value');
-  for (const stack of ['pin-shop', 'pin-queue']) await writeNote(stack, 'archived');
+  for (const stack of ['pin-shop', 'pin-queue', 'pin-gone']) await writeNote(stack, 'archived');
+  await git('rm', '-rq', 'stacks/pin-gone');
+  await commit({});
+  await windlass('apply', '--yes');
   // Data under a generated host name gives the archive a caveat. With less than 640 KiB, a repository has no reserve.
   const script = 'echo 42 > /spool/rabbit@$(hostname); head -c 660000 /dev/urandom > /spool/filler';
   await exec(ROOT, 'docker', ['exec', 'pin-queue-web-1', 'sh', '-c', script]);
   const archives: Record<string, string> = { 'pin-shop': await windlass('backup', 'pin-shop') };
   if (!IS_SMALL) await backUpOtherStacks(archives);
+  // The archive then holds both the deployed value and the one that waits.
+  writeFiles(ROOT, { 'secrets/queue-key': 'the waiting key' });
   await Promise.all(
     ['pin-notes', 'pin-site', 'pin-queue'].map(async (stack) => {
       archives[stack] = await windlass('backup', stack);
     }),
   );
+  writeFiles(ROOT, { 'secrets/queue-key': QUEUE_KEY });
   for (const stack of ['pin-shop', 'pin-queue']) await writeNote(stack, 'damaged');
   return archives;
 }
@@ -143,17 +151,11 @@ async function awaitOtherWork(): Promise<void> {
 /** Lets a controller carry out the requests, and then records its API. */
 async function recordController(archives: Archives): Promise<void> {
   if (!IS_SMALL) await requestOtherWork(archives);
-  await request(
-    'restore',
-    'pin-queue',
-    '--archive',
-    archives['pin-queue']!,
-    '--only',
-    'data',
-    '--id',
-    'part',
-    '--approve',
-  );
+  const restore = (stack: string, id: string, ...flags: string[]): Promise<string> =>
+    request('restore', stack, '--archive', archives[stack]!, '--id', id, ...flags);
+  await restore('pin-queue', 'part', '--only', 'data', '--approve');
+  await restore('pin-shop', 'pending-hooks', '--only', 'data', '--hooks', 'run', '--no-approve');
+  await restore('pin-notes', 'pending-secrets', '--keep-secret', 'stacks/pin-notes/app.env', '--no-approve');
   const controller = spawn(program, ['run'], { cwd: ROOT, env: ENVIRONMENT, stdio: ['ignore', 'inherit', 'pipe'] });
   const exited = once(controller, 'exit');
   let log = '';
@@ -225,6 +227,7 @@ async function recordCommands(archives: Archives): Promise<void> {
     'get-node': ['get', 'pin-edge@attic'],
     'get-overlay': ['get', 'pin-notes'],
     'get-left-behind': ['get', 'pin-wiki'],
+    'get-removed': ['get', 'pin-gone'],
     'get-schedules': ['get', 'pin-jobs'],
     'get-held': ['get', 'pin-held'],
     'get-upgraded': ['get', 'pin-db'],
@@ -300,6 +303,7 @@ await pack(
   ROOT,
   'state',
   'overlay',
+  'secrets',
   'api-token',
   'client-secret',
   ...(IS_SMALL ? [] : ['restic', 'restic-password']),

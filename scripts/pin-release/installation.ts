@@ -13,6 +13,7 @@ import { CLIENT } from '../../test/server/test-provider.ts';
 export const ROOT = RECORDED_FOLDER;
 export const FLEET = join(ROOT, 'fleet');
 export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
+export const QUEUE_KEY = 'the deployed key';
 
 const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
 export const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
@@ -30,9 +31,10 @@ const LOCAL_STACKS = [
   'held',
   'library',
   'queue',
+  'gone',
 ];
 export const IS_SMALL = process.argv[4] === '--small';
-const SMALL_STACKS = ['shop', 'notes', 'site', 'queue', 'new'];
+const SMALL_STACKS = ['shop', 'notes', 'site', 'queue', 'gone', 'new'];
 
 /** Whether the recording has all stacks that a path or command names. */
 export const isRecorded = (text: string): boolean =>
@@ -127,8 +129,13 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-library/stack.yaml': `${STACK}${RESTIC_BACKUP}`,
     'stacks/pin-album/compose.yaml': composeWithVolume('data'),
     'stacks/pin-album/stack.yaml': `${STACK}node: attic\n${RESTIC_BACKUP}`,
-    'stacks/pin-queue/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["data:/data", "spool:/spool"] } }\nvolumes: { data: {}, spool: {} }\n`,
-    'stacks/pin-queue/stack.yaml': `${STACK}backup: { restic: [spool], quiesce: auto }\n`,
+    'stacks/pin-queue/compose.yaml': `services: { web: { ${SERVICE}, environment: { KEY: "\${KEY}" }, volumes: ["data:/data", "spool:/spool"] } }\nvolumes: { data: {}, spool: {} }\n`,
+    'stacks/pin-queue/stack.yaml': `${STACK}${stringify({
+      vars: { KEY: 'ref+file://queue-key' },
+      backup: { restic: ['spool'], quiesce: 'auto' },
+      hooks: { post_restore: [{ sleep: '1s' }] },
+    })}`,
+    'stacks/pin-gone/compose.yaml': composeWithVolume('data'),
     ...Object.fromEntries(pages),
   });
 }
@@ -152,6 +159,7 @@ export async function createInstallation(
   writeFiles(ROOT, {
     'overlay/stacks/pin-notes/app.env': 'TOKEN=not-in-git\n',
     'overlay/stacks/pin-notes/data/note': 'in the overlay\n',
+    'secrets/queue-key': QUEUE_KEY,
     'api-token': API_TOKEN,
     'client-secret': CLIENT.secret,
     'restic-password': 'the password of the pinned repository',
@@ -161,6 +169,7 @@ export async function createInstallation(
       kind: 'Controller',
       state: 'state',
       overlay: 'overlay',
+      secrets: { directory: 'secrets' },
       sources: [{ url: 'fleet', ref: 'main', status: {} }],
       reconcile: { settle: '1s' },
       nodes: node && { attic: connectNode(node) },
@@ -196,7 +205,7 @@ export async function removeStacks(): Promise<void> {
   if (jobs !== '') await docker('rm', '--force', ...jobs.split('\n'));
   for (const name of LOCAL_STACKS)
     if (isRecorded(`pin-${name}`)) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
-  // The restores, the upgrade and the rename left these volumes, and no container names them any more.
-  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db|queue)_data');
+  // The restores, the upgrade, the rename and the prune left these volumes, and no container names them any more.
+  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db|queue|gone)_data');
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
 }

@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
@@ -54,8 +55,16 @@ export const THIRD_RELEASE = new Release('3e1ec3ae');
 export const FOURTH_RELEASE = new Release('8752a3cb');
 export const FIFTH_RELEASE = new Release('4423572d');
 export const SIXTH_RELEASE = new Release('8e99bf17');
+export const SEVENTH_RELEASE = new Release('3eabdf82');
 /** These have an overlay, an encrypted replica and the API. */
-export const LATER_RELEASES = [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE];
+export const LATER_RELEASES = [
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+  SIXTH_RELEASE,
+  SEVENTH_RELEASE,
+];
 export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
 /** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
 export const RECORDED_FOLDER = '/tmp/windlass-pin';
@@ -130,9 +139,25 @@ export class Installation {
       });
     config.sources[0].url = this.pathOf('fleet');
     Object.assign(config, { state: this.pathOf('state'), overlay: this.pathOf('overlay') });
+    if (config.secrets) config.secrets.directory = this.pathOf('secrets');
     config.notify[0].url = receiver.url;
     if (config.nodes) config.nodes.attic = { host: `unix://${this.pathOf('no-attic.sock')}` };
     writeFileSync(this.pathOf('windlass.yaml'), stringify(config));
+    this.#moveStores({ main: this.pathOf('state/archives'), 'replica:offsite': config.archives.replicas[0].url });
+  }
+
+  /**
+   * Since the seventh release, the state says where each store is, and a store elsewhere counts as another one. An upgrade
+   * moves no store, so this gives the records the present locations.
+   */
+  #moveStores(locations: Readonly<Record<string, string>>): void {
+    if (RELEASES.indexOf(this.#release) < RELEASES.indexOf(SEVENTH_RELEASE)) return;
+    using database = new DatabaseSync(this.pathOf('state/windlass.db'));
+    const find = database.prepare("SELECT body ->> 'location' AS former FROM named_values WHERE key = ?");
+    const move = database.prepare(`UPDATE named_values
+      SET key = replace(key, :former, :present), body = replace(body, :former, :present) WHERE key LIKE 'store-%'`);
+    for (const [store, present] of Object.entries(locations))
+      move.run({ ...find.get(`store-place/${store}`), present });
   }
 
   pathOf(file: string): string {
@@ -155,10 +180,7 @@ export class Installation {
     return stdout.trim();
   }
 
-  /**
-   * Like `run`, but in this process. It sets the working directory and the clock, so calls must
-   * not overlap.
-   */
+  /** Like `run`, but in this process. It sets the working directory and the clock, so calls must not overlap. */
   async call(args: readonly string[], cwd = '.'): Promise<string> {
     const { runAsInShell } = await import('../e2e/in-process.ts');
     const { now } = Date;

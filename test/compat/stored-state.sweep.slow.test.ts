@@ -8,9 +8,14 @@ import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { readRecord } from '../../src/bootstrap/settings/record.ts';
+import { archivedRefPath, SEALED_PREFIX, WAITING_PREFIX } from '../../src/core/archive/sealed-path.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
+import { recallRunningInputs } from '../../src/operations/resolve/running-inputs.ts';
 import { listRehearsals } from '../../src/state/rehearsal-results.ts';
 import { State } from '../../src/state/state.ts';
+import { openStoreMemory } from '../../src/state/store-memory.ts';
+import { getStorePlace } from '../../src/state/store-places.ts';
 import { sweep } from '../sweep.ts';
 import {
   ENGINE_GOLDENS,
@@ -20,6 +25,7 @@ import {
   RECORDED_FOLDER,
   RELEASES,
   SECOND_RELEASE,
+  SEVENTH_RELEASE,
   SIXTH_RELEASE,
   THIRD_RELEASE,
 } from './release.ts';
@@ -49,7 +55,7 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
   });
 
   it('decrypts the vault', async () => {
-    expect(await installation.run(['vault', 'get', 'token', '--reveal'])).toBe('pinned value');
+    expect(await installation.call(['vault', 'get', 'token', '--reveal'])).toBe('pinned value');
   });
 
   it('imports the exported archive and verifies every archive', async () => {
@@ -70,6 +76,7 @@ describe.each([
   { release: FOURTH_RELEASE, versions: [6, 6] },
   { release: FIFTH_RELEASE, versions: [6, 6] },
   { release: SIXTH_RELEASE, versions: [6, 6] },
+  { release: SEVENTH_RELEASE, versions: [6, 6] },
 ])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
     await using installation = await Installation.unpack(release);
@@ -81,8 +88,8 @@ describe.each([
     await installation.call(['backups', 'fetch', packed, '--from', 'offsite']);
     const listed = await installation.callJson(['backups', 'list']);
     expect(listed.filter(({ store }) => store !== 'offsite')).toMatchObject([{ id: packed }]);
-    // The sixth release records what a replica holds, and so also lists the archives that the main store has lost.
-    expect(listIds(listed)).toEqual(release === SIXTH_RELEASE ? ids : [packed]);
+    // Since the sixth release, the state records what a replica holds, so the list has what the main store has lost.
+    expect(listIds(listed)).toEqual(RELEASES.indexOf(release) >= RELEASES.indexOf(SIXTH_RELEASE) ? ids : [packed]);
 
     const withoutKey = installation.call(['backups', 'show', packed, '--store', 'offsite', '--state', 'other-state']);
     await expect(withoutKey).rejects.toMatchObject({ stderr: expect.stringContaining('ARCHIVE_KEY_WRONG') });
@@ -161,5 +168,64 @@ describe.each([FOURTH_RELEASE, FIFTH_RELEASE])('release $name', { timeout: 60_00
     writeFileSync(path, JSON.stringify({ ...recorded, stateDir }));
     expect(readRecord(stateDir)).toEqual({ ...recorded, stateDir });
     expect(recorded.settingsPath).toMatch(/\/windlass\.yaml$/);
+  });
+});
+
+describe('release 3eabdf82', { timeout: 60_000 }, () => {
+  const REF = 'ref+file://queue-key';
+  const { id: archive, manifest } = SEVENTH_RELEASE.readGolden('backups-show-restic-caveat').output;
+  const cleanup = new AsyncDisposableStack();
+  let installation: Installation;
+  let deps: Pick<Dependencies, 'store' | 'state' | 'envelope' | 'hide'>;
+  beforeAll(async () => {
+    installation = cleanup.use(await Installation.unpack(SEVENTH_RELEASE));
+    const directory = installation.pathOf('state');
+    const store = cleanup.adopt(openStore({ directory }), (opened) => opened.close());
+    const envelope = createAgeEnvelope(openAgeIdentity({ directory, redactor }));
+    deps = { store, state: new State(store), envelope, hide: () => {} };
+  });
+  afterAll(() => cleanup.disposeAsync());
+
+  it.each([
+    ['the deployed key', archivedRefPath(REF)],
+    ['the waiting key', WAITING_PREFIX + archivedRefPath(REF)],
+  ])('has an archive with %s of a secret reference', async (value, name) => {
+    const { path, blob } = manifest.files.find(({ path }: { path: string }) => path === SEALED_PREFIX + name);
+    const store = new DirStore({ directory: installation.pathOf('state/archives') });
+    const { bytes } = await openContent(deps, path, await buffer(store.readBlob(blob.digest)));
+    expect(String(bytes)).toBe(value);
+  });
+
+  it('has the secrets and host files that its stacks run with', async () => {
+    const queue = await recallRunningInputs(deps as Dependencies, 'pin-queue');
+    const notes = await recallRunningInputs(deps as Dependencies, 'pin-notes');
+    expect(queue?.secrets).toMatchObject([{ ref: REF, value: 'the deployed key' }]);
+    expect(String(notes?.files[0]?.bytes)).toBe('TOKEN=not-in-git\n');
+  });
+
+  it('has the storage of a running stack and of a removed one', () => {
+    const { watchedData, removedData } = deps.state.stack;
+    const use = { location: { name: 'pin-shop_data' }, identity: expect.any(String) };
+    expect(watchedData.get('pin-shop')).toMatchObject({ uses: [use], vanished: [] });
+    expect(removedData.get('pin-gone')).toMatchObject([{ location: { name: 'pin-gone_data' } }]);
+  });
+
+  it.each([
+    ['the main store', undefined],
+    ['the replica', 'offsite'],
+  ])('has the blobs and snapshots that an archive needs in %s', (_, replica) => {
+    const memory = openStoreMemory(deps.state, replica, getStorePlace(deps.state, replica)!.location);
+    expect(memory.listNeeds().get(archive)).toContain(manifest.files[0].blob.digest);
+    expect(memory.recallSnapshots(archive)).toMatchObject([{ node: 'local', snapshot: expect.any(String) }]);
+  });
+
+  it.each([
+    ['pending-hooks', { only: ['data'], hooks: 'run' }],
+    ['pending-secrets', { keepSecrets: ['stacks/pin-notes/app.env'] }],
+  ])('has the signed request %s, which lacks only an approval', async (id, request) => {
+    const { evaluation } = await installation.callJson(['requests', id]);
+    expect(evaluation.state).toBe('awaitingApprovals');
+    expect(evaluation.requester.principal).toBe('admin');
+    expect(evaluation.request).toMatchObject(request);
   });
 });
