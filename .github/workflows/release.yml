@@ -12,8 +12,15 @@ env:
   IMAGE: ${{ vars.IMAGE_REGISTRY }}/${{ github.repository }}
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+    with:
+      release: true
+
   build:
     name: Build for ${{ matrix.architecture }}
+    # This job already pushes images, so it waits for the tests too.
+    needs: test
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     permissions:

@@ -4,6 +4,14 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 1 * * *'
+  workflow_call:
+    inputs:
+      release:
+        description: Also run the release suite
+        type: boolean
+        required: true
   workflow_dispatch:
     inputs:
       release:
@@ -22,7 +30,7 @@ jobs:
   suite:
     name: ${{ matrix.script }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
@@ -37,10 +45,10 @@ jobs:
           - test:release -- --shard 3/4
           - test:release -- --shard 4/4
         exclude:
-          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 1/4' }}
-          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 2/4' }}
-          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 3/4' }}
-          - script: ${{ inputs.release && 'none' || 'test:release -- --shard 4/4' }}
+          - script: ${{ (inputs.release || github.event_name == 'schedule') && 'none' || 'test:release -- --shard 1/4' }}
+          - script: ${{ (inputs.release || github.event_name == 'schedule') && 'none' || 'test:release -- --shard 2/4' }}
+          - script: ${{ (inputs.release || github.event_name == 'schedule') && 'none' || 'test:release -- --shard 3/4' }}
+          - script: ${{ (inputs.release || github.event_name == 'schedule') && 'none' || 'test:release -- --shard 4/4' }}
     steps:
       - uses: actions/checkout@v5
         with:
