@@ -1,4 +1,5 @@
-// What an outage's message says, and which stops and exits are no outage. `outages.slow.test.ts` has the table of states.
+// What an outage's message says, and which stops and exits are no outage.
+// `outages.sweep.slow.test.ts` has the table of states.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { App } from '../../../src/app/app.ts';
 import { Fault } from '../../../src/core/fault.ts';
