@@ -42,7 +42,7 @@ import type { checkRequest } from './requests/check.ts';
 import { countRequests } from './requests/count.ts';
 import { followRequest } from './requests/follow.ts';
 import { listRequests } from './requests/list.ts';
-import type { describeClients, describeParts, listParts, reviewSecrets } from './requests/parts.ts';
+import type { describeParts, listParts, reviewSecrets } from './requests/parts.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
 import { followRecovery } from './self-backup/follow-recovery.ts';
@@ -198,9 +198,6 @@ export class App {
       follow: expose(ctx, followRequest),
       reviewSecrets: expose(ctx, async (...args: Parameters<typeof reviewSecrets>) =>
         (await import('./requests/parts.ts')).reviewSecrets(...args),
-      ),
-      describeClients: expose(ctx, async (...args: Parameters<typeof describeClients>) =>
-        (await import('./requests/parts.ts')).describeClients(...args),
       ),
       listParts: expose(ctx, async (...args: Parameters<typeof listParts>) =>
         (await import('./requests/parts.ts')).listParts(...args),

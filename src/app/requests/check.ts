@@ -1,8 +1,12 @@
-// Finds out, before a request is signed, whether the controller on this host would leave it pending.
+// Finds out, before a request is signed, what it does and whether the controller on this host would leave it pending.
+
 import { Fault, type FaultCode } from '../../core/fault.ts';
+import type { RequestAccount } from '../../core/request/account.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
 import { OperationContext } from '../../operations/context.ts';
+import { accountForRequest } from '../../operations/requests/request-account.ts';
 import { planRequestOperation } from '../../operations/requests/request-operation.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { Call } from '../call.ts';
 
 /** The time limit of the check. The person who waits for it may be in the middle of an outage. */
@@ -34,12 +38,29 @@ export interface RequestObstacle {
   readonly isCertain: boolean;
 }
 
-/** Plans the request as the controller will, but reads no archived data and fetches no image. */
+export interface RequestCheck {
+  readonly account: RequestAccount;
+  readonly obstacle: RequestObstacle | null;
+}
+
+/** Without `plans`, the account is foreseen from the archive, and no obstacle is looked for. */
 export async function checkRequest(
-  { deps }: OperationContext,
-  { request }: { readonly request: Request },
+  ctx: OperationContext,
+  { request, plans }: { readonly request: Request; readonly plans: boolean },
   { signal }: Call,
-): Promise<RequestObstacle | null> {
+): Promise<RequestCheck> {
+  const planned = plans ? await planQuickly(ctx, request, signal) : null;
+  if (planned && 'why' in planned)
+    return { account: await accountForRequest(ctx, request, null, signal), obstacle: planned };
+  return { account: await accountForRequest(ctx, request, planned, signal), obstacle: null };
+}
+
+/** Plans the request as the controller will, but reads no archived data and fetches no image. */
+async function planQuickly(
+  { deps }: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<RequestOperation | RequestObstacle> {
   if (deps.trust?.ledger?.beginning() === null)
     return {
       why: 'the controller has not accepted a commit yet, and ignores all that is signed before that; start it first',
@@ -49,7 +70,7 @@ export async function checkRequest(
   const limited = AbortSignal.any([signal, AbortSignal.timeout(CHECK_MS)]);
   try {
     const planned = await planRequestOperation(ctx, request, limited);
-    if (planned.kind === 'plan') return null;
+    if (planned.kind === 'plan') return planned.work;
     return { why: planned.why, isCertain: planned.code === undefined || LASTING_FAULTS.has(planned.code) };
   } catch (error) {
     if (signal.aborted || !(limited.aborted || error instanceof Fault)) throw error;

@@ -1,6 +1,7 @@
 // Follows a published request until the controller on this host has finished it.
 
 import { Fault } from '../../core/fault.ts';
+import type { RequestAccount } from '../../core/request/account.ts';
 import { formatItemName, isRoutineItem } from '../../core/request/item-name.ts';
 import { isClaimed, isTerminal, type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
@@ -31,6 +32,8 @@ export interface FollowedRequest {
   readonly snapshot: RequestSnapshot | null;
   /** Why the wait ended. In all cases but `finished`, the request can still run. */
   readonly end: 'finished' | 'no-controller' | 'unseen' | 'pending' | 'stopped';
+  /** The account of the plan that ran. */
+  readonly account?: RequestAccount | undefined;
   /** Set for a finished restore that has backed up the data which it replaced. */
   readonly undo?: { readonly stack: string; readonly archive: string } | undefined;
 }
@@ -40,7 +43,7 @@ export async function followRequest(
   { id }: { readonly id: string },
   call: Call,
 ): Promise<FollowedRequest> {
-  const { clock, trust } = ctx.deps;
+  const { clock, state, trust } = ctx.deps;
   const ledger = trust?.ledger;
   if (!ledger) throw new Fault('USAGE', "cannot wait for a request: this host's settings have no trust anchor");
   const report = createReporter(ctx, id, call);
@@ -52,7 +55,8 @@ export async function followRequest(
       const snapshot = ledger.snapshot(id);
       const nowMs = clock.nowMs();
       report(snapshot);
-      if (snapshot && isTerminal(snapshot.state)) return { snapshot, end: 'finished', undo: findUndo(ctx, id) };
+      if (snapshot && isTerminal(snapshot.state))
+        return { snapshot, end: 'finished', undo: findUndo(ctx, id), account: state.request.discards.get(id)?.account };
       if (call.stop.aborted) return { snapshot, end: 'stopped' };
       if (findController(ctx)) aliveAtMs = nowMs;
       else if (nowMs - aliveAtMs > RESTART_MS) return { snapshot, end: 'no-controller' };

@@ -1,9 +1,10 @@
 // Lists requests with their state and signatures.
 
 import { ignoreFault } from '../../core/fault.ts';
+import type { RequestAccount } from '../../core/request/account.ts';
 import type { RequestActivity } from '../../core/request/activity.ts';
 import type { Discard } from '../../core/request/discard.ts';
-import { hasRun, type RequestSnapshot } from '../../core/request/lifecycle.ts';
+import { hasRun, isTerminal, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -45,6 +46,8 @@ export interface RequestView {
   readonly caveats?: readonly string[];
   /** What a pending move or clone will do with each mount, or why it waits. Only present if it is queried by ID. */
   readonly storage?: readonly string[];
+  /** The request's effects; for a claimed request, those of the plan that ran. Only present if it is queried by ID. */
+  readonly account?: RequestAccount;
   /** Present while the controller is checking or running the request. */
   readonly activity?: RequestActivity;
   /** The results of the request's work so far. */
@@ -127,7 +130,18 @@ export async function listRequests(
         pullRequest,
       });
   }
+  const queried = only === undefined ? undefined : views.get(only);
+  const account = queried && (await findAccount(ctx, queried));
+  if (queried && account) return [{ ...queried, account }];
   return [...views.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+async function findAccount(ctx: OperationContext, view: RequestView): Promise<RequestAccount | undefined> {
+  const { id, claimed, snapshot, evaluation, storage, discards } = view;
+  if (claimed) return ctx.deps.state.request.discards.get(id)?.account;
+  if (!evaluation?.request || evaluation.isFinal || (snapshot && isTerminal(snapshot.state))) return undefined;
+  const { foreseeAccount } = await import('../../operations/requests/request-account.ts');
+  return foreseeAccount(ctx, evaluation.request, { details: storage, discards }, new AbortController().signal);
 }
 
 async function findUnmerged(ctx: OperationContext, trust: TrustSnapshot, id: string): Promise<TrustSnapshot | null> {

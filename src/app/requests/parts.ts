@@ -3,7 +3,6 @@
 import { describePartialRestore } from '../../core/request/partial-restore.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { describeRequestClients } from '../../operations/requests/request-discards.ts';
 import { reviewRequestSecrets, type SecretsReview } from '../../operations/requests/request-secrets.ts';
 import { listOfferedParts, toExactName } from '../../operations/restore/partial/choose-parts.ts';
 import { readDeployedParts, reviewParts, type StackArchive } from '../../operations/restore/partial/review-parts.ts';
@@ -33,12 +32,6 @@ export async function describeParts(
 ): Promise<readonly string[]> {
   return describePartialRestore((await reviewParts(ctx, request, request.only, signal)).facts);
 }
-
-export const describeClients = (
-  ctx: OperationContext,
-  { request }: { readonly request: Request },
-  { signal }: Call,
-): Promise<readonly string[]> => describeRequestClients(ctx, request, signal);
 
 export const reviewSecrets = (
   ctx: OperationContext,

@@ -38,6 +38,8 @@ import {
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 'hasData'> {
   readonly applied: Applied | null;
+  /** The archive whose version is deployed. If it is set, `applied.revision` is no commit of the repository. */
+  readonly restoredFrom?: string;
   readonly attempt: Attempt | null;
   /** Null if the stack has neither archives nor a backup schedule. */
   readonly backup?: BackupStatus | null;
@@ -109,10 +111,13 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
   const [attempted] = store.attempt(name) ? listChangingRuns(store, { stack: name, limit: 1 }) : [];
   const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck ?? attempted?.healthCheck;
   const [rehearsed] = listRehearsals(ctx.deps, name);
+  const applied = store.applied(name);
+  const restoredFrom = applied && ctx.deps.state.archive.syntheticCommits.get(applied.revision)?.archive;
   return {
     ...identifyStack(name),
     conditions: summary.conditions,
-    applied: withoutExactValues(store.applied(name)),
+    applied: withoutExactValues(applied),
+    ...(restoredFrom && { restoredFrom }),
     attempt: store.attempt(name),
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),

@@ -3,6 +3,7 @@
 import { describeKnownCaveats, listArchiveStacks, type ReadableArchive } from '../../app/clone/known-archives.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import type { StatusReading } from '../../core/published/document.ts';
+import type { RequestAccount } from '../../core/request/account.ts';
 import { formatDiscard } from '../../core/request/discard.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
 import { formatSize } from '../../core/size.ts';
@@ -47,7 +48,7 @@ export function toArchiveFacts(archive: ReadableArchive): ArchiveFacts {
 export function formatArchiveFacts(archive: ArchiveFacts, nowMs: number): readonly string[] {
   const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, isDamaged } = archive;
   const facts = [`made ${formatTime(madeAtMs, nowMs)}`];
-  if (sizeBytes !== null) facts.push(formatSize(sizeBytes));
+  if (sizeBytes !== null) facts.push(`${formatSize(sizeBytes)} of data and configuration`);
   if (archive.only) facts.push(describeOnly(archive.only));
   else if (uncovered.length === 0) facts.push('complete');
   facts.push(drilledAtMs === null ? 'never drilled' : `drilled ${formatAge(Math.max(0, nowMs - drilledAtMs))} ago`);
@@ -60,6 +61,7 @@ export interface PublishedFacts {
   readonly facts: readonly string[];
   /** The live data that would be lost, and what a move or clone does with each mount. */
   readonly losses: readonly string[];
+  readonly account?: RequestAccount | undefined;
   readonly warnings: readonly string[];
   /** Whether the controller has reported on this very request. */
   readonly isSummarised: boolean;
@@ -90,6 +92,7 @@ export function describePublishedRequest(
       ...(archive === null ? [] : formatArchiveFacts(archive, nowMs)),
     ],
     losses: [...(summary?.discards ?? []).map(formatDiscard), ...(summary?.storage ?? [])],
+    account: summary?.account,
     isSummarised: summary !== undefined,
     warnings: summary?.isFinished
       ? [`the controller reports this request as ${summary.state}; a signature changes nothing`]

@@ -6,7 +6,7 @@ import { getRequestTarget, type Request } from '../../core/spec/kinds/request.ts
 import type { RequestRules } from '../../core/trust/request/request-rules.ts';
 import { formatDetailRow, formatPolicyDoubts, formatRuleRows } from './approval.ts';
 
-/** The keys whose values `describeDataLoss` puts into words. */
+/** The keys whose values the request's account puts into words. */
 const DESCRIBED_KEYS: Readonly<Record<Request['kind'], readonly string[]>> = {
   Purge: ['stack', 'volumes'],
   Restore: ['archive', 'only', 'hooks', 'safety', 'then'],

@@ -38,7 +38,7 @@ export function formatSummary(io: Painter, summary: RequestSummary, nowMs: numbe
     ['approved', summary.approvedBy.join(', ')],
     ['missing', missing > 0 ? `${missing}, of ${mayStillSign.join(', ')}` : ''],
     ...listDiscardRows(summary),
-    ...(summary.storage ?? []).map((line): Row => ['storage', line]),
+    ...(summary.account?.lines ?? summary.storage ?? []).map((line): Row => ['plan', line]),
     ...summary.warnings.map((warning): Row => ['warning', warning]),
     ...summary.items.map(({ item, state }): Row => ['item', `${formatItemName(item)}: ${state}`]),
     ...(summary.snapshot?.history ?? []).map(
@@ -54,7 +54,10 @@ function listArchiveRows(archive: RequestedArchive, nowMs: number): readonly Row
   const scope = archive.only ? `only ${archive.only.join(', ')}` : 'complete';
   const created = `${formatUtcMinute(madeAtMs)} UTC (${formatAge(nowMs - madeAtMs)} ago)`;
   return [
-    ['archive', `${id.slice(0, 12)} of ${stacks.join(', ')}, ${created}, ${formatSize(sizeBytes)}`],
+    [
+      'archive',
+      `${id.slice(0, 12)} of ${stacks.join(', ')}, ${created}, ${formatSize(sizeBytes)} of data and configuration`,
+    ],
     ['coverage', uncovered.length === 0 ? scope : `partial: ${uncovered.join('; ')}`],
     ['drill', drilledAtMs === null ? 'never passed' : `passed ${formatAge(nowMs - drilledAtMs)} ago`],
   ];

@@ -192,7 +192,7 @@ export function formatRequest(io: Painter, view: RequestView): string {
     lines.push(
       `  discards   unknown, because its ${evaluation.request.kind === 'Purge' ? 'volumes cannot be found' : 'archive cannot be read'}`,
     );
-  for (const line of view.storage ?? []) lines.push(`  storage    ${oneLine(line)}`);
+  for (const line of view.account?.lines ?? view.storage ?? []) lines.push(`  plan       ${oneLine(line)}`);
   for (const { stack, uncovered } of view.partial ?? [])
     for (const omission of uncovered) lines.push(`  partial    not in the archive of ${stack}: ${oneLine(omission)}`);
   for (const line of view.caveats ?? []) lines.push(`  warning    ${oneLine(line)}`);

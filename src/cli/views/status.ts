@@ -155,7 +155,10 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   if (status.node !== LOCAL_NODE) rows.push(['node', status.node]);
   if (status.swarm) rows.push(['runtime', 'swarm']);
   if (status.applied) {
-    rows.push(['deployed', `${status.applied.revision.slice(0, 12)}, ${formatAge(nowMs - status.applied.atMs)} ago`]);
+    const version = status.restoredFrom
+      ? `archive ${status.restoredFrom.slice(0, 12)}`
+      : status.applied.revision.slice(0, 12);
+    rows.push(['deployed', `${version}, ${formatAge(nowMs - status.applied.atMs)} ago`]);
     for (const service of status.swarm?.services?.length ? [] : status.applied.desired.services)
       rows.push([
         'service',

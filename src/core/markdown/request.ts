@@ -7,6 +7,7 @@ import { formatDiscard, formatDiscarded, formatUtcMinute } from '../request/disc
 import { formatItemName } from '../request/item-name.ts';
 import { WAITING_REASON } from '../request/lifecycle.ts';
 import type { RequestedArchive, RequestSummary } from '../request/summary.ts';
+import { formatRequestTitle, getAccountTitle } from '../request/title.ts';
 import { formatSize } from '../size.ts';
 import { AUTHORISATION_CODES, type AuthorisationCode } from '../trust/authorisation-codes.ts';
 import type { IgnoredStatement } from '../trust/request/request-evaluation.ts';
@@ -22,8 +23,6 @@ export interface RequestView {
   readonly nowMs: number;
   /** Whether the pull request was closed without a merge. */
   readonly isClosed?: boolean;
-  /** What is left to do once the request has run. */
-  readonly aftermath?: readonly string[];
   /** The reasons that signers gave, oldest first. */
   readonly said?: readonly { readonly type: StatementType; readonly principal: string; readonly reason: string }[];
   readonly ignored?: readonly IgnoredStatement[];
@@ -77,8 +76,8 @@ const isRequestLive = ({ requester, isFinished, state }: RequestSummary): boolea
 
 export function formatRequest(view: RequestView): string {
   const { summary, isMerged } = view;
-  const { id, kind, stacks, state, warnings, items } = summary;
-  const title = kind === null ? 'Request' : `${kind} of ${stacks.map(code).join(', ')}`;
+  const { id, state, warnings, items } = summary;
+  const title = formatRequestTitle(summary, code);
   const hasEnded = summary.isFinished && items.length > 0;
   const isAbandoned = view.isClosed === true && !isMerged && isRequestLive(summary);
   return joinBlocks([
@@ -91,7 +90,7 @@ export function formatRequest(view: RequestView): string {
     formatSignerReasons(view),
     formatIgnored(view),
     formatLosses(summary),
-    formatAftermath(view),
+    formatList(getAccountTitle(summary), (summary.account?.lines ?? []).map(text)),
     hasEnded
       ? `**Results**\n\n${list(items.map((item) => `${code(formatItemName(item.item))} ${text(item.state)}`))}`
       : null,
@@ -136,7 +135,7 @@ function listArchiveRows(archive: RequestedArchive, nowMs: number | null): (read
   return [
     ['Archive', `${code(id)} of ${stacks.map(code).join(', ')}`],
     ['Created', `${formatUtcMinute(madeAtMs)} UTC${age}`],
-    ['Size', formatSize(sizeBytes)],
+    ['Size', `${formatSize(sizeBytes)} of data and configuration`],
     ['Coverage', uncovered.length === 0 ? scope : `**partial:** ${text(uncovered.join('; '))}`],
     ['Last drill', drilledAtMs === null ? 'never passed one' : `passed ${formatUtcMinute(drilledAtMs)} UTC`],
   ];
@@ -147,16 +146,17 @@ function formatRoughAge(ms: number): string {
   return ms < DAY_MS ? 'less than a day' : plural(Math.floor(ms / DAY_MS), 'day');
 }
 
-function formatLosses({ discards, storage, state, isFinished, kind }: RequestSummary): string | null {
+function formatLosses({ account, discards, storage, state, isFinished, kind }: RequestSummary): string | null {
   if (kind === null || (isFinished && state !== 'succeeded')) return null;
   if (isFinished)
     return discards?.length
       ? `**What was lost**\n\n${list(discards.map((lost) => text(formatDiscarded(lost))))}`
       : null;
-  if (storage?.length) return `**What happens to the data**\n\n${list(storage.map(text))}`;
-  if (kind === 'Move' && !storage) return '**What happens to the data** is not reported.';
+  // A move may leave data behind, which its account says.
+  if (kind === 'Move') return storage ? null : '**What happens to the data** is not reported.';
   if (discards === null) return '**What will be lost** is unknown.';
-  if (discards.length === 0) return 'No existing data will be lost.';
+  const reachesData = account?.stacks.some(({ replaced, providers }) => replaced.length + providers.length > 0);
+  if (discards.length === 0) return reachesData ? null : 'No existing data will be lost.';
   const roundUp = (bytes: number | null) => (bytes === null ? null : 2 ** Math.max(20, Math.ceil(Math.log2(bytes))));
   const lines = discards.map((lost) => formatDiscard({ ...lost, sizeBytesAtMost: roundUp(lost.sizeBytesAtMost) }));
   return `**What will be lost**\n\n${list(lines.map(text))}`;
@@ -190,11 +190,6 @@ function formatIgnored({ summary, ignored = [] }: RequestView): string | null {
   const unique = [...new Set(lines)];
   const rest = unique.length > MAX_LISTED ? [`and ${unique.length - MAX_LISTED} more`] : [];
   return formatList('Signatures that do not count', [...unique.slice(0, MAX_LISTED), ...rest]);
-}
-
-function formatAftermath({ summary: { isFinished, state }, aftermath = [] }: RequestView): string | null {
-  const willNotRun = state === 'gone' || (isFinished && state !== 'succeeded');
-  return willNotRun ? null : formatList('Afterwards', aftermath.map(text));
 }
 
 /** Each command has a block of its own, because a forge's copy button takes the whole block. */

@@ -26,6 +26,8 @@ export interface StackEffects {
   /** `commit` is null if the version is not known to come from git. */
   readonly version: { readonly source: 'archive' | 'deployed'; readonly commit: string | null };
   readonly ports: readonly { readonly service: string; readonly mapping: string }[];
+  /** Set if `ports` lacks those that the version declares itself, because they are unknown. */
+  readonly hasUnknownPorts?: true;
   readonly secrets: 'archived' | 'new' | 'current' | 'none';
   /** The stacks that it is plugged into, and so can write to. */
   readonly providers: readonly { readonly plug: string; readonly provider: string }[];
@@ -34,8 +36,10 @@ export interface StackEffects {
 }
 
 export interface RequestAccount {
-  /** Empty for a purge, an upgrade and a request that could not be planned. */
+  /** Empty for a purge, an upgrade and a request of which only the file is known. */
   readonly stacks: readonly StackEffects[];
+  /** False if the effects are only foreseen from the archive's manifest and the deployed version. */
+  readonly isPlanned: boolean;
   /** Sentences, with commands and settings in backticks. Views must escape them. */
   readonly lines: readonly string[];
 }
@@ -43,21 +47,22 @@ export interface RequestAccount {
 /** What the controller has found out about a request. */
 export interface AccountFacts {
   readonly stacks: readonly StackEffects[];
+  readonly isPlanned: boolean;
   /** What happens to each mount, hook and client. */
   readonly details: readonly string[];
 }
 
 /** Without `facts`, as in a signer's clone, the account has only what the file says, and names what is unknown. */
 export function buildAccount(request: Request, facts: AccountFacts | null): RequestAccount {
-  const { stacks = [], details = [] } = facts ?? {};
+  const { stacks = [], details = [], isPlanned = false } = facts ?? {};
   const lines = [
     ...describeOperation(request, stacks),
     ...stacks.flatMap((effects) => describeEffects(request, effects)),
-    ...(stacks.length === 0 ? describeUnknowns(request, facts !== null) : []),
+    ...describeUnknowns(request, facts),
     ...describeAftermath(request),
     ...details,
   ];
-  return { stacks, lines: [...new Set(lines)] };
+  return { stacks, isPlanned, lines: [...new Set(lines)] };
 }
 
 const shortenId = (id: string): string => id.slice(0, 12);
@@ -116,7 +121,7 @@ function describeReplacement(request: Restore | Recover, stacks: readonly StackE
   const names = listRequestTargets(request).filter((name) => !created.some(({ stack }) => stack === name));
   if (names.length === 0) return lines;
   const only = request.kind === 'Restore' ? request.only : undefined;
-  // Only a plan knows whether the target exists.
+  // Only the controller knows whether the target exists.
   const isDeployed = stacks.length > 0 || only !== undefined;
   const data = only ? `Only the data of ${only.join(', ')} in` : `${isDeployed ? 'The' : 'Any'} data of`;
   const backup = isDeployed ? 'The live data is backed up first.' : 'A deployed stack is backed up first.';
@@ -152,6 +157,9 @@ function describeSecrets(request: Request, { secrets }: StackEffects): readonly 
   return [`the archived secrets${kept.length > 0 ? ` (except ${kept.join(', ')})` : ''}`];
 }
 
+/** A pull request comment cuts off the end of a very long line. */
+const MAX_SHARED_LINE = 600;
+
 /** A stack's effects share one line, so that an ordinary restore fits on a small screen. */
 function describeEffects(request: Request, effects: StackEffects): readonly string[] {
   const { stack, replaced, writable, version, ports, providers, notes } = effects;
@@ -163,20 +171,20 @@ function describeEffects(request: Request, effects: StackEffects): readonly stri
     ...describeSecrets(request, effects),
     ...ports.map(({ service, mapping }) => `port ${mapping} for ${service}`),
   ];
-  const sentences = [`${stack} gets ${gets.join(', ')}${ports.length === 0 ? ', and publishes no port' : ''}.`];
+  if (effects.hasUnknownPorts) gets.push(`and any ${ports.length > 0 ? 'other ' : ''}ports that this version declares`);
+  else if (ports.length === 0) gets.push('and publishes no port');
+  const sentences = [`${stack} gets ${gets.join(', ')}.`];
   if (replaced.length > 0) sentences.push(`Replaced: ${replaced.map(({ name }) => name).join(', ')}.`);
   if (writable.length > 0) sentences.push(`Not replaced, but it can write to: ${writable.join(', ')}.`);
+  sentences.push(...describeProviders(request, stack, providers));
+  const line = sentences.join(' ');
   return [
-    [...sentences, ...describeProviders(request, stack, providers)].join(' '),
+    ...(line.length > MAX_SHARED_LINE ? sentences : [line]),
     ...notes.map((note) => (request.kind === 'Recover' ? `${stack}: ${note}` : note)),
   ];
 }
 
-export function describeProviders(
-  request: Request,
-  stack: string,
-  providers: StackEffects['providers'],
-): readonly string[] {
+function describeProviders(request: Request, stack: string, providers: StackEffects['providers']): readonly string[] {
   return providers.map(({ plug, provider }) => {
     const data = listRequestTargets(request).includes(provider) ? 'restored' : 'live';
     const isShared = request.kind === 'Restore' && stack !== request.stack && request.integrate?.[plug] === undefined;
@@ -187,15 +195,20 @@ export function describeProviders(
   });
 }
 
-function describeUnknowns(request: Request, isController: boolean): readonly string[] {
+function describeUnknowns(request: Request, facts: AccountFacts | null): readonly string[] {
   if (isInPlaceRequest(request)) return [];
-  const unknown =
-    request.kind === 'Restore' && request.only
-      ? 'all that its hooks can write'
-      : 'the version, ports, secrets and providers. A plug keeps its provider unless the request changes it, and can write there';
-  return [
-    isController
-      ? `The request is not planned yet, so this review does not know ${unknown}.`
-      : `Without the controller's plan, this clone does not know ${unknown}.`,
-  ];
+  const subject = facts === null ? "Without the controller's report, this clone" : 'The controller';
+  const isKnown = facts !== null && facts.stacks.length > 0;
+  if (request.kind === 'Restore' && request.only)
+    return isKnown ? [] : [`${subject} does not know what the hooks can write.`];
+  if (!isKnown)
+    return [
+      `${subject} does not know the version, ports, secrets and providers. A plug keeps its provider unless the request changes it, and can write there.`,
+    ];
+  if (facts.isPlanned) return [];
+  const unknown = ['which other volumes and networks it reaches'];
+  if (request.images === 'current') unknown.push('which images it gets');
+  if ((request.kind === 'Restore' || request.kind === 'Recover') && facts.stacks.some(({ isNew }) => isNew))
+    unknown.push('whether it replaces data that a removed stack has left');
+  return [`Not known until the controller plans the request: ${unknown.join('; ')}.`];
 }

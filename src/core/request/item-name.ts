@@ -6,9 +6,9 @@ const DISPLAY_NAMES = new Map([
   ['reference', 'mounts'],
 ]);
 
-/** The items of a recovery start with their stack, as in `shop, going back`. */
+/** The items of a recovery start with their stack, as in `shop, going back`. The deploy's item is named after the stack. */
 export const formatItemName = (item: string): string =>
-  item.replace(/(?<=^|, )[^,]+$/, (name) => DISPLAY_NAMES.get(name) ?? name);
+  item.replace(/^([^,]+), \1$/, '$1, services').replace(/(?<=^|, )[^,]+$/, (name) => DISPLAY_NAMES.get(name) ?? name);
 
 const ROUTINE_ITEM =
   /^(?:(?:archive|live data|secrets|first boot|reference|beside its archive)$|(?:volume|folder|file) )/;

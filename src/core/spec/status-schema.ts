@@ -83,6 +83,8 @@ const Request = Type.Object({
       Type.Object({ kind: Text, name: Text, stack: Text, sizeBytesAtMost: nullable(Amount), sinceMs: nullable(Time) }),
     ),
   ),
+  targets: Type.Optional(Texts),
+  account: Type.Optional(Type.Object({ lines: Texts })),
   storage: Type.Optional(Texts),
   warnings: Texts,
   items: Type.Array(Type.Object({ item: Text, state: Text })),

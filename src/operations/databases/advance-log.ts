@@ -21,6 +21,9 @@ export interface LogOutcome {
   readonly status: string;
 }
 
+/** Settings that are mounted from elsewhere cannot be read, so Windlass is not certain that the server archives. */
+const ADVANCED = 'moved forward; if the server archives its log, point-in-time recovery needs a new base backup';
+
 export const describeLogFailure = (reason: string): LogOutcome => ({
   isAdvanced: false,
   status: `not moved forward (${reason}); if the server archives its log, give it an empty archive, or the log will fill the disk`,
@@ -48,7 +51,6 @@ export async function advanceLog(
   if (found.exitCode === 0 && owner === undefined) return null;
   const { exitCode, output } =
     owner === undefined ? found : await run(ADVANCE_LOG, owner, nameNextSegment(deps.clock.nowMs()));
-  if (exitCode === 0)
-    return { isAdvanced: true, status: 'continues under names that its archive does not have; take a new base backup' };
+  if (exitCode === 0) return { isAdvanced: true, status: ADVANCED };
   return describeLogFailure(deps.redact(oneLine(output.at(-1) ?? `exit code ${exitCode}`)).slice(0, 200));
 }

@@ -2,7 +2,6 @@
 import { code, joinBlocks, list } from '../../core/markdown/markdown.ts';
 import { decideRequestVerdict, formatRequest } from '../../core/markdown/request.ts';
 import { redactJson } from '../../core/redact-json.ts';
-import { describeAftermath } from '../../core/request/aftermath.ts';
 import { listRequestFields } from '../../core/request/fields.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
@@ -87,7 +86,6 @@ async function describeFile(
   const request = readRequest(path, bytes).file?.request;
   const fields = listRequestFields(request);
   const notes = {
-    aftermath: request ? describeAftermath(request) : [],
     said: await listSignerComments(signed, id),
     ignored: evaluation?.ignored ?? [],
   };

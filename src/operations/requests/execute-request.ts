@@ -28,7 +28,7 @@ import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '..
 import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
 import { holdUnrestoredStacks } from './pending-restores.ts';
 import { recordTransfers } from './record-activity.ts';
-import { storeDiscards } from './request-discards.ts';
+import { storeAccount } from './request-account.ts';
 import type { RequestHost } from './request-host.ts';
 import { findOperationOutage } from './request-nodes.ts';
 import {
@@ -115,7 +115,7 @@ export async function claimAndExecute(
       const { effective } = trust.chain;
       if (subject === null || effective === null)
         throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
-      await storeDiscards(ctx, evaluated.id, request, signal);
+      await storeAccount(ctx, evaluated.id, request, work, signal);
       const claimResult = await withIdleStacks(deps, listChangedStacks(work), signal, () => {
         // Nothing is awaited between this check and the claim, which keeps further deploys out.
         if (listChangedStacks(work).some(isBusy) || fingerprintDeployed(ctx, stacks) !== deployed)

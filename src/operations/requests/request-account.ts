@@ -1,30 +1,83 @@
-// Derives the account of a request from its plan. Signers get that of a quick plan, and the outcome that of the plan that ran.
+// Derives the account of a request from its plan. Planning opens secrets and starts helper containers, so listings and
+// pull requests foresee the same effects from the archive's manifest instead.
 
 import { Fault, ignoreFault } from '../../core/fault.ts';
-import { buildAccount, describeProviders, type RequestAccount, type StackEffects } from '../../core/request/account.ts';
-import { getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
+import { redactJson } from '../../core/redact-json.ts';
+import { buildAccount, type RequestAccount, type StackEffects } from '../../core/request/account.ts';
+import type { Discard } from '../../core/request/discard.ts';
+import { getRequestTarget, isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { listRecoverSteps } from '../../state/request-subjects.ts';
-import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
-import { listProviders, readDeployedEffects } from '../restore/plan/stack-effects.ts';
+import { reviewParts } from '../restore/partial/review-parts.ts';
+import { foreseeRestoreEffects, readDeployedEffects } from '../restore/plan/stack-effects.ts';
+import { listRequestDiscards } from './request-discards.ts';
 import { checkRequestStorage } from './request-storage.ts';
 
-/**
- * `work` is null if the request cannot be planned now. `storage` has the lines of `checkRequestStorage`, if the caller
- * has them already. The result is not redacted.
- */
+/** `work` is null if the request is not planned. The result is not redacted. */
 export async function accountForRequest(
   ctx: OperationContext,
   request: Request,
   work: RequestOperation | null,
   signal: AbortSignal,
-  storage?: readonly string[],
 ): Promise<RequestAccount> {
-  const stacks = (work && (await listEffects(ctx, work).catch(ignoreFault))) ?? [];
-  const providers = stacks.length === 0 ? await describeArchivedProviders(ctx, request).catch(ignoreFault) : null;
-  const details = storage ?? (await describeStorage(ctx, request, signal));
-  return buildAccount(request, { stacks, details: [...(providers ?? []), ...details] });
+  const details = await describeStorage(ctx, request, signal);
+  if (work === null)
+    return foreseeAccount(
+      ctx,
+      request,
+      { details, discards: await listRequestDiscards(ctx, request, signal).catch(ignoreFault) },
+      signal,
+    );
+  const stacks = (await listEffects(ctx, work).catch(ignoreFault)) ?? [];
+  return buildAccount(request, { stacks, details, isPlanned: true });
+}
+
+/** Takes the results of `checkRequestStorage` and `listRequestDiscards`. The result is not redacted. */
+export async function foreseeAccount(
+  ctx: OperationContext,
+  request: Request,
+  {
+    details,
+    discards,
+  }: { readonly details: readonly string[] | undefined; readonly discards: readonly Discard[] | null },
+  signal: AbortSignal,
+): Promise<RequestAccount> {
+  const foreseen = (await foreseeEffects(ctx, request, signal).catch(ignoreFault)) ?? [];
+  const stacks = foreseen.map((effects) => ({
+    ...effects,
+    replaced: (discards ?? [])
+      .filter(({ stack }) => stack === effects.stack)
+      .map(({ kind, name, node }) => ({ kind, name, ...(node && { node }) })),
+  }));
+  return buildAccount(request, { stacks, details: details ?? [], isPlanned: false });
+}
+
+/** Measuring sizes must not delay a request for long. */
+const MEASURE_TIMEOUT_MS = 60_000;
+
+/** Call this just before the claim, while the data still exists. A failure does not block the request. */
+export async function storeAccount(
+  ctx: OperationContext,
+  id: string,
+  request: Request,
+  work: RequestOperation,
+  signal: AbortSignal,
+): Promise<void> {
+  const { state, clock, redact } = ctx.deps;
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]);
+  try {
+    const account = redactJson(await accountForRequest(ctx, request, work, limited), redact);
+    const discards = await listRequestDiscards(ctx, request, limited).catch(ignoreFault);
+    state.request.discards.put(id, {
+      id,
+      discards: discards?.length ? discards : null,
+      account,
+      endedAtMs: clock.nowMs(),
+    });
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+  }
 }
 
 async function describeStorage(
@@ -61,10 +114,21 @@ async function listEffects(ctx: OperationContext, work: RequestOperation): Promi
   }
 }
 
-/** A request that waits for a port can be signed and run later, so its signers must hear of its providers too. */
-async function describeArchivedProviders({ deps }: OperationContext, request: Request): Promise<readonly string[]> {
-  if (request.kind !== 'Restore' || request.only) return [];
-  const { manifest } = await readArchive(requireArchiveTools(deps).archives, request.archive);
-  const archived = Object.entries(manifest.integrate).map(([plug, { provider }]) => [plug, provider] as const);
-  return describeProviders(request, getRequestTarget(request), listProviders(Object.fromEntries(archived), request));
+async function foreseeEffects(
+  ctx: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<readonly StackEffects[]> {
+  if (isInPlaceRequest(request)) return [];
+  if (request.kind === 'Recover') return [];
+  const { stack, archive } = request;
+  if (request.kind === 'Restore' && request.only) {
+    const { applied, facts } = await reviewParts(ctx, request, request.only, signal);
+    return [{ ...(await readDeployedEffects(ctx, applied, stack)), writable: [...facts.exposed, ...facts.unarchived] }];
+  }
+  const target = getRequestTarget(request);
+  const secrets = request.kind === 'Clone' ? (request.secrets ?? 'mint') : 'copy';
+  if (archive !== undefined) return [await foreseeRestoreEffects(ctx, { ...request, archive, target, secrets })];
+  const applied = ctx.deps.store.applied(stack);
+  return applied ? [await readDeployedEffects(ctx, applied, target, { ...request, secrets })] : [];
 }

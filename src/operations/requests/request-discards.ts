@@ -3,7 +3,6 @@
 import { Fault } from '../../core/fault.ts';
 import type { Discard, ReplacedData } from '../../core/request/discard.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
-import type { DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -117,30 +116,6 @@ async function readRestoredArchives(
   for (const { target, archive } of requested)
     restored.push({ target, manifest: (await readArchive(archives, archive)).manifest });
   return restored;
-}
-
-/** Measuring sizes must not delay a request for long. */
-const MEASURE_TIMEOUT_MS = 60_000;
-
-/** Call this just before the claim, while the data still exists. A failure to measure does not block the request. */
-export async function storeDiscards(
-  ctx: OperationContext,
-  id: string,
-  request: Request,
-  signal: AbortSignal,
-): Promise<void> {
-  const { state, clock } = ctx.deps;
-  try {
-    const discards = await listRequestDiscards(
-      ctx,
-      request,
-      AbortSignal.any([signal, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]),
-    );
-    const record: DiscardsRecord = { id, discards, endedAtMs: clock.nowMs() };
-    if (discards.length > 0) state.request.discards.put(id, record);
-  } catch (error) {
-    if (!(error instanceof Fault)) throw error;
-  }
 }
 
 /** Returns the discards that were stored at the claim, or null if there is no record. */

@@ -8,7 +8,13 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
-import { getArchivedName, isInPlaceRequest, listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
+import {
+  getArchivedName,
+  isInPlaceRequest,
+  listAffectedStacks,
+  listRequestTargets,
+  type Request,
+} from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { listRememberedCopies } from '../archive/all-stores.ts';
@@ -17,6 +23,7 @@ import { describeUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
+import { foreseeAccount } from './request-account.ts';
 import { describeRequestSharing, getStoredDiscards, listRequestDiscards } from './request-discards.ts';
 import { listRequestProgress } from './request-progress.ts';
 import { reviewRequestSecrets } from './request-secrets.ts';
@@ -61,6 +68,9 @@ export async function summariseRequest(
     for (const line of (await attempt(reviewRequestSecrets(ctx, request, signal)))?.lines ?? []) warnings.add(line);
   const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;
   for (const obstacle of storage?.obstacles ?? []) warnings.add(`the request cannot run yet: ${obstacle}`);
+  const account = isPending
+    ? request && (await foreseeAccount(ctx, request, { details: storage?.lines, discards }, signal))
+    : receipt && deps.state.request.discards.get(id)?.account;
   const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));
   const listSigners = (type: string) => signatures?.flatMap((entry) => (entry.type === type ? entry.principal : []));
   return {
@@ -68,6 +78,8 @@ export async function summariseRequest(
     subject: receipt?.subject ?? evaluation?.subject ?? snapshot?.subject ?? null,
     kind: request?.kind ?? null,
     stacks: request ? listAffectedStacks(request) : [],
+    ...(request && { targets: listRequestTargets(request) }),
+    ...(account && { account }),
     justification: request?.reason ?? '',
     expires: request?.expires ?? null,
     state,

@@ -9,7 +9,11 @@ it('passes a request that can run without reading its archive, and names what ke
   const world = await deployShop();
   const archive = await archiveOf(world);
   const check = (fields: object) =>
-    world.sim.run(checkRequest(world.ctx, { request: { stack: 'shop', archive, ...fields } as Request }, QUIET_CALL));
+    world.sim
+      .run(
+        checkRequest(world.ctx, { request: { stack: 'shop', archive, ...fields } as Request, plans: true }, QUIET_CALL),
+      )
+      .then(({ obstacle }) => obstacle);
   const verify = vi.spyOn(world.ctx.deps.archives!.store, 'verify');
   expect(await check({ kind: 'Restore' })).toBeNull();
   expect(verify).not.toHaveBeenCalled();

@@ -157,7 +157,9 @@ describe('windlass approve', () => {
     expect([early.code, early.json['counts'], reason]).toEqual([5, false, 'nobody-asks']);
     const waitsMs = untilMs - Date.now();
     expect([waitsMs > 4 * 60_000, waitsMs <= 5 * 60_000]).toEqual([true, true]);
-    expect(early.err).toMatch(/bert and does not count yet: nobody-asks\n {2}help .*once the requester signs/);
+    expect(early.err).toMatch(
+      /bert and does not count yet: no requester has signed.*\n {2}help .*once the requester signs/,
+    );
     expect(early.err).toMatch(/git push origin refs\/tags\/windlass\/approve\/lost/);
     expect(early.err).not.toMatch(/will not count|git tag -d/);
     const { json } = await people.runAs('anna', 'request', 'sign', 'lost', '--tag');

@@ -7,6 +7,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished 
 import type { App } from '../../../src/app/app.ts';
 import type { Call } from '../../../src/app/call.ts';
 import type { RequestObstacle } from '../../../src/app/requests/check.ts';
+import { buildAccount } from '../../../src/core/request/account.ts';
+import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { serve } from '../../adapters/git/fixture.ts';
 import { PROGRAM } from '../../program.ts';
 import type { TerminalOptions } from '../fake-terminal.ts';
@@ -52,8 +54,7 @@ function restore(
     stacks: { list: async () => [{ name: 'shop', revision: null }] },
     backups: { list: async () => A_YEAR.map((archive) => ({ ...archive, ...facts })), sharedData: async () => [] },
     requests: {
-      describeClients: async () => [],
-      check: async () => obstacle,
+      check: async ({ request }: { request: Request }) => ({ account: buildAccount(request, null), obstacle }),
       listParts: async () => [],
       reviewSecrets: async () => ({ lines: [], returning: [] }),
       async follow(_input: unknown, { note, onStep = note }: Call) {

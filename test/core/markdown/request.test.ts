@@ -34,7 +34,7 @@ it('shows the archive, the loss and the signers', () => {
     | \`safety\` | \`none\` |
     | Archive | \`abc\` of \`shop\` |
     | Created | 2026-12-01 03:00 UTC (2 days old) |
-    | Size | 2.0 KiB |
+    | Size | 2.0 KiB of data and configuration |
     | Coverage | **partial:** volume cache |
     | Last drill | passed 2026-12-01 04:00 UTC |
     | Requested by | \`anna\` |
@@ -71,6 +71,13 @@ it.each([
       .split('`')
       .filter((_, index) => index % 2),
   ).toEqual(steps);
+});
+
+it('names the one stack that is restored, and shows the account as text', () => {
+  const account = { stacks: [], isPlanned: true, lines: ['copy is plugged into @db'] };
+  const comment = format(0, 0, { stacks: ['copy', 'shop'], targets: ['copy'], account });
+  expect(comment).toContain('### Restore of `shop` to `copy`:');
+  expect(comment).toContain('copy is plugged into `@db`');
 });
 
 it('does not change with every hour or every byte', () => {

@@ -65,9 +65,20 @@ it('names the live provider of a copy, and promises no backup of a stack that do
 });
 
 it('names the provider of a copy that waits for its port', async () => {
-  const { stacks, lines } = await (await deployPlugged()).readAccount({ target: 'copy' });
-  expect(stacks).toEqual([]);
+  const { isPlanned, lines } = await (await deployPlugged()).readAccount({ target: 'copy' });
+  expect(isPlanned).toBe(false);
   expect(lines.join()).toContain('copy is plugged into store');
+});
+
+it('foresees for a pull request the effects that the plan has', async () => {
+  const { world, archive, readAccount } = await deployPlugged();
+  const clone = { ...COPY, kind: 'Clone', integrate: { rows: 'store' } };
+  for (const fields of [{}, { only: ['data'] }, COPY, clone]) {
+    const foreseen = await world.sim.run(accountForRequest(world.ctx, toRequest({ archive, ...fields }), null, never));
+    const planned = await readAccount(fields);
+    expect(planned.isPlanned).toBe(true);
+    expect(foreseen.stacks).toEqual(planned.stacks);
+  }
 });
 
 it('names no commit that the repository lacks', async () => {

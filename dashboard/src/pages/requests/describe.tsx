@@ -1,5 +1,7 @@
 // Names and colours a request.
+
 import type { RequestReview } from '../../../../src/app/requests/review.ts';
+import { formatRequestTitle } from '../../../../src/core/request/title.ts';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import type { Tone } from '../../status/stack-status.ts';
 
@@ -25,8 +27,7 @@ export const getKey = ({ id, pullRequest }: RequestReview): string => `${id} ${p
 
 export const requestHref = (id: string): string => `#/requests/${encodeURIComponent(id)}`;
 
-export const formatTitle = ({ kind, stacks }: RequestReview): string =>
-  kind === null ? 'Request' : `${kind} of ${stacks.join(', ')}`;
+export const formatTitle = (request: RequestReview): string => formatRequestTitle(request);
 
 export function RequestBadge({ request }: { readonly request: RequestReview }) {
   return <StatusBadge tone={getTone(request)}>{request.headline}</StatusBadge>;

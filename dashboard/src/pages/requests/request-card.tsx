@@ -7,6 +7,7 @@ import { oneLine } from '../../../../src/core/escape-text.ts';
 import { formatItemName } from '../../../../src/core/request/item-name.ts';
 import { hasRun } from '../../../../src/core/request/lifecycle.ts';
 import type { RequestedArchive } from '../../../../src/core/request/summary.ts';
+import { getAccountTitle } from '../../../../src/core/request/title.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { Banner } from '../../components/banner.tsx';
 import { CopyCommand } from '../../components/copy-command.tsx';
@@ -67,6 +68,15 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
           {section('Signatures', <Signatures request={request} />)}
           {request.kind !== null && section(getLossTitle(request), <Losses request={request} />)}
         </div>
+        {request.account &&
+          section(
+            getAccountTitle(request),
+            <ul className="ruled-list request-losses wrap-anywhere" data-tone="neutral">
+              {request.account.lines.map((line) => (
+                <li key={line}>{oneLine(line)}</li>
+              ))}
+            </ul>,
+          )}
         {items.length > 0 &&
           section('Results', <Facts facts={items.map(({ item, state }) => [formatItemName(item), state])} />)}
         {commands &&
@@ -128,7 +138,7 @@ function listArchiveFacts({
         <Anchor inherit underline="always" href={archiveHref(id)}>
           <span className="mono">{id.slice(0, 12)}</span>
         </Anchor>
-        , {formatSize(sizeBytes)}
+        , {formatSize(sizeBytes)} of data and configuration
       </span>,
     ],
     ['Backed up', <Moment key="created" ms={madeAtMs} />],
@@ -193,20 +203,12 @@ function Signatures({ request }: Props) {
 }
 
 function getLossTitle(request: RequestReview): string {
-  if (request.storage?.length && !request.discards?.length) return 'What happens to the data';
   if (isOpen(request)) return 'What will be lost';
   return request.state === 'succeeded' ? 'What was lost' : 'Data that it targeted';
 }
 
 function Losses({ request }: Props) {
-  const { discards, storage, state } = request;
-  const notes = storage?.map((line) => <li key={line}>{line}</li>);
-  if (notes?.length && !discards?.length)
-    return (
-      <ul className="ruled-list request-losses" data-tone="neutral">
-        {notes}
-      </ul>
-    );
+  const { discards, state } = request;
   // Nothing is recorded for a finished request that replaced no data, nor when measuring the data failed.
   if (discards === null) return <Text size="sm">{isOpen(request) ? 'Unknown.' : 'Nothing is recorded.'}</Text>;
   if (discards.length === 0)
@@ -224,7 +226,6 @@ function Losses({ request }: Props) {
           </div>
         </li>
       ))}
-      {notes}
     </ul>
   );
 }

@@ -116,6 +116,11 @@ function LeftBehindBanner({ messages, actions }: { readonly messages: readonly s
   );
 }
 
+function DeployedVersion({ status: { applied, restoredFrom } }: { readonly status: StackStatus }) {
+  if (restoredFrom) return `The version in archive ${restoredFrom.slice(0, 12)}`;
+  return applied ? <CommitId id={applied.revision} /> : 'Never deployed';
+}
+
 export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
   const { name: stack, node, applied, lastRun, lastRehearsal, holds, conditions } = status;
   const [unprotected] = status.protection?.warnings ?? [];
@@ -266,7 +271,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             )
           }
         >
-          {commit ? <CommitTitle commit={commit} /> : applied ? <CommitId id={applied.revision} /> : 'Never deployed'}
+          {commit && !status.restoredFrom ? <CommitTitle commit={commit} /> : <DeployedVersion status={status} />}
         </Fact>
       </Paper>
     </>

@@ -51,7 +51,7 @@ export const backup: Command = {
     const size = formatSize(
       ('members' in result ? result.members : [result]).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     );
-    io.log(`backed up ${stack ?? `group ${group}`}: ${size} in ${formatElapsed(Date.now() - startedAtMs)}`);
+    io.log(`backed up ${stack ?? `group ${group}`}: ${size} of data in ${formatElapsed(Date.now() - startedAtMs)}`);
     return EXIT.done;
   },
 };

@@ -25,7 +25,7 @@ import {
   singleLineFlag,
 } from '../../signing.ts';
 import {
-  describeDataLoss,
+  formatAccount,
   formatApprovalRules,
   formatApprovals,
   formatDetailRow,
@@ -35,6 +35,7 @@ import {
 import { describePublishedRequest } from '../../views/request-facts.ts';
 import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 import { locateInHead, locateOnRemote } from './locate-request.ts';
+import { knowsRequest, readAccount } from './read-account.ts';
 import { readSharedData, warnOfClients, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
 
 const defineSigningCommand = (
@@ -119,13 +120,18 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     remote && (await findEarlierSignature(service, authority, before, { type: action, principal: signer.principal }));
   const reading = await readPublishedStatus(service.clone, Date.now(), authority.commit, textFlag(flags, 'remote'));
   const published = describePublishedRequest(reading, { id, subject, request }, service.nowMs());
-  const source = reading.kind === 'verified' ? reading.document : { isLocal: await context.hasState?.() };
+  const isLocal = !published.account && (await knowsRequest(context, authority.hint.fleet, request));
+  const isCancellation = action === 'reject' || action === 'withdraw';
+  // A plan would open the secret references in someone else's `vars` before the signer has read them.
+  const plans = !isCancellation && before.requester !== null && !('vars' in request);
+  const account = published.account ?? (await readAccount(context, request, { isLocal, plans })).account;
+  const source = reading.kind === 'verified' && !isLocal ? reading.document : null;
   const warnings = [
     ...located.warnings,
     ...published.warnings.map(oneLine),
     ...(published.isSummarised ? [] : warnOfSharedData(request, await readSharedData(context, reading))),
-    ...(published.isSummarised ? [] : await warnOfClients(context, request, source)),
-    ...(published.isSummarised ? [] : (await warnOfSecrets(context, request, await context.hasState?.())).lines),
+    ...(published.isSummarised ? [] : warnOfClients(request, source)),
+    ...(published.isSummarised ? [] : (await warnOfSecrets(context, request, isLocal)).lines),
     ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
   ];
 
@@ -140,8 +146,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       formatDetailRow('sha256', flags['verbose'] ? subject : subject.slice(0, 16)),
       formatDetailRow('fleet', authority.hint.fleet),
       ...published.facts,
-      'what would be lost:',
-      ...[...new Set([...describeDataLoss(request), ...published.losses])].map((line) => `  ${line}`),
+      ...formatAccount([...account.lines, ...published.losses]),
       ...signing,
       ...formatApprovals(before),
       ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
@@ -180,7 +185,6 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   });
   const { statement, evaluation: after } = details;
   const { lacks, principal } = statement;
-  const isCancellation = action === 'reject' || action === 'withdraw';
   // A signature is published if it counts or may count later. A rejection or withdrawal never expires, so it also stops
   // a request that is refused now and signed properly later.
   const mayCount =

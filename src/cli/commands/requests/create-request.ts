@@ -20,6 +20,7 @@ import {
 } from '../../../app/clone/publish-request.ts';
 import { fetchFleet, getFetchedRef, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
 import { signCommittedRequest } from '../../../app/clone/sign-request.ts';
+import type { RequestAccount } from '../../../core/request/account.ts';
 import { getRequestOperation } from '../../../core/spec/kinds/request.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import { UsageError } from '../../../core/usage-error.ts';
@@ -34,6 +35,7 @@ import { checkRouteFlags, chooseRoute, type Route } from './choose-route.ts';
 import { followRequest } from './follow-request.ts';
 import { pinArchive } from './pin-archive.ts';
 import { pushRequest } from './push-request.ts';
+import { knowsRequest, readAccount } from './read-account.ts';
 import { reportRefusal, reviewRequest } from './review-request.ts';
 
 type DocumentBuilder = (args: readonly string[], flags: Flags) => RequestDocument;
@@ -66,7 +68,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   };
 
   const completed = await completeUpgrade(context, service, fleet ? getFetchedRef(fleet) : 'HEAD', given);
-  const { document, facts, parts, warnings } = await pinArchive(context, service, authority.commit, completed);
+  const { document, facts, warnings } = await pinArchive(context, service, authority.commit, completed);
   const pending =
     fleet &&
     (await findPendingRequest(fleet, reason === undefined ? document : { ...document, reason }, {
@@ -93,7 +95,17 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const approves =
     flags['approve'] === true || ((fleet !== null || route.isWatched) && !flags['no-approve'] && isAlone);
 
-  const review = { draft, signer, facts, parts, warnings, checks: route.checks, isSufficient: approves && isAlone };
+  const isLocal = route.checks || (await knowsRequest(context, authority.hint.fleet, request));
+  const { account, obstacle } = await readAccount(context, request, { isLocal, plans: true });
+  const review = {
+    draft,
+    signer,
+    facts,
+    account,
+    warnings,
+    obstacle: route.checks ? obstacle : null,
+    isSufficient: approves && isAlone,
+  };
   if (!(await reviewRequest(context, service, authority, review))) return EXIT.refused;
   if (pending) io.log(`resuming ${id}, which an earlier run signed`);
   const operation = getRequestOperation(request);
@@ -113,7 +125,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const approval =
     approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
   const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
-  return publishRequest(context, { local, authority, draft, signed, approval, target, route });
+  return publishRequest(context, { local, authority, draft, signed, approval, target, route, account });
 }
 
 /** Reads the service, image and mounts of an upgrade from the request's base commit, unless flags gave them. */
@@ -131,6 +143,7 @@ async function completeUpgrade(
 interface CreatedRequest {
   readonly local: CloneService;
   readonly route: Route;
+  readonly account: RequestAccount;
   readonly authority: CloneAuthority;
   readonly draft: RequestDraft;
   readonly signed: SignedRequest;
@@ -141,7 +154,7 @@ interface CreatedRequest {
 
 async function publishRequest(
   context: CommandContext,
-  { local, authority, draft, signed, approval, target, route }: CreatedRequest,
+  { local, authority, draft, signed, approval, target, route, account }: CreatedRequest,
 ): Promise<number> {
   const { io, json } = context;
   const { id, sha256 } = draft.file;
@@ -157,7 +170,7 @@ async function publishRequest(
   const branch = typeof target === 'string' ? target.replace('refs/heads/', '') : target.destination.branch;
   const isOnMain = branch === getBranchName(authority);
   const isPublished = lacks === null && (pushed?.result.published ?? (route.isWatched && isOnMain));
-  const fields = { ...result, missing, mayStillSign, tags, published: isPublished, ...pushed?.result };
+  const fields = { ...result, missing, mayStillSign, tags, account, published: isPublished, ...pushed?.result };
   // With --wait, even a request that lacks approvals is followed, or a script would take it for one that has run.
   const follows =
     route.follows && isPublished && (context.flags['wait'] === true || (isOnMain && evaluation.state === 'ready'));
@@ -177,7 +190,7 @@ async function publishRequest(
   // The progress of a request that runs at once shows that it was approved and published.
   if (context.flags['verbose'] || !follows || evaluation.state !== 'ready') io.log(lines.join('\n'));
   if (follows) {
-    const { exitCode, outcome } = await followRequest(context, id);
+    const { exitCode, outcome } = await followRequest(context, id, account.lines);
     if (json) io.json({ ...fields, outcome });
     return exitCode;
   }

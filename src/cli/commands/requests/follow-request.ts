@@ -13,14 +13,15 @@ const UNFINISHED: Readonly<Record<Exclude<FollowedRequest['end'], 'finished'>, s
   stopped: 'stopped waiting, which does not cancel the request',
 };
 
-/** Returns the exit code, and the fields for `-o json`. */
+/** Returns the exit code, and the fields for `-o json`. `shown` are the lines of the account that the user has read. */
 export async function followRequest(
   context: CommandContext,
   id: string,
+  shown: readonly string[] = [],
 ): Promise<{ readonly exitCode: number; readonly outcome: { state: string; reason: string; detail: string } }> {
   const { io, openApp } = context;
   const { requests } = await openApp('state');
-  const { snapshot, end, undo } = await withHiddenSteps(
+  const { snapshot, end, undo, account } = await withHiddenSteps(
     context,
     (call) => requests.follow({ id }, call),
     (followed) => followed.snapshot?.state !== 'succeeded',
@@ -32,6 +33,9 @@ export async function followRequest(
     return { exitCode: EXIT.failed, outcome };
   }
   const hasSucceeded = state === 'succeeded';
+  const unseen = account?.lines.filter((line) => !shown.includes(line)) ?? [];
+  if (hasSucceeded && unseen.length > 0)
+    io.log(['from the plan that ran:', ...unseen.map((line) => `  ${oneLine(line)}`)].join('\n'));
   if (hasSucceeded && undo)
     io.log(`to undo it: windlass request restore ${undo.stack} --archive ${undo.archive.slice(0, 12)}`);
   if (!hasSucceeded) io.log(`\`windlass requests ${id}\` shows the details`);

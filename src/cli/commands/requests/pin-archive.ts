@@ -50,7 +50,7 @@ export async function pinArchive(
   const pinned = await pinWithInventory(context, service, commit, typed, inventory);
   const caveats = describeKnownCaveats(pinned.document as Request, inventory?.archives ?? []);
   const chosen = await chooseParts(context, pinned.document, inventory);
-  const clients = await warnOfClients(context, chosen.document as Request, inventory);
+  const clients = warnOfClients(chosen.document as Request, inventory);
   const { lines, returning } = await warnOfSecrets(context, chosen.document as Request, inventory?.isLocal);
   // The request lists the secrets that its signer saw, so that no other one can go back.
   const signed = returning && {

@@ -4,13 +4,15 @@ import type { CloneAuthority } from '../../../app/clone/authority.ts';
 import type { CloneService, Signer } from '../../../app/clone/clone-service.ts';
 import type { DeclaredVolumes } from '../../../app/clone/declared-volumes.ts';
 import { findRuleRefusal, type RequestDraft, type RequestRefusal } from '../../../app/clone/new-request.ts';
+import type { RequestObstacle } from '../../../app/requests/check.ts';
 import { oneLine } from '../../../core/escape-text.ts';
+import type { RequestAccount } from '../../../core/request/account.ts';
 import type { Purge } from '../../../core/spec/kinds/request.ts';
 import { decodeUtf8 } from '../../../core/trust/policy/policy-file.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import type { CommandContext } from '../../command.ts';
 import { formatSigner, nameSigner } from '../../signing.ts';
-import { describeDataLoss, formatApprovalRules, formatDetailRow, quoteFileText } from '../../views/approval.ts';
+import { formatAccount, formatApprovalRules, formatDetailRow, quoteFileText } from '../../views/approval.ts';
 import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 
 export interface RequestReview {
@@ -18,11 +20,10 @@ export interface RequestReview {
   readonly signer: Signer;
   /** What the controller knows about the request's archive. */
   readonly facts: readonly string[];
-  /** What a partial restore takes back, and what it leaves. */
-  readonly parts: readonly string[];
+  readonly account: RequestAccount;
   readonly warnings: readonly string[];
-  /** Whether to ask this host's controller if the request could run. */
-  readonly checks: boolean;
+  /** Why this host's controller could not run the request now. */
+  readonly obstacle: RequestObstacle | null;
   /** Whether the requester approves too, and nobody else has to. */
   readonly isSufficient: boolean;
 }
@@ -32,7 +33,7 @@ export async function reviewRequest(
   context: CommandContext,
   service: CloneService,
   authority: CloneAuthority,
-  { draft: { file, bytes, rules }, signer, facts, parts, warnings, checks, isSufficient }: RequestReview,
+  { draft: { file, bytes, rules }, signer, facts, account, warnings, obstacle, isSufficient }: RequestReview,
 ): Promise<boolean> {
   const { io, flags } = context;
   const warn = (line: string): string => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`;
@@ -49,16 +50,13 @@ export async function reviewRequest(
     [
       ...content,
       ...facts,
-      'what would be lost:',
-      ...[...new Set([...describeDataLoss(request), ...parts])].map((line) => `  ${line}`),
-      ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
+      ...formatAccount([...account.lines, ...(request.kind === 'Purge' ? describeVolumes(request, declared) : [])]),
       ...signing,
       ...warnings.map(warn),
     ].join('\n'),
   );
   const refusal = findRuleRefusal(rules, signer, lifetimeMs);
   if (refusal !== null) return reportRefusal(context, refusal);
-  const obstacle = checks ? await (await context.openApp('state')).requests.check({ request }, context.call) : null;
   if (obstacle === null) return true;
   if (obstacle.isCertain && !context.flags['allow-blocked'])
     return reportRefusal(context, {

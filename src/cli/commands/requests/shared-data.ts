@@ -35,16 +35,11 @@ export async function readSharedData(context: CommandContext, reading: StatusRea
 }
 
 /** Names the other clients of the databases that go back. The status document knows only which stacks may be clients. */
-export async function warnOfClients(
-  context: CommandContext,
+export function warnOfClients(
   request: Request,
-  source: {
-    readonly isLocal?: boolean | undefined;
-    readonly sharedServers?: readonly SharedServer[] | undefined;
-  } | null,
-): Promise<readonly string[]> {
+  source: { readonly sharedServers?: readonly SharedServer[] | undefined } | null,
+): readonly string[] {
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
-  if (source?.isLocal) return askForClients(context, request);
   const targets = listRequestTargets(request);
   return (source?.sharedServers ?? []).flatMap(({ stack, services, clients }) => {
     const others = clients.filter((client) => !targets.includes(client));
@@ -54,15 +49,6 @@ export async function warnOfClients(
       `${condition}every database of ${services.join(', ')} in ${stack} goes back, with whatever these stacks keep there: ${others.join(', ')}`,
     );
   });
-}
-
-async function askForClients(context: CommandContext, request: Request): Promise<readonly string[]> {
-  try {
-    return (await (await context.openApp('state')).requests.describeClients({ request }, context.call)).map(oneLine);
-  } catch (error) {
-    if (!(error instanceof Fault || error instanceof UsageError)) throw error;
-    return [`cannot tell whether other stacks use a database that goes back: ${oneLine(error.message)}`];
-  }
 }
 
 /** Names the secrets that differ from the archive, which only the controller's host can do. */

@@ -8,12 +8,15 @@ import type { ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
-import type { RestoreOverrides, RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { RestoreOverrides, RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { formatPort } from '../restore-report.ts';
+import { listHostFiles, listSecretNames } from '../rotated-secrets.ts';
 import { isKeptWhole } from './other-owners.ts';
+import { mergePortOverrides } from './overrides.ts';
 
 export interface PlannedStack {
   readonly plan: RestorePlan;
@@ -40,8 +43,6 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
   const writable = listMounts(model)
     .filter(({ source, read_only }) => !read_only && !plan.volumes.some(({ key }) => key === source))
     .flatMap(({ named }) => (named && exists(named.name) ? named.name : []));
-  const hasSecrets = plan.vaultKeys.length > 0 || plan.made.files.some(({ sealed }) => sealed?.salt);
-  const copied = hasSecrets ? 'archived' : 'none';
   return {
     stack: plan.target,
     isNew,
@@ -49,7 +50,7 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
     writable: [...new Set(writable)],
     version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
     ports: listPorts(desired),
-    secrets: request.secrets === 'mint' ? 'new' : copied,
+    secrets: findSecretsOrigin(manifest, request),
     providers: listProviders(evaluated.stack.integrate),
     notes: [...notes, ...(isCopy ? describeNetworks(plan.target, desired) : [])],
   };
@@ -63,7 +64,7 @@ export async function readDeployedEffects(
   overrides: RestoreOverrides = {},
 ): Promise<StackEffects> {
   const { integrate } = (await loadStackAtRevision(ctx, revision, stack)).stack;
-  const { ports = {}, vars, secrets } = overrides;
+  const { ports, vars, secrets } = overrides;
   // Another provider has another network, whose name is known only once the stack is rendered.
   const isRewired = overrides.integrate !== undefined || overrides.skipIntegration !== undefined;
   const notes = target === stack || isRewired ? [] : [...describeNetworks(target, desired)];
@@ -74,17 +75,47 @@ export async function readDeployedEffects(
     replaced: [],
     writable: [],
     version: { source: 'deployed', commit: await findGitCommit(ctx, revision) },
-    ports: [
-      ...listPorts(desired).filter(({ service }) => !Object.hasOwn(ports, service)),
-      ...Object.entries(ports).flatMap(([service, mappings]) => mappings.map((mapping) => ({ service, mapping }))),
-    ],
+    ports: listPorts(desired, ports),
     secrets: secrets === 'mint' ? 'new' : 'current',
     providers: listProviders(integrate, overrides),
     notes,
   };
 }
 
-export const listProviders = (
+/**
+ * Foresees the effects from the manifest, all but the replaced data. Unlike planning, it renders nothing and opens no
+ * secret, so it is safe for a request that anyone may have pushed.
+ */
+export async function foreseeRestoreEffects(ctx: OperationContext, request: RestoreRequest): Promise<StackEffects> {
+  const { store } = ctx.deps;
+  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, request.archive);
+  const stack = request.target ?? request.stack;
+  const original = store.applied(manifest.stack);
+  const isSameVersion =
+    original?.revision === manifest.revision?.commit && Object.keys(request.vars ?? {}).length === 0;
+  const desired = isSameVersion ? original?.desired : undefined;
+  const archived = Object.entries(manifest.integrate).map(([plug, { provider }]) => [plug, provider] as const);
+  const secrets = findSecretsOrigin(manifest, request);
+  return {
+    stack,
+    isNew: store.applied(stack) === null,
+    replaced: [],
+    writable: [],
+    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
+    ports: listPorts(desired, mergePortOverrides(manifest.requestedPorts, request.ports)),
+    ...(desired === undefined && { hasUnknownPorts: true }),
+    secrets: request.currentSecrets && secrets === 'archived' ? 'current' : secrets,
+    providers: listProviders(Object.fromEntries(archived), request),
+    notes: [],
+  };
+}
+
+function findSecretsOrigin(manifest: Manifest, { secrets }: RestoreOverrides): StackEffects['secrets'] {
+  if (secrets === 'mint') return 'new';
+  return listSecretNames(manifest).length + listHostFiles(manifest).length > 0 ? 'archived' : 'none';
+}
+
+const listProviders = (
   declared: Readonly<Record<string, string>>,
   { integrate, skipIntegration }: RestoreOverrides = {},
 ): StackEffects['providers'] =>
@@ -92,8 +123,12 @@ export const listProviders = (
     .filter(([plug]) => !skipIntegration?.includes(plug))
     .map(([plug, provider]) => ({ plug, provider }));
 
-const listPorts = ({ services }: Desired): StackEffects['ports'] =>
-  services.flatMap(({ name, ports }) => ports.map((port) => ({ service: name, mapping: formatPort(port) })));
+function listPorts(desired: Desired | undefined, requested: RestoreOverrides['ports'] = {}): StackEffects['ports'] {
+  const declared = Object.fromEntries(desired?.services.map(({ name, ports }) => [name, ports.map(formatPort)]) ?? []);
+  return Object.entries({ ...declared, ...requested }).flatMap(([service, mappings]) =>
+    mappings.map((mapping) => ({ service, mapping })),
+  );
+}
 
 /** A stack without plugs can still reach another stack's database by its host name. */
 function describeNetworks(target: string, { networks }: Desired): readonly string[] {
