@@ -17,6 +17,7 @@ import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listBackupStops } from './backup-stops.ts';
+import { findClientStopCause } from './client-stops.ts';
 import { getActiveMove } from './quiesce-records.ts';
 import { hasRemedyTurn } from './remedy-turn.ts';
 import { hasUnfinishedWork, isHalfDeployed } from './unsettled-states.ts';
@@ -59,6 +60,7 @@ export const BLOCKING_STATES = {
   claim: detectClaim,
   move: detectMove,
   'stopped-for-move': detectStopForMove,
+  client: detectClientStop,
   replaced: detectReplacement,
   'replacement-pending': detectPendingReplacement,
   switch: detectSwitch,
@@ -128,6 +130,13 @@ function detectStopForMove(deps: Dependencies, { stack, request }: GuardSubject)
   if (move === null || move === request) return null;
   const cure = `wait for that request; if it has ended and its target does not run, run \`windlass resume ${stack}\``;
   return { code: 'LOCK_HELD', reason: `request ${move} stopped it for a move`, data: { cure } };
+}
+
+/** Detects a stack that must not run, because a restore replaces the data of a database that it uses. */
+function detectClientStop(deps: Dependencies, { stack }: GuardSubject): Blocker | null {
+  const cause = findClientStopCause(deps, stack);
+  if (cause === null) return null;
+  return { code: 'LOCK_HELD', reason: `${cause} is taking its database back`, data: { cure: KEEP_RUNNING } };
 }
 
 /** Returns the ID of the stack that has taken this one's place, or null. */

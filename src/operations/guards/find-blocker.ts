@@ -3,7 +3,16 @@ import { Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { BLOCKING_STATES, type Blocker, type BlockingState, type GuardSubject } from './blocking-states.ts';
 
-const JOB_BLOCKERS = ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'switch', 'backup'] as const;
+const JOB_BLOCKERS = [
+  'restore',
+  'client',
+  'replaced',
+  'move',
+  'stopped-for-move',
+  'claim',
+  'switch',
+  'backup',
+] as const;
 
 /**
  * For each operation, the states that block it. The first one that applies is reported. Every operation that takes a
@@ -12,24 +21,24 @@ const JOB_BLOCKERS = ['restore', 'replaced', 'move', 'stopped-for-move', 'claim'
 export const BLOCKED_BY = {
   // `claim` means that a request is running. A new version would invalidate that request's stored plan, whose approvals
   // are already spent.
-  deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
-  prune: ['restore', 'move', 'claim', 'rehearsal', 'backup', 'job'],
+  deploy: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
+  prune: ['restore', 'client', 'move', 'claim', 'rehearsal', 'backup', 'job'],
   // A request waits for running jobs before it is claimed for execution. The claim then keeps new jobs out.
   job: JOB_BLOCKERS,
   // An operator may need to run a job to repair a half-deployed stack or unfinished work, but a schedule would run it
   // blindly.
   'scheduled-job': [...JOB_BLOCKERS, 'half-deployed', 'unfinished-work'],
   // The following operations leave the deployed version as it is, so a running request (`claim`) does not block them.
-  revert: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'backup'],
-  heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'stopped-for-backup'],
+  revert: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'backup'],
+  heal: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'switch', 'rehearsal', 'stopped-for-backup'],
   // Unlike a heal, a repair changes only some services, and leaves the record of an unfinished deploy as it is.
-  repair: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch', 'stopped-for-backup'],
-  start: ['restore', 'replaced', 'move', 'stopped-for-move', 'backup'],
-  scale: ['restore', 'replaced', 'move', 'stopped-for-move', 'rehearsal', 'backup'],
-  hooks: ['restore', 'replaced', 'move', 'stopped-for-move', 'backup'],
-  backup: ['restore', 'move', 'stopped-for-move', 'switch', 'backup', 'storing', 'remedy', 'job'],
-  // Stopping never adds a writer, but a backup would start the services again.
-  stop: ['restore', 'backup'],
+  repair: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'switch', 'stopped-for-backup'],
+  start: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'backup'],
+  scale: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'rehearsal', 'backup'],
+  hooks: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'backup'],
+  backup: ['restore', 'client', 'move', 'stopped-for-move', 'switch', 'backup', 'storing', 'remedy', 'job'],
+  // Stopping never adds a writer, but a backup or restore would start the services again.
+  stop: ['restore', 'client', 'backup'],
   resume: ['restore', 'move', 'replacement-pending'],
   'resolve-files': ['restore', 'rehearsal', 'backup'],
   restore: ['restore', 'rehearsal', 'backup', 'job'],

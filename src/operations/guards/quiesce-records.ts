@@ -2,10 +2,13 @@
 import { isLocked } from '../../state/leases.ts';
 import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { listEndedClientStops } from './client-stops.ts';
 
 /** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
-export const listQuiescedStacks = ({ deps: { state } }: OperationContext): readonly string[] =>
-  [...state.stack.quiesced.entries().keys()].filter((stack) => state.stack.moveMarkers.get(stack) === null);
+export const listQuiescedStacks = ({ deps }: OperationContext): readonly string[] =>
+  [...new Set([...deps.state.stack.quiesced.entries().keys(), ...listEndedClientStops(deps)])].filter(
+    (stack) => deps.state.stack.moveMarkers.get(stack) === null,
+  );
 
 /** Returns the record of the move that has stopped the stack, or null. A stored plain string is the move's ID alone. */
 export function getMoveMarker({ deps: { state } }: Pick<OperationContext, 'deps'>, stack: string): MoveMarker | null {
@@ -27,8 +30,11 @@ export const listQuiescedContainers = (
 ): readonly QuiescedContainer[] => state.stack.quiesced.get(stack) ?? [];
 
 /** Returns the operation that quiesced the stack, for use in messages. */
-export const getQuiesceCause = (ctx: OperationContext, stack: string): 'backup' | 'restart' =>
-  listQuiescedContainers(ctx, stack).every(({ by }) => by === 'restart') ? 'restart' : 'backup';
+export function getQuiesceCause(ctx: OperationContext, stack: string): 'backup' | 'restart' | 'restore' {
+  const causes = listQuiescedContainers(ctx, stack).map(({ by }) => by ?? 'backup');
+  // Without such containers, the stack is a stopped client of a restored database.
+  return causes.includes('backup') ? 'backup' : (causes[0] ?? 'restore');
+}
 
 /** Records the containers as quiesced while `restart` runs, so that recovery starts them if it is interrupted. */
 export async function withQuiesceRecord(
@@ -55,5 +61,6 @@ export const isQuiescedByBackup = (ctx: OperationContext, stack: string): boolea
 /** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
 export function deleteQuiesceRecords({ deps: { state } }: OperationContext, stack: string): void {
   state.stack.quiesced.delete(stack);
+  state.stack.clientStops.delete(stack);
   state.stack.moveMarkers.delete(stack);
 }

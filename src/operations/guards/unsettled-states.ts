@@ -21,6 +21,7 @@ export function hasUnfinishedWork(deps: Dependencies, stack: string): boolean {
   const { hookJournal, stack: records } = deps.state;
   return (
     records.quiesced.get(stack) !== null ||
+    Boolean(records.clientStops.get(stack)?.containers.length) ||
     records.openPhases.list(`${stack}/`).some((phase) => isPhaseDue(deps, phase)) ||
     hookJournal.all().some(({ run }) => run.stack === stack)
   );

@@ -9,6 +9,7 @@ import { getProjectName } from '../../core/state/stack-id.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { findClientStopCause } from '../guards/client-stops.ts';
 import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers } from '../guards/quiesce-records.ts';
 import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
@@ -107,19 +108,38 @@ async function endServersInTasks(
 /**
  * Restarts the quiesced containers, unless a move other than `move` stopped them. It is idempotent and skips removed
  * containers. A service that does not come back causes only a warning, because the caller may be about to repair it.
+ * Its failure is returned.
  */
 export async function unquiesceStack(
   parent: OperationContext,
   stack: string,
   signal: AbortSignal,
   move?: string,
-): Promise<void> {
+): Promise<Fault | null> {
   const ctx = parent.forStack(stack);
   const moving = getActiveMove(ctx, stack);
-  if (moving !== null && moving !== move) return;
+  if (moving !== null && moving !== move) return null;
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
   if (moving !== null) ctx.deps.state.stack.moveMarkers.delete(stack);
-  await restartQuiesced(ctx, stack, { signal });
+  await endClientStop(ctx, stack, signal);
+  return restartQuiesced(ctx, stack, { signal });
+}
+
+/** Turns the containers that were stopped for the restore of their database into quiesced ones, once they may start. */
+async function endClientStop(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
+  const { state, engine } = ctx.deps;
+  const stop = state.stack.clientStops.get(stack);
+  if (!stop || findClientStopCause(ctx.deps, stack) !== null) return;
+  const quiesced = new Map(listQuiescedContainers(ctx, stack).map((entry) => [entry.id, entry]));
+  const existing = stop.containers.some(({ restart }) => restart)
+    ? await engine.observeProject(getProjectName(stack), signal)
+    : [];
+  for (const { restart, ...entry } of stop.containers) {
+    if (restart && existing.some(({ id }) => id === entry.id)) await engine.setRestartPolicy(entry.id, restart, signal);
+    quiesced.set(entry.id, { ...entry, by: 'restore' });
+  }
+  if (quiesced.size > 0) state.stack.quiesced.put(stack, [...quiesced.values()]);
+  state.stack.clientStops.delete(stack);
 }
 
 /**

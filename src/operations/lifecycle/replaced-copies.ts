@@ -44,6 +44,7 @@ export function dropUnfinishedWork(deps: Dependencies, stack: string): void {
     state.request.restores.put(restore.id, { ...restore, phase: 'failed', endedAtMs: clock.nowMs(), fault });
   }
   state.stack.quiesced.delete(stack);
+  state.stack.clientStops.delete(stack);
   state.stack.moveMarkers.delete(stack);
 }
 

@@ -10,6 +10,7 @@ import { isLocked } from '../../state/leases.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired } from '../guards/active-holds.ts';
+import { findClientStopCause } from '../guards/client-stops.ts';
 import { getActiveMove } from '../guards/quiesce-records.ts';
 import { isMovedHold, outlastsDeclaration } from './request-holds.ts';
 
@@ -33,11 +34,12 @@ export function findStoppingOperation(deps: Dependencies, stack: string): Health
   const restore = findUnfinishedRestore(deps, stack);
   // An upgrade stops nothing until it has been rehearsed and backed up.
   const isPreparing = restore?.plan.upgrade && restore.phase === 'begun';
-  if (sharesData || (restore && !isPreparing)) return describe('a restore');
+  const isStoppedClient = state.stack.clientStops.get(stack)?.containers.length && findClientStopCause(deps, stack);
+  if (sharesData || isStoppedClient || (restore && !isPreparing)) return describe('a restore');
   // Services that an interrupted operation has left stopped are down.
   if (!isLocked(deps, stack)) return null;
   const [quiesced] = state.stack.quiesced.get(stack) ?? [];
-  if (quiesced) return quiesced.by ? describe('a restart') : { ...describe('a backup'), reason: 'BackingUp' };
+  if (quiesced) return quiesced.by ? describe(`a ${quiesced.by}`) : { ...describe('a backup'), reason: 'BackingUp' };
   const isUninstalling = store.runs({ stack, outcome: 'running', operations: ['uninstall'] }).length > 0;
   return isUninstalling ? describe('an uninstall') : null;
 }

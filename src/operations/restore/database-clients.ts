@@ -1,7 +1,6 @@
 // Finds the other stacks that keep their data in a stack's database servers, and so go back when that stack is restored.
 
-import type { Manifest } from '../../core/archive/manifest.ts';
-import { listDatabases } from '../../core/databases/declared.ts';
+import { listDatabaseServers } from '../../core/databases/servers.ts';
 import type { SharedServer } from '../../core/published/document.ts';
 import { listDeclaredDependents } from '../../core/spec/fleet-index.ts';
 import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
@@ -13,7 +12,9 @@ import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision.ts';
+import { findDatabaseClients } from '../lifecycle/database-uses.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
+import { type RestoredMember, warnOfNewerClients, warnOfStayingDatabases } from './clients/split-restore.ts';
 import { findNeighbours, ignoreUnresolved } from './drill/neighbours.ts';
 
 const MAX_NAMED = 50;
@@ -36,8 +37,7 @@ interface Candidate {
 }
 
 function listServers({ stack, desired }: Applied, fleet: LoadedFleet | undefined): readonly DesiredService[] {
-  const declared = fleet?.stacks.get(stack);
-  const databases = declared ? listDatabases(declared).map(({ service }) => service) : [];
+  const databases = listDatabaseServers(desired, fleet?.stacks.get(stack)).map(({ name }) => name);
   return desired.services.filter(
     ({ name, image }) => databases.includes(name) || SERVER.test(name) || SERVER.test(image.replace(/@.*/, '')),
   );
@@ -95,36 +95,53 @@ export async function findPossibleClients(
   return { servers: servers.map(({ name }) => name), candidates };
 }
 
-export const runsRestoreHooks = ({ link, stack }: Candidate): boolean =>
-  link === 'plug' && Boolean(stack?.hooks['post_restore']?.length);
+/** Returns the stacks that certainly use a server which the restore takes back, each with the services that do. */
+export async function findCertainClients(
+  ctx: OperationContext,
+  { target, writers }: RestoredServices,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const clients = new Map<string, readonly string[]>();
+  for (const { client, server, services } of await findDatabaseClients(ctx, target, signal))
+    if (writers?.includes(server) ?? true)
+      clients.set(client, [...new Set([...(clients.get(client) ?? []), ...services])]);
+  return clients;
+}
+
+export const runsRestoreHooks = ({ applied, link, stack }: Candidate, certain: readonly string[]): boolean =>
+  (link === 'plug' || certain.includes(applied.stack)) && Boolean(stack?.hooks['post_restore']?.length);
 
 /**
- * Tells a signer which databases go back, and for whom. It leaves out the `members` of the same request, and says
+ * Tells a signer which databases go back or stay, for whom, and which clients are stopped. It says
  * nothing of a single database that only its own stack uses.
  */
 export async function describeClients(
   ctx: OperationContext,
-  restored: RestoredServices & { readonly manifest: Manifest },
-  members: readonly RestoredServices[],
+  restored: RestoredServices & RestoredMember,
+  members: readonly RestoredMember[],
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { target, manifest } = restored;
   const { servers, candidates } = await findPossibleClients(ctx, restored);
-  const explainUse = async (candidate: Candidate): Promise<string | null> => {
-    const { applied, link } = candidate;
-    if (link !== 'network') return runsRestoreHooks(candidate) ? 'plug; its post_restore hooks then run' : link;
+  const certain = await findCertainClients(ctx, restored, signal);
+  const isMember = (stack: string): boolean => members.some((member) => member.target === stack);
+  const others = [...certain.keys()].filter((stack) => !isMember(stack));
+  const explainUse = async ({ applied, link }: Candidate): Promise<string | null> => {
+    if (link !== 'network') return link;
     const neighbours = await loadDeployedSubject(ctx, applied, signal)
       .then((version) => findNeighbours(ctx, applied.stack, signal, version))
       .catch(ignoreUnresolved);
     if (!neighbours) return 'perhaps: it shares a network, and its settings cannot be read';
     const named = neighbours.find(({ stack }) => stack === target)?.services.find((name) => servers.includes(name));
-    return named ? `names ${named}` : null;
+    if (named) return `names ${named}`;
+    return certain.has(applied.stack) ? 'names its host' : null;
   };
   const clients: string[] = [];
   for (const candidate of candidates) {
     const { stack } = candidate.applied;
-    const use = members.some((member) => member.target === stack) ? null : await explainUse(candidate);
-    if (use !== null) clients.push(`${stack} (${use})`);
+    const use = isMember(stack) ? null : await explainUse(candidate);
+    const hooks = runsRestoreHooks(candidate, others) ? '; its post_restore hooks then run' : '';
+    if (use !== null) clients.push(`${stack} (${use}${hooks})`);
   }
   const lines = servers.flatMap((server) => {
     const { tables = [] } = manifest.databases?.find(({ service }) => service === server) ?? {};
@@ -135,5 +152,14 @@ export async function describeClients(
   });
   if (clients.length > 0)
     lines.push(`what these stacks keep in ${target} goes back too: ${formatNameList(clients, MAX_NAMED)}`);
+  const stopped = [...certain].flatMap(([stack, services]) => {
+    const until = isMember(stack) ? '; down until its archived version starts' : '';
+    return services.length > 0 ? `${stack} (${services.join(', ')}${until})` : [];
+  });
+  if (stopped.length > 0)
+    lines.push(`these clients are stopped while the data is switched: ${formatNameList(stopped, MAX_NAMED)}`);
+  lines.push(...(await warnOfNewerClients(ctx, restored, others, members)));
+  // The signer of a partial restore has chosen what stays.
+  if (!restored.writers) lines.push(...(await warnOfStayingDatabases(ctx, restored, members, signal)));
   return lines;
 }

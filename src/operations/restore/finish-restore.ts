@@ -14,6 +14,7 @@ import { recordRestoredVersion } from '../deploy/version-history.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { startClients } from './clients/start-clients.ts';
 import { findPossibleClients, runsRestoreHooks } from './database-clients.ts';
 import { isInOverlay } from './plan/discards.ts';
 import { isKeptWhole } from './plan/other-owners.ts';
@@ -26,11 +27,14 @@ import { releaseUsers } from './switch/data-switch.ts';
 import { recordOverlayFiles } from './switch/restored-files.ts';
 
 export async function finishRestore(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { store, clock } = journal.ctx.deps;
+  const { store, state, clock } = journal.ctx.deps;
   const { plan } = journal.record;
   const { target } = plan;
   const nowMs = clock.nowMs();
   await endSwitch(journal, signal);
+  await startClients(journal, signal);
+  // If this stack was itself stopped as a client, its deploy has replaced or started those containers.
+  if (state.stack.clientStops.get(target)) state.stack.clientStops.delete(target);
   // The restore has started the stack, so an earlier manual stop no longer applies.
   store.deleteHold(target, 'stopped', '');
   if (plan.only) reinstateStack(journal.ctx.deps, journal.record);
@@ -52,9 +56,12 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
 }
 
 /** The hooks become due only once the restore has ended, so a crash before that does not make them run twice. */
-async function recordClientHooks({ ctx, plan: { target, only } }: RestoreJournal, sinceMs: number): Promise<void> {
+async function recordClientHooks(
+  { ctx, record, plan: { target, only } }: RestoreJournal,
+  sinceMs: number,
+): Promise<void> {
   const { candidates } = await findPossibleClients(ctx, { target, writers: only?.writers });
-  for (const { applied } of candidates.filter(runsRestoreHooks))
+  for (const { applied } of candidates.filter((candidate) => runsRestoreHooks(candidate, record.clients ?? [])))
     ctx.deps.state.stack.restoredProviders.put(applied.stack, { provider: target, sinceMs, results: {}, outputs: {} });
 }
 

@@ -1,9 +1,14 @@
 // Creates the record that lets a restore resume after a crash.
+
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+
+/** Whether a larger operation repeats a restore that was rolled back after this error. */
+export const isTransientRestoreError = (code: string): boolean => code === 'CANCELLED' || isEngineUnavailable(code);
 
 export const createRestoreRecord = (
   { store, state, clock }: Dependencies,

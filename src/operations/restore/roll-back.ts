@@ -18,6 +18,7 @@ import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { leaveRecovery, startClients } from './clients/start-clients.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { deleteUnusedCommits } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
@@ -25,7 +26,7 @@ import { describeLeftovers } from './partial/restart-deployed.ts';
 import { resetOverlayRecords } from './partial/tracked-files.ts';
 import { unpinOverlayPaths } from './plan/overlay-data.ts';
 import type { RestoreJournal } from './restore-journal.ts';
-import { listProjectVolumes, reinstateStack } from './restore-record.ts';
+import { isTransientRestoreError, listProjectVolumes, reinstateStack } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
@@ -84,19 +85,21 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     }
     await releaseUsers(journal, signal);
     state.request.switchLocks.delete(journal.record.id);
+    await startClients(journal, signal);
     await removeJobContainers(journal, signal);
     await keepMountedStaging(journal, signal);
     await removeSwitchLeftovers(journal, signal);
     await removeStagedData(journal, signal);
     for (const { name } of plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
-    remarks.push(...retainUndoneData(journal), ...describeLeftovers(journal));
+    remarks.push(...retainUndoneData(journal), ...describeLeftovers(journal), ...(journal.record.clientRemarks ?? []));
     reinstateStack(journal.ctx.deps, journal.record);
     deleteUnusedCommits(journal);
   } catch (error) {
     const fault = asFault(error, 'RESTORE_FAILED');
     // Once the data is back, the other containers that use it need not wait for this stack. If they cannot be started,
     // the next attempt at the rollback reports that.
-    if (journal.record.switch?.isUndone) await releaseUsers(journal, signal).catch(() => {});
+    if (journal.record.switch?.isUndone)
+      for (const release of [releaseUsers, startClients]) await release(journal, signal).catch(() => {});
     journal.report('going back', `the rollback is incomplete: ${journal.ctx.deps.redact(fault.message)}`);
     const message = `the restore of ${target} failed (${journal.record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`;
     throw new Fault('RESTORE_FAILED', [message, ...retainUndoneData(journal)].join('; '), {
@@ -155,6 +158,7 @@ async function redeployPrevious(journal: RestoreJournal, applied: Applied, signa
   const { ctx } = journal;
   const { revision } = applied;
   const { target } = journal.plan;
+  if (!leaveRecovery(ctx.deps, target, isTransientRestoreError(journal.record.fault?.code ?? ''))) return;
   await unquiesceStack(ctx, target, signal);
   await releaseProviders(journal, revision, signal);
   const evaluated = await evaluateWithImages(ctx, target, revision);

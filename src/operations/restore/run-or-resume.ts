@@ -1,11 +1,9 @@
 // Runs a restore as one resumable step of a larger operation.
-import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
 import { type RestoreOptions, restore, resumeRestore } from './restore.ts';
-
-export const isTransientRestoreError = (code: string): boolean => code === 'CANCELLED' || isEngineUnavailable(code);
+import { isTransientRestoreError } from './restore-record.ts';
 
 /**
  * Resumes an unfinished restore. One that was rolled back after a transient error starts again under a new ID. Any

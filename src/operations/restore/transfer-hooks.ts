@@ -41,6 +41,10 @@ export async function withTransferHooks<T>(
   return result;
 }
 
+/** Runs the pre hooks of a recovery ahead of `withTransferHooks`, which then skips them. */
+export const runPreRecoverHooks = (ctx: OperationContext, stack: string, options: TransferHookOptions): Promise<void> =>
+  runPhases(ctx.forStack(stack), 'recover', stack, selectOperationPhases('recover').before, 'deployed', options);
+
 async function runPhases(
   ctx: OperationContext,
   operation: 'recover' | 'clone' | 'move',

@@ -7,13 +7,24 @@ export interface QuiescedContainer {
   /** The container was unhealthy or in a restart loop, so nothing waits for it to recover. */
   readonly wasFailing?: true;
   /** Absent if a backup quiesced the container. */
-  readonly by?: 'restart';
+  readonly by?: 'restart' | 'restore';
   /**
    * Set if `id` is that of a Swarm service. `pin` is a placement constraint that keeps the service on the node of its
    * data until its tasks are back.
    */
   readonly service?: { readonly name: string; readonly pin?: string; readonly wasStopped?: true };
 }
+
+/** The services of a stack that are stopped for the restore of a database in another stack. */
+export interface ClientStop {
+  /** The restores that keep the services down, each until it ends. */
+  readonly restores: readonly string[];
+  /** The recovery that keeps them down until it has restored this stack too. */
+  readonly recovery?: string;
+  /** `restart` is a restart policy that is turned off, because a booting engine would start the container. */
+  readonly containers: readonly (QuiescedContainer & { readonly restart?: string })[];
+}
+
 /** Identifies the move that stopped a stack. Only that move may restart it. */
 export interface MoveMarker {
   readonly move: string;

@@ -55,6 +55,10 @@ export interface RestoreRecord {
   readonly vaultBefore: string | null;
   /** Says how to get each newer secret that the restored stack does not use, for the request's outcome. */
   readonly secretRemarks?: readonly string[];
+  /** The other stacks that use a restored database, and are stopped for the switch. */
+  readonly clients?: readonly string[];
+  /** Names the clients that could not be stopped or did not come back, for the request's outcome. */
+  readonly clientRemarks?: readonly string[];
   /** The volumes and folders that have been written and verified. */
   readonly staged: readonly string[];
   /** Set while containers may change the staged data. */

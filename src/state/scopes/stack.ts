@@ -34,7 +34,7 @@ import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../recor
 import type { BuiltImage, ImageCheck, UnpinnedImages } from '../records/images.ts';
 import type { JobPause, JobRecord } from '../records/job.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
-import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
+import type { ClientStop, MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
 import type { RehearsalSkip, StoredRehearsal } from '../records/rehearsal.ts';
 import type { ComposeOutput, ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
@@ -185,6 +185,8 @@ export function defineStackScope(store: StateStore) {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),
     quiesced: define<readonly QuiescedContainer[]>('quiesced/'),
+    /** Deleted when the containers may start again, and pass to `quiesced`, or when a restore has replaced them. */
+    clientStops: define<ClientStop>('client-stop/', { clearOn: 'always' }),
     /** Marks a stack that a move has stopped. An older format stored only the move's ID. */
     moveMarkers: define<MoveMarker | string>('moving/'),
 

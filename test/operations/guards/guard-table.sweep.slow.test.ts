@@ -168,6 +168,15 @@ const ACTIVITY_STATES: Record<string, [(fleet: Fleet) => void, readonly string[]
     allBut('deploy', 'prune', 'revert', 'heal', 'scale', 'resolve-files', 'restore'),
   ],
   drill: [runElsewhere('drill', { kind: 'drill' }), allBut()],
+  client: [
+    ({ deps: { state, clock } }) => {
+      const restore = { id: 'r1', plan: { target: 'db' }, endedAtMs: 0 };
+      state.request.restores.put('r1', restore);
+      state.stack.clientStops.put(stack, { restores: ['r1'], containers: [] });
+      void clock.sleep(60_000).then(() => state.request.restores.put('r1', { ...restore, endedAtMs: 1 }));
+    },
+    ['resume', 'resolve-files', 'restore', 'deploy-step', 'backup-step', 'drill', 'crash-recovery'],
+  ],
   remedy: [({ deps }) => reserveRemedyTurn(deps, stack), allBut('backup')],
 };
 

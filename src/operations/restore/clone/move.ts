@@ -19,7 +19,7 @@ import { createMovedHold, createMovingHold } from '../../reconcile/request-holds
 import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { handOverLeftBehind } from '../../storage/track-storage.ts';
-import { isTransientRestoreError } from '../run-or-resume.ts';
+import { isTransientRestoreError } from '../restore-record.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { formatGitRemove } from './plan-clone.ts';
 

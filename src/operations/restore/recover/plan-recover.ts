@@ -24,6 +24,7 @@ import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../../archive/read-archive.ts';
 import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
+import { findUsedDatabases } from '../../lifecycle/database-uses.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { findNameConflict } from '../clone/clone-obstacles.ts';
@@ -136,6 +137,7 @@ async function planMembers({ ctx, request, signal, archived, order }: Recovery):
     const rotations = await describeRotations(ctx, manifest, target, currentSecrets, signal);
     // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
     const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
+    dependsOn.push(...(await listDatabaseProviders(ctx, target, signal)));
     members.push({ ...planned, ...node, plan, manifest, dependsOn, rotations });
     const content = { ...manifest, target, values: await selectVaultValues(deps, manifest, plan, signal) };
     const { writes } = await planVaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
@@ -194,6 +196,13 @@ function buildPlan(
     ...listRecoverSteps(plan).flatMap(({ target, restore }) => restore.lines.map((line) => `${target}: ${line}`)),
   ];
   return { ...plan, ...(networks.length > 0 && { networks }), lines };
+}
+
+/** A stack that only names its database's host must also come after it, or it would start on the newer rows. */
+async function listDatabaseProviders(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<string[]> {
+  const applied = ctx.deps.store.applied(stack);
+  const uses = applied ? await findUsedDatabases(ctx, applied, signal) : [];
+  return uses.filter(({ link }) => link === 'host').map(({ provider }) => provider);
 }
 
 function listDependsOn(manifest: Manifest): readonly string[] {

@@ -1,6 +1,7 @@
 // Restores the stacks of a group archive, dependencies first. A failed stack blocks only the stacks that depend on it.
 
 import { asFault, Fault } from '../../../core/fault.ts';
+import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
@@ -8,12 +9,18 @@ import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { awaitsRecovery } from '../../guards/client-stops.ts';
+import { listRunningContainers } from '../../lifecycle/running-containers.ts';
 import { recreateNetworks } from '../../runtime/external-networks.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
+import { startClient } from '../clients/start-clients.ts';
 import { getCurrentHold } from '../clone/move.ts';
+import { findCertainClients } from '../database-clients.ts';
+import { ignoreUnresolved } from '../drill/neighbours.ts';
 import type { RestoreOptions } from '../restore.ts';
-import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
-import { withTransferHooks } from '../transfer-hooks.ts';
+import { isTransientRestoreError } from '../restore-record.ts';
+import { runOrResumeRestore } from '../run-or-resume.ts';
+import { runPreRecoverHooks, type TransferHookOptions, withTransferHooks } from '../transfer-hooks.ts';
 import { beginReplacements, endReplacement } from './replace-source.ts';
 
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
@@ -43,6 +50,18 @@ export async function recover(
     if (change.state !== undefined)
       options.note?.(`${target}: ${change.state}${change.message ? `: ${change.message}` : ''}`);
   };
+  const toHookOptions = (target: string): TransferHookOptions => ({
+    ...options,
+    startedAtMs: record.startedAtMs,
+    completedPhases: {
+      has: (phase) => getOutcome(target).phases.includes(phase),
+      add: (phase) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
+    },
+  });
+  const startUnrestored = async (target: string): Promise<void> => {
+    const problem = await startClient(ctx, target, signal);
+    if (problem !== null) updateOutcome(target, { message: redact(`${getOutcome(target).message}; it ${problem}`) });
+  };
 
   if (record.endedAtMs === 0) {
     // Create the external networks first, so that no stack's own network takes their subnet.
@@ -62,23 +81,15 @@ export async function recover(
         });
         continue;
       }
-      const completedPhases = {
-        has: (phase: string) => getOutcome(target).phases.includes(phase),
-        add: (phase: string) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
-      };
+      await prepareClients(ctx, target, toHookOptions);
       try {
-        await withTransferHooks(
-          ctx,
-          'recover',
-          { from: target, to: target },
-          { ...options, startedAtMs: record.startedAtMs, completedPhases },
-          () =>
-            runOrResumeRestore(ctx, step.restore, {
-              ...options,
-              id: toRestoreId(id, target),
-              isHandover: step.replaces === true,
-              note: (line) => options.note?.(`${target}: ${line}`),
-            }),
+        await withTransferHooks(ctx, 'recover', { from: target, to: target }, toHookOptions(target), () =>
+          runOrResumeRestore(ctx, step.restore, {
+            ...options,
+            id: toRestoreId(id, target),
+            isHandover: step.replaces === true,
+            note: (line) => options.note?.(`${target}: ${line}`),
+          }),
         );
         updateOutcome(target, { state: 'done', message: `restored from archive ${step.restore.archive.slice(0, 12)}` });
       } catch (error) {
@@ -91,7 +102,10 @@ export async function recover(
         updateOutcome(target, { state: 'failed', message: redact(fault.message) });
       }
     }
-    for (const { target } of steps) releaseTarget(ctx.deps, record, target);
+    for (const { target } of steps) {
+      await startUnrestored(target);
+      releaseTarget(ctx.deps, record, target);
+    }
     for (const step of replacing) {
       const { [step.stack]: holds = [], ...replacedHolds } = record.replacedHolds ?? {};
       await endReplacement(ctx, step, holds, signal);
@@ -103,9 +117,34 @@ export async function recover(
     .map(({ target }) => `${target}: ${getOutcome(target).state}${parenthesize(getOutcome(target).message)}`)
     .join('; ');
   if (steps.every(({ target }) => getOutcome(target).state === 'done')) return summary;
-  throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${summary}`, {
+  const remarks = state.request.restores
+    .list(`${id}-`)
+    .flatMap(({ phase, clientRemarks = [] }) => (phase === 'done' ? clientRemarks : []));
+  throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${[summary, ...remarks].join('; ')}`, {
     data: { recover: id, done: steps.map((step) => step.target).filter((name) => getOutcome(name).state === 'done') },
   });
+}
+
+/**
+ * Runs the pre hooks of the members that the restore of `provider` is about to stop, while their version still runs on
+ * its own rows. A hook that fails is repeated in its stack's turn, because it may need the restored database.
+ */
+async function prepareClients(
+  ctx: OperationContext,
+  provider: string,
+  toHookOptions: (stack: string) => TransferHookOptions,
+): Promise<void> {
+  const { id, signal } = toHookOptions(provider);
+  const prepare = async ({ stack, project, desired }: Applied): Promise<void> => {
+    const running = await listRunningContainers(ctx.forStack(stack), project, Boolean(desired.swarm), signal);
+    if (running.length > 0) await runPreRecoverHooks(ctx, stack, toHookOptions(stack));
+  };
+  if (ctx.deps.state.request.restores.get(toRestoreId(id, provider)) !== null) return;
+  for (const stack of (await findCertainClients(ctx, { target: provider }, signal)).keys()) {
+    const applied = ctx.deps.store.applied(stack);
+    if (applied && awaitsRecovery(ctx.deps, stack, id)) await prepare(applied).catch(ignoreUnresolved);
+    signal.throwIfAborted();
+  }
 }
 
 const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);

@@ -16,6 +16,7 @@ import { putSwitchLock } from '../../guards/switch-lock.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
+import { stopClients } from '../clients/stop-clients.ts';
 import { reportLostMetadata } from '../lost-metadata.ts';
 import { assertChosenUnpacked } from '../partial/check-chosen.ts';
 import { selectFileRecords } from '../partial/tracked-files.ts';
@@ -57,6 +58,7 @@ const saveSwitch = (journal: RestoreJournal, change: Partial<DataSwitch>): void 
  */
 export async function switchData(journal: RestoreJournal, signal: AbortSignal): Promise<DataSwitch> {
   if (!journal.record.switch) await beginSwitch(journal, signal);
+  await stopClients(journal, signal);
   const { targets, moves } = getSwitch(journal);
   if (targets.length === 0) return getSwitch(journal);
   if (!moves.every(isMoveComplete)) await createVolumes(journal, signal);
@@ -410,6 +412,7 @@ export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): 
       ({ role, state, target }) => role === 'retain' && state === 'skipped' && hasPlacingBegun(moves, target),
     );
     if (added.length + (getSwitch(journal).undo?.length ?? 0) > 0) {
+      await stopClients(journal, signal);
       await stopDataUsers(journal, signal);
       // Remove the paths that the restore added before the undo moves run, because those moves may put the previous
       // data of an enclosing folder at the same path.

@@ -1,0 +1,85 @@
+// Starts the clients that a restore has stopped, once their database is ready. Crash recovery takes over any client
+// that cannot be started here.
+
+import { awaitAll } from '../../../core/async/concurrency.ts';
+import { listDatabases } from '../../../core/databases/declared.ts';
+import { Fault, ignoreFault } from '../../../core/fault.ts';
+import type { OperationContext } from '../../context.ts';
+import { findServer } from '../../databases/find-server.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { awaitsRecovery, findClientStopCause } from '../../guards/client-stops.ts';
+import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
+import { withGate } from '../../guards/with-stack-run.ts';
+import { loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { ignoreUnresolved } from '../drill/neighbours.ts';
+import type { RestoreJournal } from '../restore-journal.ts';
+import { reportClient } from './stop-clients.ts';
+
+const READY_WAIT_MS = 120_000;
+
+/** Call it only while the data is complete, whether that is the restored or the previous data. It can be repeated. */
+export async function startClients(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { clients = [] } = journal.record;
+  if (clients.length === 0) return;
+  await waitForServers(journal.ctx.unrouted, journal.plan.target, signal).catch(ignoreUnresolved);
+  signal.throwIfAborted();
+  await awaitAll(clients.map((stack) => releaseClient(journal, stack, signal)));
+}
+
+/** A server without a healthcheck may still be recovering its files when its deploy ends. */
+async function waitForServers(ctx: OperationContext, provider: string, signal: AbortSignal): Promise<void> {
+  const applied = ctx.deps.store.applied(provider);
+  if (!applied) return;
+  const { stack } = await loadStackAtRevision(ctx, applied.revision, provider);
+  for (const database of listDatabases(stack))
+    await (await findServer(ctx, applied.desired, database, signal))?.waitUntilReady(READY_WAIT_MS).catch(ignoreFault);
+}
+
+async function releaseClient(journal: RestoreJournal, stack: string, signal: AbortSignal): Promise<void> {
+  const { deps } = journal.ctx;
+  const { id, phase, plan } = journal.record;
+  const { clientStops } = deps.state.stack;
+  const stop = clientStops.get(stack);
+  if (!stop) return;
+  // The version that a recovery replaces must never meet the restored rows.
+  const recovery = deps.state.request.recoveries
+    .list()
+    .find(
+      (each) => phase !== 'back' && id.startsWith(`${each.id}-${plan.target}`) && awaitsRecovery(deps, stack, each.id),
+    );
+  const restores = stop.restores.filter((other) => other !== id);
+  clientStops.put(stack, { ...stop, restores, ...(recovery && { recovery: recovery.id }) });
+  if (findClientStopCause(deps, stack) !== null) return;
+  const problem = await startClient(journal.ctx.unrouted, stack, signal);
+  if (problem !== null) reportClient(journal, stack, problem, true);
+  else if (stop.containers.length > 0) reportClient(journal, stack, 'stopped for the switch and started again');
+}
+
+/** Starts a stopped client, unless something still keeps it down. Returns what went wrong, or null. */
+export async function startClient(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<string | null> {
+  if (ctx.deps.state.stack.clientStops.get(stack) === null || !listQuiescedStacks(ctx).includes(stack)) return null;
+  try {
+    const entry = { operation: 'crash-recovery', stack } as const;
+    const fault = await withGate(ctx.deps, [entry], { signal, outermost: true }, (signal) =>
+      unquiesceStack(ctx, stack, signal),
+    );
+    return fault && `did not come back (${fault.message}): see \`windlass get ${stack}\``;
+  } catch (error) {
+    if (signal.aborted || !(error instanceof Fault)) throw error;
+    return `has not started yet (${error.message}): the controller keeps trying`;
+  }
+}
+
+/**
+ * Call this before a rollback starts the previous version of a stack that may be a stopped client in a recovery.
+ * Returns false if the stack must stay down, because that recovery repeats the restore.
+ */
+export function leaveRecovery(deps: Dependencies, stack: string, isRepeated: boolean): boolean {
+  const stored = deps.state.stack.clientStops.get(stack);
+  if (!stored) return true;
+  const { recovery, ...stop } = stored;
+  if (isRepeated && awaitsRecovery(deps, stack, recovery)) return false;
+  deps.state.stack.clientStops.put(stack, stop);
+  return true;
+}
