@@ -144,6 +144,11 @@ export class OperationContext {
     return new OperationContext({ ...this.deps, ...ports }, shared);
   }
 
+  /** Returns a context that reads secrets from other sources, on every node. */
+  withSecretSources(sources: Pick<Dependencies, 'vault' | 'providers'>): OperationContext {
+    return new OperationContext({ ...this.deps, ...sources }, { ...this.#shared, contexts: new Map() });
+  }
+
   /** Returns a context in which further host folders are allowed. It is only for planning with proposed settings. */
   withHostRoots(roots: readonly string[]): OperationContext {
     if (roots.length === 0) return this;

@@ -9,8 +9,8 @@ import type { PhaseInput } from './sequences.ts';
 /** Runs one hook phase of the deployed revision manually. A failure is recorded in the history and thrown. */
 export async function runHooks(
   ctx: OperationContext,
-  { stack: name, phase }: PhaseInput,
+  { stack: name, phase, action }: PhaseInput & { readonly action?: string | undefined },
   { signal, note }: Call,
 ): Promise<HookRecord | null> {
-  return runHookManually(ctx, await fetchFleet(ctx), name, phase, { signal, note });
+  return runHookManually(ctx, await fetchFleet(ctx), name, phase, { signal, note, action });
 }

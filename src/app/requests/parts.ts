@@ -1,6 +1,6 @@
 // Tells a requester on the controller's host which parts of a stack an archive can bring back, and what a choice does.
 
-import { describePartialRestore } from '../../core/request/partial-restore.ts';
+import type { PartialRestoreFacts } from '../../core/request/partial-restore.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { reviewRequestSecrets, type SecretsReview } from '../../operations/requests/request-secrets.ts';
@@ -29,8 +29,8 @@ export async function describeParts(
   ctx: OperationContext,
   request: StackArchive & { readonly only: readonly string[] },
   { signal }: Call,
-): Promise<readonly string[]> {
-  return describePartialRestore((await reviewParts(ctx, request, request.only, signal)).facts);
+): Promise<PartialRestoreFacts> {
+  return (await reviewParts(ctx, request, request.only, signal)).facts;
 }
 
 export const reviewSecrets = (

@@ -89,6 +89,19 @@ export const omitActions = (
         : action,
     );
 
+/** Identifies an action within one revision of a stack. */
+export interface ActionAddress {
+  readonly phase: string;
+  readonly id: string;
+}
+
+export const omitAddressed = (
+  actions: readonly HookAction[],
+  phase: string,
+  omitted: readonly ActionAddress[] = [],
+): readonly HookAction[] =>
+  omitActions(actions, ({ id }) => omitted.some((address) => address.phase === phase && address.id === id));
+
 export const withoutHttpActions = (actions: readonly HookAction[]): readonly HookAction[] =>
   omitActions(actions, isHttpAction);
 

@@ -1,7 +1,7 @@
 // Decides what to do with a post hook, such as `post_backup`, after its operation has failed: which actions with
 // `always` must still run, and which actions are skipped.
 import type { ALWAYS_OPERATIONS } from '../spec/kinds/hooks.ts';
-import { flattenActions, type HookAction, omitActions } from './action.ts';
+import { type ActionAddress, flattenActions, type HookAction, omitActions } from './action.ts';
 import type { HookState } from './run-state.ts';
 
 /**
@@ -13,6 +13,8 @@ export interface OpenPhase {
   readonly operation: (typeof ALWAYS_OPERATIONS)[number];
   /** The request that runs the operation, and that resumes it after an interruption. */
   readonly request?: string;
+  /** The actions that a partial restore skips, even if they have `always`. */
+  readonly omittedActions?: readonly ActionAddress[];
   /** Whether each action that has started has also succeeded. */
   readonly results: Readonly<Record<string, boolean>>;
   readonly outputs: Readonly<Record<string, string>>;

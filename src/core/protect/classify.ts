@@ -89,6 +89,15 @@ const PROGRAM_FOLDER = /^\/(?:app|code|etc|home|opt|root|usr|var|bitnami)(?:\/|$
 
 const DATABASE_FILE =
   /(?:^|\/)(?:PG_VERSION|pg_filenode\.map|ibdata1|WiredTiger)$|\.ibd$|^(?!Thumbs\.db)[^/]*\.(?:db|sqlite3?)$/;
+/** The globs with which a search finds a `DATABASE_FILE`. */
+export const DATABASE_FILE_NAMES: readonly string[] = [
+  'PG_VERSION',
+  'ibdata1',
+  'WiredTiger',
+  '*.db',
+  '*.sqlite',
+  '*.sqlite3',
+];
 const MEDIA_FILE = /\.(?:mkv|avi|flac|m4b|srt|nfo)$/i;
 
 /**

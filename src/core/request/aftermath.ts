@@ -16,6 +16,14 @@ const describeHold = (stack: string): string =>
 const SKIPS_FAILED =
   "With `replay: skip-failed`, a database is restored without the indexes, constraints and materialized views that cannot be built. `windlass requests ID` on the controller's host lists them.";
 
+const PARTIAL_HOOKS = {
+  auto: 'Its restore hooks run, and on data of another version its one-shots and update hooks. Actions for the other parts are skipped, but doubtful ones run.',
+  cautious:
+    'Its restore hooks run, and on data of another version its one-shots and update hooks. Actions for the other parts are skipped, and so are doubtful ones.',
+  run: 'Its restore hooks run. On data of another version, so do its one-shots and update hooks.',
+  skip: 'Its hooks do not run. On data of another version, its one-shots run again.',
+} as const;
+
 /** Returns sentences, with commands and settings in backticks. */
 export const describeAftermath = (request: Request): readonly string[] => [
   ...('replay' in request && request.replay === 'skip-failed' ? [SKIPS_FAILED] : []),
@@ -27,9 +35,7 @@ function describeStacks(request: Request): readonly string[] {
     return [
       `${request.stack} keeps its deployed version, and is not held.`,
       MISMATCH_WARNING,
-      request.hooks === 'run'
-        ? 'Its restore hooks run. On data of another version, so do its one-shots and update hooks.'
-        : 'Its hooks do not run. On data of another version, its one-shots run again.',
+      PARTIAL_HOOKS[request.hooks ?? 'skip'],
       ROLL_BACK_FIRST,
     ];
   switch (request.kind) {

@@ -1,5 +1,14 @@
 // Describes a partial restore for its signers. The plan, the CLI, pull requests and the dashboard all show these lines.
+import type { ActionAddress } from '../hook/action.ts';
 import { formatUtcMinute } from './discard.ts';
+
+export interface SkippedAction extends ActionAddress {
+  readonly name: string;
+  /** The command that runs the action by hand. */
+  readonly command: string;
+}
+
+export const describeSkippedAction = ({ name, command }: SkippedAction): string => `${name}, which \`${command}\` runs`;
 
 export interface PartialRestoreFacts {
   readonly madeAtMs: number;
@@ -21,9 +30,13 @@ export interface PartialRestoreFacts {
   readonly unarchived: readonly string[];
   /** The phases whose hooks a signer might expect to run. */
   readonly skippedHooks: readonly string[];
+  /** The actions that are left out for the sake of the parts that stay. */
+  readonly skippedActions: readonly SkippedAction[];
+  /** The actions that run although nothing shows whether they are meant for the parts that go back. */
+  readonly undecidedActions: readonly string[];
 }
 
-export const MISMATCH_WARNING = 'The other volumes and folders stay, so rows and files may no longer match.';
+export const MISMATCH_WARNING = 'The other volumes and folders do not go back, so rows and files may no longer match.';
 
 export const ROLL_BACK_FIRST =
   'If a release did the damage, roll it back first, or its migrations repeat the damage on the restored data.';
@@ -32,7 +45,9 @@ export function describePartialRestore(facts: PartialRestoreFacts): readonly str
   const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, hooks, skippedHooks } = facts;
   const { exposed, stoppedForArchive, unarchived } = facts;
   const lines = [`Goes back to ${formatUtcMinute(madeAtMs)}: ${restored.join(', ')}`];
-  if (staying.length > 0) lines.push(`Stays as it is: ${staying.join(', ')}`, MISMATCH_WARNING);
+  const untouched = staying.filter((name) => !exposed.includes(name) && !unarchived.includes(name));
+  if (untouched.length > 0) lines.push(`Stays as it is: ${untouched.join(', ')}`);
+  if (staying.length > 0) lines.push(MISMATCH_WARNING);
   if (stopped.length > 0) lines.push(`Stopped and started again: ${stopped.join(', ')}`);
   if (!isSameVersion)
     lines.push('The archive is of another version, and the deployed version must cope with its data.', ROLL_BACK_FIRST);
@@ -43,5 +58,6 @@ export function describePartialRestore(facts: PartialRestoreFacts): readonly str
   if (unarchived.length > 0)
     lines.push(`They can also change ${unarchived.join(', ')}, which the safety archive does not hold.`);
   if (skippedHooks.length > 0) lines.push(`Hooks that do not run: ${skippedHooks.join(', ')}`);
+  for (const action of facts.skippedActions) lines.push(`Skipped: ${describeSkippedAction(action)}`);
   return lines;
 }

@@ -115,6 +115,8 @@ export interface Attempt {
   readonly oneShotFailures?: number;
   /** The completed one-shots whose containers a partial restore has removed, so that they run again. */
   readonly dueOneShots?: readonly string[];
+  /** The hook actions that a partial restore skips. */
+  readonly omittedActions?: readonly { readonly phase: string; readonly id: string }[];
   /** Set if a partial restore runs the update hooks. `earlyServices` are started before `pre_update`. */
   readonly migration?: { readonly earlyServices: readonly string[] };
   /** The one-shots whose failure this rollback has got past. */

@@ -443,6 +443,7 @@ function recordStart(
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     ...(isRetry && before.dueOneShots ? { dueOneShots: before.dueOneShots } : {}),
     ...(isRetry && before.migration ? { migration: before.migration } : {}),
+    ...(operation === 'restore' && before?.omittedActions && { omittedActions: before.omittedActions }),
     ...(isRetry && before.failedOneShots ? { failedOneShots: before.failedOneShots } : {}),
     // Keep the record of the updates sent to Swarm, unless Swarm has halted one and that was reported. Only a
     // deliberate retry gets here then, and it must send the update again.

@@ -1,7 +1,7 @@
 // Ends the post hooks of an operation that did not succeed: runs the `always` actions, and reports the others as
 // skipped.
 import { Fault, getErrorMessage } from '../../core/fault.ts';
-import { flattenActions } from '../../core/hook/action.ts';
+import { flattenActions, omitAddressed } from '../../core/hook/action.ts';
 import { listSkippedActions, type OpenPhase, selectAlwaysActions } from '../../core/hook/open-phase.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -124,7 +124,7 @@ async function runAlwaysActions(
   const deployed = findInInventory(ctx.deps, open.stack);
   if (!deployed || ctx.deps.store.applied(open.stack)?.hooks === '') return { skipped: [], failures: [] };
   const { stack, snapshot } = await loadStackAtRevision(ctx, deployed.revision, open.stack);
-  const declared = renderPhaseActions(stack, snapshot, phase).actions;
+  const declared = omitAddressed(renderPhaseActions(stack, snapshot, phase).actions, phase, open.omittedActions);
   const skipped = listSkippedActions(declared, open).map(({ name }) => name);
   const actions = selectAlwaysActions(declared, open);
   if (actions.length === 0) return { skipped, failures: [] };

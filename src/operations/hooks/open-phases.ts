@@ -8,7 +8,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
 import { isPhaseDue } from '../guards/unsettled-states.ts';
 
-export type PhaseOwner = Pick<OpenPhase, 'stack' | 'operation' | 'request'>;
+export type PhaseOwner = Pick<OpenPhase, 'stack' | 'operation' | 'request' | 'omittedActions'>;
 
 export const toOpenPhaseId = ({ stack, operation }: PhaseOwner): string => `${stack}/post_${operation}`;
 

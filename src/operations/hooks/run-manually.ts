@@ -1,6 +1,7 @@
 // Runs one hook phase on the operator's request, without affecting the stored progress of any deploy.
 
 import { Fault } from '../../core/fault.ts';
+import { flattenActions } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { stackNotDeployedFault, unknownStackFault } from '../../core/spec/unknown-stack.ts';
@@ -11,6 +12,7 @@ import type { OperationContext } from '../context.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { renderPhaseActions } from './due-phases.ts';
 import { computeHooksDigest } from './hooks-digest.ts';
 import { type HookSubject, tryLoadDeployedSubject } from './load-revision.ts';
 import { resumeInterruptedHooks } from './resume-interrupted.ts';
@@ -26,7 +28,7 @@ export async function runHookManually(
   snapshot: FleetSnapshot,
   name: string,
   phase: HookPhase,
-  options: PhaseOptions,
+  { action, ...options }: PhaseOptions & { readonly action?: string | undefined },
 ): Promise<HookRecord | null> {
   const { deps } = ctx;
   const { store } = deps;
@@ -43,6 +45,7 @@ export async function runHookManually(
     const subject = applied
       ? await loadSubject(ctx, applied, snapshot, signal)
       : await resolveDeclaredSubject(ctx, declared!, snapshot, signal, true);
+    const selection = action === undefined ? {} : selectAction(subject, phase, action);
     const { startedAtMs } = run.start({
       operation: phase === 'test' ? 'test' : 'hook',
       trigger: 'cli',
@@ -51,7 +54,11 @@ export async function runHookManually(
       hooks: [],
     });
     const identity = { operation: 'by-hand', phase, attempt: startedAtMs };
-    const result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, { ...options, signal });
+    const result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, {
+      ...options,
+      ...selection,
+      signal,
+    });
     if (!result) {
       run.finish('succeeded', 'the phase has no actions');
       return null;
@@ -62,6 +69,14 @@ export async function runHookManually(
     clearHookRun(ctx, result);
     if (result.fault) throw result.fault;
     return record;
+  });
+}
+
+function selectAction({ stack, snapshot }: HookSubject, phase: HookPhase, id: string): Pick<PhaseOptions, 'remainder'> {
+  const action = flattenActions(renderPhaseActions(stack, snapshot, phase).actions).find((other) => other.id === id);
+  if (action) return { remainder: { actions: [action], outputs: {} } };
+  throw new Fault('NOT_FOUND', `${phase} of ${stack.name} has no action ${id}`, {
+    data: { cure: `\`windlass hooks show ${stack.name} ${phase}\` lists the numbers` },
   });
 }
 

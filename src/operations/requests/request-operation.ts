@@ -2,6 +2,7 @@
 
 import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
+import { describeSkippedAction } from '../../core/request/partial-restore.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { getRecoverTarget, getRequestTarget, isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -250,8 +251,9 @@ async function runOperation(
     );
   const skipped = Object.values(record.replayOutput ?? {}).flat().length;
   const remark = skipped > 0 ? `; the replay ${describeSkipped(skipped, id)}` : '';
+  const hooks = (work.plan.only?.skippedActions ?? []).map((action) => `; skipped ${describeSkippedAction(action)}`);
   const part = work.plan.only ? `${work.plan.only.chosen.map(({ name }) => name).join(', ')} of ` : '';
-  return `restored ${part}${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}`;
+  return `restored ${part}${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}${remark}${hooks.join('')}`;
 }
 
 export const buildRestoreOptions = (

@@ -26,6 +26,7 @@ import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { openCommitContext } from './partial/deployed-commit.ts';
 import { prepareRestart, recordBrokenServices, restartDeployed } from './partial/restart-deployed.ts';
+import { withRunningSecrets } from './partial/running-secrets.ts';
 import { pinOverlayPaths } from './plan/overlay-data.ts';
 import { createReplayReport } from './replay-report.ts';
 import { rescueWrites } from './rescue-writes.ts';
@@ -62,7 +63,7 @@ export const isRestoreRunning = ({ state }: Pick<Dependencies, 'state'>, id: str
  * throws.
  */
 export async function restore(parent: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
-  const ctx = openRestoreContext(parent, plan);
+  const ctx = await openPlanContext(parent, plan, options.signal);
   const { store, state, clock } = ctx.deps;
   if (!plan.upgrade && !plan.only && computeSyntheticId(plan.made) !== plan.commit)
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
@@ -90,6 +91,13 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
     },
   );
 }
+
+const openPlanContext = async (
+  ctx: OperationContext,
+  plan: RestorePlan,
+  signal: AbortSignal,
+): Promise<OperationContext> =>
+  openRestoreContext(plan.only ? await withRunningSecrets(ctx, plan.target, signal) : ctx, plan);
 
 /** An earlier attempt with the same plan may have had to keep its data in the place where it had staged it. */
 function assertStagingFree({ state, settings }: Dependencies, { target, volumes, folders }: RestorePlan): void {
@@ -120,7 +128,7 @@ export async function resumeRestore(
       // Another process may have continued the restore until it released the lease.
       const current = ctx.deps.state.request.restores.get(id);
       if (current?.endedAtMs !== 0) return;
-      const targetCtx = openRestoreContext(ctx, current.plan);
+      const targetCtx = await openPlanContext(ctx, current.plan, signal);
       await assertPlannedNodes(targetCtx, current.plan, signal);
       const { payloads, settings } = targetCtx.deps;
       // A helper container outlives its process and its connection, and may still be writing to the data.

@@ -7,6 +7,7 @@ import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { StackEffects } from '../../core/request/account.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
+import type { SkippedAction } from '../../core/request/partial-restore.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import type { KeptPart } from '../../core/storage/ownership.ts';
@@ -140,6 +141,8 @@ export interface PartialRestore {
   readonly phases?: readonly string[];
   /** Set if the update hooks are among them. */
   readonly migration?: NonNullable<Attempt['migration']>;
+  /** The hook actions that are left out for the sake of the parts that stay. Absent if there are none. */
+  readonly skippedActions?: readonly SkippedAction[];
   /** The parts that stay, but are in the safety archive because a one-shot or hook can write them. Absent if none. */
   readonly exposed?: readonly ChosenPart[];
   /** The record that each file from git in a chosen folder gets, or null if the archived version lacks the file. */

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { App } from '../../../src/app/app.ts';
-import { deployPrograms, restoreOnly } from '../../operations/restore/partial-fixture.ts';
+import { deploy, deployPrograms, restoreOnly, STACK } from '../../operations/restore/partial-fixture.ts';
 import { worlds } from '../../operations/restore/restore-fixture.ts';
 import type { RestoreWorld } from '../../sim/restore-world.ts';
 import type { TerminalOptions } from '../fake-terminal.ts';
@@ -46,7 +46,7 @@ const answer = (...names: string[]) =>
 it('offers the parts, asks again after a wrong name, and says what goes back and what stays', async () => {
   const { err, signed } = await answer('bd', 'db, songs');
   expect(signed?.only, err).toEqual(['db', 'songs']);
-  expect(signed.hooks).toBe('run');
+  expect(signed.hooks).toBe('auto');
   expect(err).toContain('volume:radio (radio), rows (db), songs (radio), uploads (web)');
   expect(err).toMatch(/not held.*may no longer match.*Goes back to .*: rows, songs.*Stays as it is: radio, uploads/s);
 });
@@ -70,4 +70,19 @@ it.each([
 it('names the parts of a partial safety archive by itself', async () => {
   const safety = await restoreOnly(world, archive, ['volume:radio']);
   expect((await request(safety, ['--yes'])).signed.only).toEqual(['volume:radio']);
+});
+
+it('asks about a hook that can write both kinds of parts, and signs the answer', async () => {
+  const hooks = 'hooks: { post_restore: [{ exec: { service: radio, command: rescan } }] }\n';
+  await deploy(world, { 'stack.yaml': STACK + hooks });
+  const reply = (text: string) =>
+    request(archive, ['--only', 'songs'], {
+      tty: true,
+      replies: [
+        ['Run them?', text],
+        ['[y/N]', 'y'],
+      ],
+    });
+  expect((await reply('y')).signed.hooks).toBe('auto');
+  expect((await reply('')).signed.hooks).toBe('cautious');
 });

@@ -8,9 +8,14 @@ import { EXIT } from '../../exit-codes.ts';
 import { mentionSafeguards } from './mention-safeguards.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
-async function runPhase({ io, json, openApp, call }: CommandContext, stack: string, phase: HookPhase): Promise<number> {
+async function runPhase(
+  { io, json, openApp, call }: CommandContext,
+  stack: string,
+  phase: HookPhase,
+  action?: string,
+): Promise<number> {
   const app = await openApp();
-  const record = await app.hooks.run({ stack, phase }, call);
+  const record = await app.hooks.run({ stack, phase, action }, call);
   const hasSafeguards = await mentionSafeguards(io, app.hooks, { stack, phase });
   if (json) io.json(record);
   else if (record === null) io.log(`${stack} has no ${hasSafeguards ? 'other ' : ''}${phase} hooks`);
@@ -28,14 +33,15 @@ async function runPhase({ io, json, openApp, call }: CommandContext, stack: stri
 export const run: Command = {
   path: ['hooks', 'run'],
   summary: 'run a hook phase of a deployed stack now',
-  details: 'Uses the hooks of the deployed revision. The run is recorded in `windlass history`.',
-  usage: 'STACK PHASE',
+  details:
+    'Uses the hooks of the deployed revision. ACTION selects one action by its number. The run is recorded in `windlass history`.',
+  usage: 'STACK PHASE [ACTION]',
   example: 'windlass hooks run sso post_update',
-  arity: [2, 2],
+  arity: [2, 3],
   drains: true,
   async run(context) {
-    const [stack = '', phaseName = ''] = context.args;
-    return runPhase(context, stack, parseHookPhase(phaseName));
+    const [stack = '', phaseName = '', action] = context.args;
+    return runPhase(context, stack, parseHookPhase(phaseName), action);
   },
 };
 

@@ -118,7 +118,7 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
     only: readOnly(flags),
-    hooks: textFlag(flags, 'hooks') ?? (flags['only'] === undefined ? undefined : 'run'),
+    hooks: textFlag(flags, 'hooks') ?? (flags['only'] === undefined ? undefined : 'auto'),
     keepSecrets: readList(flags, 'keep-secret'),
     archivedSecrets: readList(flags, 'archived-secret'),
     ...readOverrides(flags),

@@ -3,6 +3,7 @@
 import type { ControllerInventory } from '../../../app/clone/known-archives.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
+import { describePartialRestore } from '../../../core/request/partial-restore.ts';
 import { type Restore, WHOLE_RESTORE_KEYS } from '../../../core/spec/kinds/request.ts';
 import type { CommandContext } from '../../command.ts';
 import { type RequestDocument, splitNames } from './build-document.ts';
@@ -28,17 +29,16 @@ export async function chooseParts(
   if (only?.length === 0) return unchanged;
   const isLocal = inventory?.isLocal === true;
   if (only) {
-    const parts = isLocal
-      ? await describeChoice(context, request, only).catch((error) => tolerate(context, error))
-      : [];
-    return { document: withParts(request, only), parts };
+    const document = withParts(request, only);
+    if (!isLocal) return { document, parts: [] };
+    return reviewChoice(context, document).catch((error) => ({ document, parts: tolerate(context, error) }));
   }
   const isAsked = isLocal && context.io.interactive && !context.flags['yes'];
   return isAsked ? offerParts(context, request) : unchanged;
 }
 
 /** A request without `hooks` runs none, because the signers of earlier releases were told so. */
-const withParts = (request: Restore, only: readonly string[]) => ({ ...request, only, hooks: request.hooks ?? 'run' });
+const withParts = (request: Restore, only: readonly string[]) => ({ ...request, only, hooks: request.hooks ?? 'auto' });
 
 const isWrongChoice = (error: unknown): error is Fault =>
   error instanceof Fault && (error.code === 'NOT_FOUND' || error.code === 'USAGE');
@@ -51,17 +51,28 @@ function tolerate({ io, flags }: CommandContext, error: unknown): readonly strin
   return [];
 }
 
-async function describeChoice(
-  context: CommandContext,
-  request: Restore,
-  only: readonly string[],
-): Promise<readonly string[]> {
+/** Asks on a terminal about the hook actions that the rules leave undecided. The answer becomes a part of the request. */
+async function reviewChoice(context: CommandContext, document: ReturnType<typeof withParts>): Promise<ChosenParts> {
+  const { io, flags, call } = context;
   const { requests } = await context.openApp('state');
-  return (await requests.describeParts(withParts(request, only), context.call)).map(oneLine);
+  const facts = await requests.describeParts(document, call);
+  if (facts.undecidedActions.length > 0 && io.interactive && !flags['yes'] && flags['hooks'] === undefined) {
+    const writable = [...facts.exposed, ...facts.unarchived].join(', ') || "another stack's database";
+    io.log(oneLine(`these hook actions may also change ${writable}: ${facts.undecidedActions.join(', ')}`));
+    const answer = await ask(context, 'Run them? A migration should run, but not the load of a dump. [y/N] ');
+    if (!/^y(?:es)?$/i.test(answer.trim())) return reviewChoice(context, { ...document, hooks: 'cautious' });
+  }
+  return { document, parts: describePartialRestore(facts).map(oneLine) };
+}
+
+async function ask({ io, stop }: CommandContext, question: string): Promise<string> {
+  const answer = await io.ask(question, stop);
+  if (answer === null) throw new (await import('../../../engine/pipeline.ts')).DeclinedError();
+  return answer;
 }
 
 async function offerParts(context: CommandContext, request: Restore): Promise<ChosenParts> {
-  const { io, stop, call } = context;
+  const { io, call } = context;
   const whole = { document: request, parts: [] };
   // A stack that is gone or unreadable has no parts to offer, but can still be restored as a whole.
   const offered = await (await context.openApp('state')).requests.listParts(request, call).catch(ignoreFault);
@@ -69,12 +80,11 @@ async function offerParts(context: CommandContext, request: Restore): Promise<Ch
   const names = offered.map(({ name, services }) => `${name} (${services.join(', ')})`);
   io.log(oneLine(`parts, with their services: ${names.join(', ')}`));
   for (;;) {
-    const answer = await io.ask('Which parts or services? [Enter for the whole stack] ', stop);
-    if (answer === null) throw new (await import('../../../engine/pipeline.ts')).DeclinedError();
+    const answer = await ask(context, 'Which parts or services? [Enter for the whole stack] ');
     const only = splitNames([answer]);
     if (only.length === 0) return whole;
     try {
-      return { document: withParts(request, only), parts: await describeChoice(context, request, only) };
+      return await reviewChoice(context, withParts(request, only));
     } catch (error) {
       if (!isWrongChoice(error)) throw error;
       io.log(oneLine(error.message));

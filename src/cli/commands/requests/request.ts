@@ -138,8 +138,8 @@ export const restore: Command = {
     },
     hooks: {
       type: 'string',
-      value: 'run|skip',
-      help: 'with --only, whether to run the restore hooks, and on older data the update hooks; default run',
+      value: 'auto|cautious|run|skip',
+      help: 'with --only, which hooks run; default auto, which skips the actions for the parts that stay',
     },
     'keep-secret': {
       type: 'string',

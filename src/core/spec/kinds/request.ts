@@ -121,9 +121,9 @@ export const Restore = Type.Object(
       ),
     ),
     hooks: Type.Optional(
-      oneOf(['run', 'skip'], {
+      oneOf(['auto', 'cautious', 'run', 'skip'], {
         description:
-          'with `only`: `run` runs the restore hooks, and the update hooks if the archive is of another version; the command writes `run`',
+          'with `only`: `run` runs the restore hooks, and the update hooks if the archive is of another version; `auto`, which the command writes, skips the actions for the parts that stay, and `cautious` also the doubtful ones',
         default: 'skip',
       }),
     ),

@@ -1,9 +1,10 @@
 // The deploy steps that run pre and post hooks and finish interrupted hook runs.
 
-import { describeAction } from '../../../core/hook/action.ts';
+import { describeAction, omitAddressed } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import { withOwedPhases } from '../../../core/hook/owed-phases.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
+import type { Attempt } from '../../../core/state/applied.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { getAttemptOperation, withCompletedPhase } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions, renderRestoreActions } from '../../hooks/due-phases.ts';
@@ -69,7 +70,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
           {
             signal: ctx.signal,
             deploy,
-            ...(attempt.migration && { remainder: { actions: renderRestoreActions(evaluated, phase), outputs: {} } }),
+            ...narrowPhase(evaluated, phase, attempt),
             supervision: describeSupervision(run, evaluated, ctx.note),
             // Suspension does not stop a restore, because the operator requested it explicitly.
             isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
@@ -103,6 +104,17 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
       return { satisfied: phases.length === 0, note: (summaries.get(payload.stack) ?? []).join('\n') };
     },
   };
+}
+
+/** A partial restore runs only some of a phase's actions. */
+function narrowPhase(
+  evaluated: EvaluatedStack,
+  phase: HookPhase,
+  { migration, omittedActions }: Attempt,
+): Pick<PhaseOptions, 'remainder'> {
+  if (!migration && !omittedActions) return {};
+  const actions = omitAddressed(renderRestoreActions(evaluated, phase), phase, omittedActions);
+  return { remainder: { actions, outputs: {} } };
 }
 
 /** Starts the services that a restore has stopped and that its `pre_update` needs, and waits while they are starting. */

@@ -37,6 +37,7 @@ export async function assertSameMajors(
   applied: Applied,
   manifest: Manifest,
   services: readonly string[],
+  alternative: string,
   signal: AbortSignal,
 ): Promise<void> {
   for (const deployed of listDeployedImages(applied).filter(({ service }) => services.includes(service))) {
@@ -49,7 +50,7 @@ export async function assertSameMajors(
     if (from !== null && to !== null && from !== to)
       throw new Fault(
         'USAGE',
-        `cannot restore only database ${service}: the archive is of its major version ${from}, but ${to} is deployed; choose an archive of version ${to}, or restore the whole stack`,
+        `cannot restore database ${service}: the archive is of its major version ${from}, but ${to} is deployed; choose an archive of version ${to}, or ${alternative}`,
         { data: { service, from, to } },
       );
   }

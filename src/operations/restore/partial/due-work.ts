@@ -34,6 +34,7 @@ interface Program {
   readonly service: string | null;
   /** A job's own mounts, which replace those of its service. */
   readonly volumes: readonly string[] | null;
+  readonly hasOwnNetworks?: boolean;
 }
 
 /**
@@ -60,7 +61,9 @@ function listPrograms(actions: readonly HookAction[]): readonly Program[] {
     if (action.kind === 'exec') return [{ service: action.service, volumes: null }];
     if (action.kind !== 'job' || action.job.context === 'http')
       return isHttpAction(action) ? [{ service: null, volumes: null }] : [];
-    return [{ service: action.job.service, volumes: action.job.context === 'container' ? action.job.volumes : null }];
+    if (action.job.context === 'exec') return [{ service: action.job.service, volumes: null }];
+    const { service, volumes, networks } = action.job;
+    return [{ service, volumes, hasOwnNetworks: networks !== null }];
   });
 }
 
@@ -78,7 +81,7 @@ function matchJobMounts({ applied, parts }: DeployedChoice, { volumes }: Program
     });
 }
 
-function listMountedParts(choice: DeployedChoice, program: Program): readonly StackPart[] {
+export function listMountedParts(choice: DeployedChoice, program: Program): readonly StackPart[] {
   if (program.volumes) return matchJobMounts(choice, program).flatMap(({ parts }) => parts);
   return choice.parts.filter(({ writers }) => writers.some((writer) => writer === program.service));
 }
@@ -92,18 +95,22 @@ const listDatabaseServices = ({ subject }: DeployedChoice): readonly string[] =>
 /** Lists the servers that a program may call. Without `depends_on`, nothing rules out any of them. */
 function listReachedServers(choice: DeployedChoice, program: Program): readonly string[] {
   const dependencies = listProgramDependencies(choice, program);
+  const isOffline = !program.hasOwnNetworks && choice.model.services[program.service ?? '']?.network_mode === 'none';
+  if (isOffline) return dependencies;
   if (dependencies.length === 0) return Object.keys(choice.model.services);
   return [...dependencies, ...listDatabaseServices(choice)];
 }
 
 /**
  * Finds the parts that stay although the one-shots and hooks can write them, through a mount or through a server.
- * `jobMounts` are the writable mounts that only a job has, which no backup covers.
+ * `jobMounts` are the writable mounts that only a job has, which no backup covers. `reached` names further parts
+ * that the hooks are known to write.
  */
 export function findExposedData(
   choice: DeployedChoice,
   oneShots: readonly string[],
   hooks: readonly DueHook[],
+  reached: readonly string[],
 ): { readonly parts: readonly StackPart[]; readonly jobMounts: readonly string[] } {
   const programs = [
     ...oneShots.map((service) => ({ service, volumes: null })),
@@ -117,7 +124,12 @@ export function findExposedData(
   return {
     parts: choice.parts
       .filter((part) => !choice.chosen.includes(part))
-      .filter((part) => mounted.includes(part) || part.writers.some((writer) => servers.includes(writer))),
+      .filter(
+        (part) =>
+          reached.includes(part.name) ||
+          mounted.includes(part) ||
+          part.writers.some((writer) => servers.includes(writer)),
+      ),
     jobMounts: [...new Set(unknown.map(({ source }) => source))],
   };
 }

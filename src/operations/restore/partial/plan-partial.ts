@@ -38,6 +38,7 @@ import {
   type StackArchive,
   toReplacingManifest,
 } from './review-parts.ts';
+import { findWaitingValues, withRunningSecrets } from './running-secrets.ts';
 import { liesInside, type StackPart } from './stack-parts.ts';
 import { planFileRecords } from './tracked-files.ts';
 
@@ -61,7 +62,7 @@ export async function planPartialRestore(
   signal: AbortSignal,
 ): Promise<PartialPlanResult> {
   const { stack } = request;
-  const nodeCtx = parent.forStack(stack);
+  const nodeCtx = await withRunningSecrets(parent, stack, signal);
   if (isBetweenVersions(nodeCtx.deps, stack))
     return {
       kind: 'wait',
@@ -70,7 +71,9 @@ export async function planPartialRestore(
   const review = await reviewParts(nodeCtx, request, request.only, signal);
   const { archive, manifest, applied, facts } = review;
   // This throws if the deployed version could not be started again.
-  await evaluateWithImages(nodeCtx, stack, applied.revision);
+  const evaluated = await evaluateWithImages(nodeCtx, stack, applied.revision);
+  const waiting = await findWaitingValues(nodeCtx, evaluated);
+  if (waiting !== null) return { kind: 'wait', why: waiting };
   const plan = await draftPlan(nodeCtx, request, review, signal);
   const ctx = openRestoreContext(nodeCtx, plan);
   await assertStageable(nodeCtx, manifest, plan, signal);
@@ -142,6 +145,7 @@ async function draftPlan(
     stopped: review.facts.stopped,
     oneShots: review.facts.oneShots,
     ...(phases.length > 0 && { phases }),
+    ...(review.facts.skippedActions.length > 0 && { skippedActions: review.facts.skippedActions }),
     ...(isMigrating && { migration: { earlyServices: review.earlyServices } }),
     ...(review.exposed.length > 0 && {
       exposed: review.exposed.map((part) => ({ ...toStoredPart(part), stays: true })),

@@ -40,15 +40,19 @@ export async function prepareRestart(
   const { engine, swarm, store, state } = ctx.deps;
   const project = getProjectName(plan.target);
   putOverlayRecords(ctx.deps, plan.target, only);
+  // The restored data has not seen the `once: revision` actions, and a skipped one may yet be run by hand.
+  for (const phase of [...(only.phases ?? []), ...(only.skippedActions ?? []).map(({ phase }) => phase)])
+    for (const id of state.stack.hookOnceMarkers.entries(`${plan.target}/${phase}/`).keys())
+      state.stack.hookOnceMarkers.delete(id);
   if (only.phases) {
-    // The restored data has not seen the `once: revision` actions.
-    for (const phase of only.phases)
-      for (const id of state.stack.hookOnceMarkers.entries(`${plan.target}/${phase}/`).keys())
-        state.stack.hookOnceMarkers.delete(id);
-    openPostPhase(ctx.deps, { stack: plan.target, operation: 'restore' });
+    const omitted = only.skippedActions && {
+      omittedActions: only.skippedActions.map(({ phase, id }) => ({ phase, id })),
+    };
+    openPostPhase(ctx.deps, { stack: plan.target, operation: 'restore', ...omitted });
     store.putAttempt({
       ...createAttempt(ctx.deps, await evaluateWithImages(ctx, plan.target, plan.commit), 'restore'),
       dueOneShots: only.oneShots,
+      ...omitted,
       ...(only.migration && { migration: only.migration }),
     });
   }
@@ -72,7 +76,11 @@ export async function restartDeployed(
   const current = await evaluate();
   const { before, after } = listOwnPhases('restore');
   // The attempt that `prepareRestart` stores tracks the hooks, and is gone once all of them have run.
-  if (!phases || deps.store.attempt(plan.target)?.operation !== 'restore')
+  const attempt = deps.store.attempt(plan.target);
+  // It must outlast the change of a host file too, because a new attempt would run every hook.
+  if (phases && attempt?.operation === 'restore')
+    deps.store.putAttempt({ ...attempt, digest: current.resolved.desired.digest });
+  else
     deps.store.putAttempt({
       ...createAttempt(deps, current, 'restore'),
       completedPhases: [...before, ...after],

@@ -17,6 +17,7 @@ import type { OperationContext } from '../../context.ts';
 import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import { assertMatchingArchive } from '../plan/check-archive.ts';
+import { chooseHooks } from './choose-hooks.ts';
 import { chooseParts } from './choose-parts.ts';
 import { assertSameMajors, isDeployedVersion } from './compare-versions.ts';
 import { findExposedData, listDueHooks, listDueOneShots, listEarlyServices } from './due-work.ts';
@@ -79,16 +80,17 @@ export async function reviewParts(
   const model = await next.subject.resolved.project(signal);
   const narrowed = narrowArchive(whole, { parts, chosen }, next, model);
   const writers = [...new Set(chosen.flatMap((part) => part.writers))];
-  await assertSameMajors(ctx, applied, whole, writers, signal);
+  await assertSameMajors(ctx, applied, whole, writers, 'restore the whole stack', signal);
 
   const affected = listAffectedServices(applied, model, { parts, chosen });
   const isSameVersion = await isDeployedVersion(ctx, applied, whole);
   const choice = { parts, chosen, applied, model, subject: next.subject };
   const declared = listDueHooks(next.subject, isSameVersion);
-  const hooks = request.hooks === 'run' ? declared : [];
+  const survey = { ...choice, ctx, payloads: next.payloads, signal };
+  const { hooks, reached, skippedActions, undecidedActions } = await chooseHooks(survey, declared, request.hooks);
   const staying = parts.filter((part) => !chosen.includes(part) && part.writers.length > 0);
   const oneShots = isSameVersion ? [] : listDueOneShots(choice, affected);
-  const writable = findExposedData(choice, oneShots, hooks);
+  const writable = findExposedData(choice, oneShots, hooks, reached);
   const exposed = await selectArchivable(ctx, request, writable.parts, signal);
   const facts: PartialRestoreFacts = {
     madeAtMs: whole.madeAtMs,
@@ -103,7 +105,9 @@ export async function reviewParts(
       (service) => !affected.includes(service) && !isOneShot(applied, service),
     ),
     unarchived: [...listNames(writable.parts.filter((part) => !exposed.includes(part))), ...writable.jobMounts],
-    skippedHooks: declared.filter((hook) => !hooks.includes(hook)).map(({ phase }) => phase),
+    skippedHooks: (request.hooks ?? 'skip') === 'skip' ? declared.map(({ phase }) => phase) : [],
+    skippedActions,
+    undecidedActions,
   };
   return {
     ...deployed,
