@@ -4,6 +4,7 @@ import { Fault } from '../../../src/core/fault.ts';
 import { describePartialRestore } from '../../../src/core/request/partial-restore.ts';
 import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
 import { reviewParts } from '../../../src/operations/restore/partial/review-parts.ts';
+import { withRunningSecrets } from '../../../src/operations/restore/partial/running-secrets.ts';
 import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import { COMPOSE, deployPrograms, execute, observe, planWork, readData, STACK } from './partial-fixture.ts';
 
@@ -109,4 +110,13 @@ it('keeps the running secret, and leaves the waiting one to the next deploy', as
   expect((await observe(world, 'web')).id).toBe(id);
   await world.sim.apply();
   expect((await observe(world, 'web')).id).not.toBe(id);
+});
+
+it('gives the running secret to the first boot too', async () => {
+  const { world } = await deployPrograms();
+  const running = world.secrets.get('stack/shop PASSWORD');
+  world.secrets.set('stack/shop PASSWORD', 'still-waiting');
+  const { deps } = await world.sim.run(withRunningSecrets(world.ctx, 'shop', never));
+  deps.state.stack.secretRedirects.put('shop-boot1', 'shop');
+  expect(await deps.vault?.find('PASSWORD', ['stack/shop-boot1', 'fleet'])).toBe(running);
 });

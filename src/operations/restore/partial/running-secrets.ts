@@ -8,6 +8,7 @@ import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { hasInputs, ignoreUnreadable, type RunningSecret, recallRunningInputs } from '../../resolve/running-inputs.ts';
+import { withSecretRedirects } from '../first-boot-secrets.ts';
 
 /** Returns a context in which the stack's own references keep their running values, whatever their sources say later. */
 export async function withRunningSecrets(
@@ -16,7 +17,7 @@ export async function withRunningSecrets(
   signal: AbortSignal,
 ): Promise<OperationContext> {
   const ctx = parent.forStack(stack);
-  const { store, vault, providers = {} } = ctx.deps;
+  const { store, state, vault, providers = {} } = ctx.deps;
   const applied = store.applied(stack);
   if (!applied) return ctx;
   const read = await loadDeployedSubject(ctx, applied, signal)
@@ -28,7 +29,9 @@ export async function withRunningSecrets(
     const own = secrets.filter(({ ref }) => ref.startsWith(`ref+${scheme}://`));
     return [scheme, own.length > 0 ? pinProvider(provider as SecretProvider, own) : provider];
   });
-  return ctx.withSecretSources({ vault: vault && pinVault(vault, secrets), providers: Object.fromEntries(pinned) });
+  // The first boot asks under its own name, and must give a database the password that the stack runs with.
+  const pinnedVault = vault && withSecretRedirects(pinVault(vault, stack, secrets), state);
+  return ctx.withSecretSources({ vault: pinnedVault, providers: Object.fromEntries(pinned) });
 }
 
 const pinProvider = (provider: SecretProvider, secrets: readonly RunningSecret[]): SecretProvider => ({
@@ -36,9 +39,13 @@ const pinProvider = (provider: SecretProvider, secrets: readonly RunningSecret[]
   read: async (key, listing) => secrets.find((secret) => secret.key === key)?.value ?? provider.read(key, listing),
 });
 
-function pinVault(vault: Vault, secrets: readonly RunningSecret[]): Vault {
-  const findRunning = (key: string, scopes: readonly string[]): RunningSecret | undefined =>
-    scopes.flatMap((scope) => secrets.filter((secret) => secret.key === key && secret.scope === scope))[0];
+function pinVault(vault: Vault, stack: string, secrets: readonly RunningSecret[]): Vault {
+  const findRunning = (key: string, scopes: readonly string[]): RunningSecret | undefined => {
+    // A provider may have a value of its own for a key that the stack takes from a wider scope.
+    const isOfProvider = scopes[0]?.startsWith('stack/') && scopes[0] !== `stack/${stack}`;
+    const pinned = isOfProvider ? scopes.slice(0, 1) : scopes;
+    return pinned.flatMap((scope) => secrets.filter((secret) => secret.key === key && secret.scope === scope))[0];
+  };
   return {
     ...vault,
     find: async (key, scopes) => findRunning(key, scopes)?.value ?? vault.find(key, scopes),
