@@ -29,7 +29,7 @@ import { namesStateDirectory } from '../../published.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
 import type { RequestDocument } from './build-document.ts';
-import { type ChosenParts, chooseParts } from './choose-parts.ts';
+import { chooseParts } from './choose-parts.ts';
 import { warnOfClients, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
 
 const UNCONFIRMED = 'cannot confirm that the archive exists; the request stays pending until the controller has it';
@@ -45,21 +45,20 @@ export async function pinArchive(
   service: CloneService,
   commit: string,
   typed: RequestDocument,
-): Promise<PinnedRequest & ChosenParts> {
+): Promise<PinnedRequest> {
   const inventory = await readInventory(context, service, commit, typed['archive']);
   const pinned = await pinWithInventory(context, service, commit, typed, inventory);
   const caveats = describeKnownCaveats(pinned.document as Request, inventory?.archives ?? []);
   const chosen = await chooseParts(context, pinned.document, inventory);
-  const clients = warnOfClients(chosen.document as Request, inventory);
-  const { lines, returning } = await warnOfSecrets(context, chosen.document as Request, inventory?.isLocal);
+  const clients = warnOfClients(chosen as Request, inventory);
+  const { lines, returning } = await warnOfSecrets(context, chosen as Request, inventory?.isLocal);
   // The request lists the secrets that its signer saw, so that no other one can go back.
   const signed = returning && {
     archivedSecrets: [...new Set([...listFlag(context.flags, 'archived-secret'), ...returning])],
   };
   return {
     ...pinned,
-    ...chosen,
-    document: { ...chosen.document, ...signed },
+    document: { ...chosen, ...signed },
     warnings: [...pinned.warnings, ...clients, ...lines, ...caveats.map(oneLine)],
   };
 }
