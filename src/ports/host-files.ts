@@ -72,6 +72,8 @@ export interface HostFiles extends HostPaths {
   readonly allowedDirectories: readonly string[];
   /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
   read(path: string, maxBytes: number): Promise<Uint8Array>;
+  /** Like `read`, but always on the node, and with `directory` as the only allowed one. */
+  readOnNode(directory: string, path: string, maxBytes: number): Promise<Uint8Array>;
   /** The only write: adds lines to a file in the controller's overlay. A new file is readable only by its owner. */
   appendInOverlay(path: string, lines: string): Promise<void>;
   /** Gives access to any path on either host. Null if the node shares the controller's file system. */

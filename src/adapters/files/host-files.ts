@@ -61,6 +61,10 @@ export class LocalHostFiles implements HostFiles {
     }
   }
 
+  readOnNode(directory: string, path: string, maxBytes: number): Promise<Uint8Array> {
+    return new LocalHostFiles(null, [directory]).read(path, maxBytes);
+  }
+
   async getSides(): Promise<HostSides | null> {
     return null;
   }

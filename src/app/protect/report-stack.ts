@@ -11,6 +11,7 @@ import { formatSourceGlob, listExcludedPaths } from '../../core/spec/backup-sele
 import { mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
 import { formatNameList } from '../../core/spec/suggest.ts';
+import { listUnsealedFiles } from '../../operations/archive/read-absolute-files.ts';
 import { chooseQuiesceModes } from '../../operations/backup/backup-sources.ts';
 import { listServices } from '../../operations/backup/capture/live-mounts.ts';
 import { type NextBackup, planNextBackup } from '../../operations/backup/capture/plan-capture.ts';
@@ -131,6 +132,7 @@ export async function reportStack(
     stopped,
     signal,
   );
+  const unsealed = await listUnsealedFiles(next.dataCtx.deps, next.subject.resolved.absoluteFiles, proposed);
   return {
     stack: declared.name,
     places: rows.flatMap((row, index) => [
@@ -140,6 +142,7 @@ export async function reportStack(
     stops: stopped,
     stopReasons: Object.fromEntries([...reasons].filter(([service]) => stopped.includes(service))),
     stopWarnings: [...paused.values(), ...(await inspector.listStopWarnings(stopped))],
+    unsealedFiles: unsealed.map(({ message, help }) => `${message}; ${help}`),
     sizeBytes: held.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     keptArchives: countKeptArchives(proposed.keep),
     forecast: await forecastBackups(run, { stack: declared.name, settings: proposed, held, services }),

@@ -101,6 +101,7 @@ const EMPTY_HOST: HostFiles = {
   appendInOverlay: (path) => Promise.reject(new Error(`cannot append to ${path}: no overlay is set`)),
   getSides: async () => null,
   forMount: () => null,
+  readOnNode: (_directory, path) => Promise.reject(new Fault('HOST_FILE_REFUSED', `a check does not read ${path}`)),
   async *walk() {},
 };
 

@@ -45,7 +45,9 @@ export function formatProposal(report: ProtectReport): string {
       : []),
     formatSection(
       'Warnings:',
-      stacks.flatMap(({ stack, stopWarnings }) => stopWarnings.map((warning) => `${stack}: ${warning}`)),
+      stacks.flatMap(({ stack, stopWarnings, unsealedFiles }) =>
+        [...stopWarnings, ...unsealedFiles].map((warning) => `${stack}: ${warning}`),
+      ),
     ),
     formatSection('Rehearsals leave out these large folders, and drills check a sample of them:', bulk),
     formatSection(UNASKED, report.unasked.map(formatUnasked)),

@@ -60,6 +60,8 @@ export interface StackReport {
   readonly stopReasons: Readonly<Record<string, string>>;
   /** The side effects that a stop would have, each with its cure. */
   readonly stopWarnings: readonly string[];
+  /** The secret and config files that no backup holds, each with its cure. */
+  readonly unsealedFiles: readonly string[];
   /** The measured data of one backup, before compression. */
   readonly sizeBytes: number;
   /** The most archives that retention keeps, or null if it keeps all. */

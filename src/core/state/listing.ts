@@ -7,6 +7,8 @@ export interface TreeEntry {
   readonly oid: string;
   /** A host file that an archive brought into a synthetic commit. Its content is private. */
   readonly isSealed?: boolean;
+  /** Marks a sealed secret or config that the stack mounts in place of the file at its absolute path. */
+  readonly isMounted?: true;
 }
 
 export interface Listing {

@@ -220,11 +220,12 @@ export class ArchiveSource implements Source {
 }
 
 function buildListing(commit: string, files: readonly SyntheticFile[]): Listing {
-  const entries: TreeEntry[] = files.map(({ path, mode, oid, sealed }) => ({
+  const entries: TreeEntry[] = files.map(({ path, mode, oid, sealed, isMounted }) => ({
     path,
     mode,
     oid,
     ...(sealed ? { isSealed: true } : {}),
+    ...(isMounted && { isMounted }),
   }));
   entries.sort((a, b) => Buffer.compare(Buffer.from(a.path), Buffer.from(b.path)));
   const entriesByFolder = new Map<string, string[]>([['', []]]);

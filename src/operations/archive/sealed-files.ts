@@ -1,12 +1,14 @@
 // Collects the env, secret, config and Compose files that a stack takes from the host. An archive holds these files
 // encrypted ("sealed"), and keeps them out of its unencrypted payloads.
 import { join } from 'node:path';
+import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { type HostFileContent, readFilesOnHost } from '../resolve/running-inputs.ts';
 import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../stack-paths.ts';
+import { readAbsoluteFile } from './read-absolute-files.ts';
 import { sealContent } from './sealed-content.ts';
 
 export interface SealedFile extends Omit<HostFileContent, 'bytes' | 'isSecret'> {
@@ -20,9 +22,29 @@ export async function sealHostFiles(
   onHost?: readonly HostFileContent[],
 ): Promise<readonly SealedFile[]> {
   const sealed: SealedFile[] = [];
-  for (const { bytes, isSecret, ...file } of await readHostFiles(deps, subject, signal, onHost))
-    sealed.push({ ...file, ciphertext: await sealContent(deps, bytes, isSecret) });
+  const files = await addAbsoluteFiles(deps, subject, await readHostFiles(deps, subject, signal, onHost));
+  for (const { bytes, isSecret, ...file } of files)
+    sealed.push({ ...file, ciphertext: await sealContent(deps, bytes, isSecret, file.isMounted) });
   return sealed;
+}
+
+/** Adds the secrets and configs with an absolute path as they are now, because no deploy copies them. */
+async function addAbsoluteFiles(
+  deps: Dependencies,
+  { resolved }: HookSubject,
+  others: readonly HostFileContent[],
+): Promise<readonly HostFileContent[]> {
+  const files = new Map(others.map((file) => [file.path, file]));
+  for (const { path: hostPath, kind } of resolved.absoluteFiles ?? []) {
+    const path = archivedHostPath(hostPath);
+    const known = files.get(path);
+    // A file that is also an env file is archived as that.
+    if (known?.hostPath) continue;
+    const read = await readAbsoluteFile(deps, hostPath);
+    const file = 'bytes' in read ? { path, hostPath, ...known, ...read } : known;
+    if (file) files.set(path, { ...file, isSecret: kind === 'secret', isMounted: true });
+  }
+  return [...files.values()];
 }
 
 /** Lists the files that an archive brought, and those on the host. `onHost` replaces the latter. */
@@ -35,11 +57,11 @@ export async function readHostFiles(
   const { source, settings } = deps;
   const files = new Map<string, HostFileContent>();
   const treeDir = getTreeDir(settings.stateDir, stack.name);
-  for (const { path, mode, oid } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
+  for (const { path, mode, oid, isMounted } of snapshot.listing.entries.filter(({ isSealed }) => isSealed)) {
     const mounts = listMountSources(await resolved.project(signal));
     const isSecret = mounts.some((mount) => mount.kind === 'secret' && mount.path === join(treeDir, path));
     const bytes = await source.blob(oid, MAX_PROJECT_FILE_BYTES);
-    files.set(path, { path, hostPath: null, realPath: null, mode, bytes, isSecret });
+    files.set(path, { path, hostPath: null, realPath: null, mode, bytes, isSecret, ...(isMounted && { isMounted }) });
   }
   for (const file of onHost ?? (await readFilesOnHost(deps, resolved.hostFiles))) files.set(file.path, file);
   return [...files.values()];

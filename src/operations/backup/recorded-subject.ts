@@ -46,7 +46,7 @@ export async function loadBackupSubject(
     return await loadDeployedSubject(ctx, applied, signal);
   } catch (error) {
     if (signal.aborted || !isAboutStack(error) || (await hasLostMount(deps, applied.desired))) throw error;
-    const { hostFiles = [], secrets = [] } = deps.state.stack.resolveMetadata.get(stack.name) ?? {};
+    const { hostFiles = [], secrets = [], absoluteFiles } = deps.state.stack.resolveMetadata.get(stack.name) ?? {};
     const readable: HostFile[] = [];
     for (const file of hostFiles) {
       if ((await deps.hostFiles.stat(file.path).catch(() => null))?.kind === 'file') readable.push(file);
@@ -57,6 +57,7 @@ export async function loadBackupSubject(
     const obstacle = deps.redact(error.message);
     const refuse = (): Promise<never> => Promise.reject(new Fault('COMPOSE_INVALID', obstacle, { cause: error }));
     const resolved = {
+      absoluteFiles,
       ...{ desired, planDigest: desired.digest, secrets, hostFiles: readable, unminted: [], diagnostics: [] },
       ...{ keepSecrets: refuse, model: refuse, modelText: refuse, project: async () => outlineProject(desired) },
     };

@@ -4,6 +4,7 @@
 
 import { basename, resolve } from 'node:path';
 import { computeBlobOid } from '../../core/blob-oid.ts';
+import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { guessOutline, type VariableOutline } from '../../core/preview/env-outline.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
@@ -75,6 +76,7 @@ export class PlaceholderPorts {
       appendInOverlay: () => Promise.reject(notPreviewed('it writes to the overlay')),
       getSides: async () => null,
       forMount: () => null,
+      readOnNode: (_directory, path) => Promise.reject(new Fault('HOST_FILE_REFUSED', `a check does not read ${path}`)),
       async *walk() {},
     };
     this.providers = { sopsFiles: { decrypt: async (path, bytes) => Buffer.from(this.#decrypt(path, bytes)) } };

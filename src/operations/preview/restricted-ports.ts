@@ -2,6 +2,7 @@
 // method that is added later is refused until it is listed here.
 
 import { join, resolve } from 'node:path';
+import { Fault } from '../../core/fault.ts';
 import { assertComposeConfined } from '../../core/preview/confine-compose.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
 import { ScratchTree } from '../../core/preview/scratch-tree.ts';
@@ -61,6 +62,7 @@ function restrictHostFiles({ hostFiles }: Dependencies): HostFiles {
     appendInOverlay: refuse,
     getSides: async () => null,
     forMount: () => null,
+    readOnNode: (_directory, path) => Promise.reject(new Fault('HOST_FILE_REFUSED', `a check does not read ${path}`)),
     walk() {
       throw notPreviewed(HOST_FILE);
     },

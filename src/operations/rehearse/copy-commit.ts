@@ -41,10 +41,18 @@ export async function putCopyCommit(
   if (!restored?.rehearsal) throw new Error(`the copy ${target} is not deployed`);
   if (stack.runtime !== manifest.runtime)
     throw new Fault('REHEARSAL_INCONCLUSIVE', `the archive is of a ${manifest.runtime} stack, and the update is not`);
-  const hostFiles = (await readHostFiles(live, revision, signal)).map(({ path, mode, bytes }): SyntheticFile => {
-    hostBlobs.set(computeBlobOid(bytes), bytes);
-    return { path, mode: mode as SyntheticFile['mode'], oid: computeBlobOid(bytes), sealed: { salt: clock.id() } };
-  });
+  const hostFiles = (await readHostFiles(live, revision, signal)).map(
+    ({ path, mode, bytes, isMounted }): SyntheticFile => {
+      hostBlobs.set(computeBlobOid(bytes), bytes);
+      return {
+        path,
+        mode: mode as SyntheticFile['mode'],
+        oid: computeBlobOid(bytes),
+        sealed: { salt: clock.id() },
+        ...(isMounted && { isMounted }),
+      };
+    },
+  );
   const app = stack.layout.kind === 'app' ? stack.layout.app : null;
   const { synthetic } = await buildSyntheticStack({
     ctx: isolated,

@@ -109,7 +109,7 @@ export class ResolveCache {
     const desired = store.resolved(name);
     const metadata = state.stack.resolveMetadata.get(name);
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
-    if (desired.services.some(hasUnknownSettings)) return null;
+    if (desired.services.some(hasUnknownSettings) || mayLackAbsoluteFiles(metadata)) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
     if (desired.hasPrivateEnv) {
@@ -198,6 +198,11 @@ export class ResolveCache {
     return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);
   }
 }
+
+/** An earlier release kept only the fingerprints of secrets and configs with an absolute path. */
+const mayLackAbsoluteFiles = ({ absoluteFiles, fingerprints, hostFiles }: ResolveMetadata): boolean =>
+  absoluteFiles === undefined &&
+  Object.entries(fingerprints).some(([path, found]) => found !== null && !hostFiles.some((file) => file.path === path));
 
 const measureModel = ({ text, swarm }: Model): number =>
   [text, ...(swarm?.contents.values() ?? [])].reduce((sum, { length }) => sum + length, 0);

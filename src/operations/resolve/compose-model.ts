@@ -18,6 +18,7 @@ import type { ProjectContext } from '../../core/render/project-context.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
 import type { ResolveInput } from '../../ports/container-engine.ts';
 import { checkNodeChoices } from '../overlay/node-choices.ts';
+import { placeAbsoluteFiles } from './absolute-files.ts';
 import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
@@ -106,7 +107,8 @@ async function runCompose(
   const reduced = variant.only ? keepServices(unnamed ?? output, variant.only) : unnamed;
   const unarchived =
     (variant.isolated ? withoutLogArchiving(reduced ?? output, listDatabases(stack)) : null) ?? reduced;
-  const relocated = variant.private ? withPrivateData(unarchived ?? output, variant.private, scratch.tree) : unarchived;
+  const placed = placeAbsoluteFiles(resolution, unarchived ?? output, scratch) ?? unarchived;
+  const relocated = variant.private ? withPrivateData(placed ?? output, variant.private, scratch.tree) : placed;
   if (variant.private?.paths?.length) {
     const paths = variant.private.paths.map((path) => {
       const inTree = archivedHostPath(path);

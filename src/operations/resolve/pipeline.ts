@@ -133,6 +133,7 @@ export async function runPipeline(
       marks,
       fingerprints,
       hostFiles: [...resolution.hostFiles.values()],
+      absoluteFiles: [...resolution.absoluteFiles.values()],
       diagnostics: resolution.diagnostics,
       hasInputDigests: true,
       ...toStoredScan(resolution.scan),

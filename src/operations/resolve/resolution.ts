@@ -48,6 +48,8 @@ export class Resolution implements ResolveRequest {
   readonly fingerprints = new Map<string, string | null>();
   /** The host files that the stack uses, by absolute path. */
   readonly hostFiles = new Map<string, HostFile>();
+  /** The secrets and configs that are mounted by an absolute path on the node, by that path. */
+  readonly absoluteFiles = new Map<string, HostFile>();
   /**
    * The contents of the host files that were read. A `.env` is often an `env_file` too, and all uses must see the same
    * version.

@@ -17,6 +17,8 @@ export interface Resolved {
   readonly secrets: readonly SecretRef[];
   /** The files outside git that the stack uses. */
   readonly hostFiles: readonly HostFile[];
+  /** The secrets and configs that are mounted by an absolute path on the node. Only a backup reads them. */
+  readonly absoluteFiles?: readonly HostFile[] | undefined;
   /** Warnings, and with `allowBlocked` also the errors that prevent a deploy. */
   readonly diagnostics: readonly Diagnostic[];
   /** Stores the secret values for later redaction, before containers get them. Returns whether that worked. */

@@ -120,6 +120,7 @@ export class Resolver {
       planDigest,
       secrets,
       hostFiles,
+      absoluteFiles: result.absoluteFiles,
       diagnostics,
       keepSecrets: async (signal) => keep(await loadModel(signal)),
       async model(signal) {

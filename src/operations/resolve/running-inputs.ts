@@ -32,6 +32,8 @@ export interface HostFileContent {
   readonly mode: string;
   readonly bytes: Uint8Array;
   readonly isSecret: boolean;
+  /** Marks a secret or config that a Compose stack mounts by its absolute path. */
+  readonly isMounted?: true;
 }
 
 export interface SecretInputs {

@@ -11,6 +11,7 @@ import { type Listing, listEntriesAt } from '../../core/state/listing.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Scope } from '../../ports/vault.ts';
 import type { CurrentSecrets, RestorePlan, RestoreRequest } from '../../state/records/restore-plan.ts';
+import { readAbsoluteBytes } from '../archive/read-absolute-files.ts';
 import { readArchiveBlob, requireArchiveTools } from '../archive/read-archive.ts';
 import { openContent } from '../archive/sealed-content.ts';
 import type { OperationContext } from '../context.ts';
@@ -108,9 +109,13 @@ export async function listWaitingNames(
   return [...keys, ...paths.map((path) => findRefOf(path) ?? nameHostFile(path))];
 }
 
-async function openSealedFile(deps: Dependencies, { path, blob }: FileRecord, signal: AbortSignal): Promise<Buffer> {
+async function openSealedFile(
+  deps: Dependencies,
+  { path, blob }: FileRecord,
+  signal: AbortSignal,
+): ReturnType<typeof openContent> {
   const { store } = requireArchiveTools(deps).archives;
-  return (await openContent(deps, path, await readArchiveBlob(store, blob.digest, blob.sizeBytes, signal))).bytes;
+  return openContent(deps, path, await readArchiveBlob(store, blob.digest, blob.sizeBytes, signal));
 }
 
 /** Reads both values of each reference. A controller without the archive's key can still use today's values. */
@@ -120,7 +125,7 @@ async function readReferences(deps: Dependencies, manifest: Manifest, owner: str
     const ref = findRefOf(file.path) ?? '';
     const { scheme, path = '' } = parseRef(ref) ?? {};
     if (scheme !== 'env' && scheme !== 'file' && scheme !== 'store') continue;
-    const archived = await openSealedFile(deps, file, signal).catch(ignoreCodes('VAULT_KEY_WRONG'));
+    const archived = (await openSealedFile(deps, file, signal).catch(ignoreCodes('VAULT_KEY_WRONG')))?.bytes ?? null;
     const read = (await deps.providers?.[scheme]?.read(path, NO_FILES).catch(ignoreFault)) ?? null;
     // A store may be away, and a shell lacks the controller's variables. The deployed value then counts as today's.
     const current =
@@ -228,13 +233,13 @@ export async function listChangedFiles(
   for (const file of listHostFiles(manifest)) {
     const { path } = file;
     const location = findHostPathOf(path) ?? (hostFiles.overlay && join(hostFiles.overlay, path));
-    const current = location && (await hostFiles.read(location, MAX_PROJECT_FILE_BYTES).catch(ignoreFault));
+    const current = location && (await readCurrentFile(deps, file, location, signal).catch(ignoreFault));
     if (!current) {
       if (location && includesMissing)
         changed.push({ name: nameHostFile(path), label: `${location}, which is missing or unreadable today` });
       continue;
     }
-    const bytes = await openSealedFile(deps, file, signal);
+    const { bytes } = await openSealedFile(deps, file, signal);
     if (bytes.equals(current)) continue;
     // Name variables only in env files. In any other file, what looks like a name may be a part of the secret.
     const names = /\.env\b/.test(basename(path)) ? listChangedVariables(bytes, Buffer.from(current)) : [];
@@ -244,6 +249,17 @@ export async function listChangedFiles(
     });
   }
   return changed;
+}
+
+/** An absolute path is on the node for a mounted secret or config, and on the controller for an env file. */
+async function readCurrentFile(
+  deps: Dependencies,
+  file: FileRecord,
+  location: string,
+  signal: AbortSignal,
+): Promise<Uint8Array | null> {
+  const isOnNode = findHostPathOf(file.path) !== null && (await openSealedFile(deps, file, signal)).isMounted;
+  return isOnNode ? readAbsoluteBytes(deps, location) : deps.hostFiles.read(location, MAX_PROJECT_FILE_BYTES);
 }
 
 async function listChangedSopsFiles(

@@ -6,6 +6,7 @@ import type { SavedFiles, SavedSetup, Variables } from '../../core/self-backup/c
 import { listNamedFiles, listNamedPaths } from '../../core/self-backup/named-paths.ts';
 import { ENVIRONMENT_FILE, listVariableFiles } from '../../core/self-backup/variables.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { getHostPath } from '../../core/storage/location.ts';
 import { listDefinedUses } from '../../core/storage/stack-uses.ts';
@@ -85,7 +86,8 @@ function listUsedPaths(deps: BackupDependencies) {
   const [inputs, mounts, written]: [string[], string[], string[]] = [[], [], []];
   for (const { stack, desired } of listInventory(deps)) {
     const { hostFiles } = deps.nodePorts?.get(getNodeName(stack)) ?? deps;
-    const files = deps.state.stack.resolveMetadata.get(stack)?.hostFiles ?? [];
+    const { hostFiles: read = [], absoluteFiles = [] } = deps.state.stack.resolveMetadata.get(stack) ?? {};
+    const files = getNodeName(stack) === LOCAL_NODE ? [...read, ...absoluteFiles] : read;
     inputs.push(...files.flatMap(({ path }) => (isInNodeOverlay(hostFiles, path) ? [] : path)));
     const { overlay } = desired;
     if (!overlay || hostFiles.isOverlayOnNode) continue;

@@ -1,5 +1,6 @@
 // Loads the fleet that a commit declares, and caches the last few results.
 
+import { addMountedCopies } from '../../core/archive/mounted-copies.ts';
 import { awaitAll } from '../../core/async/concurrency.ts';
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import { type LoadCache, load } from '../../core/spec/load.ts';
@@ -115,7 +116,7 @@ export class FleetReader {
         signer: null,
       },
       listing,
-      fleet: step.value,
+      fleet: origin === 'archive' ? addMountedCopies(step.value, listing) : step.value,
     };
     this.#readers.set(snapshot, reader);
     this.#snapshots.set(commit, snapshot);

@@ -32,6 +32,8 @@ export interface ResolveMetadata {
   readonly marks: SecretFingerprints;
   readonly fingerprints: Readonly<Record<string, string | null>>;
   readonly hostFiles: readonly HostFile[];
+  /** The secrets and configs that are mounted by an absolute path on the node. Earlier releases did not record them. */
+  readonly absoluteFiles?: readonly HostFile[];
   readonly diagnostics: readonly Diagnostic[];
   readonly scan?: FileScan;
   /** Absent if the stack was last resolved by a release that digested fewer inputs. */

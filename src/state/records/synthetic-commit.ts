@@ -16,6 +16,8 @@ export interface SyntheticFile {
   readonly text?: string;
   /** Marks a host file: `blob` is its ciphertext, and `oid` that of its plaintext. */
   readonly sealed?: { readonly salt?: string };
+  /** Marks a sealed secret or config that the stack mounts in place of the file at its absolute path. */
+  readonly isMounted?: true;
 }
 
 /** A commit built from an archive. It has no secrets. It is stored and hashed, so its properties must not change. */

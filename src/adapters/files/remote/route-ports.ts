@@ -8,6 +8,7 @@ import type { Files } from '../../../ports/files.ts';
 import type { HostFiles, HostPaths } from '../../../ports/host-files.ts';
 import type { NodePorts } from '../../../ports/node.ts';
 import type { PlaintextFiles } from '../../../ports/plaintext-files.ts';
+import { LocalHostFiles } from '../host-files.ts';
 import { remapUsers } from '../remap-users.ts';
 import { RemoteFolders } from './remote-folders.ts';
 import { RemoteHostFiles } from './remote-host-files.ts';
@@ -93,6 +94,10 @@ export function routeFilePorts(
       nodeOverlay !== undefined && isInNodeOverlay(path) && !(await isShared('read'))
         ? remote.hostFiles.readBelow(nodeOverlay, path, maxBytes)
         : local.hostFiles.read(path, maxBytes),
+    readOnNode: async (directory, path, maxBytes) =>
+      (await isShared('read'))
+        ? new LocalHostFiles(null, [directory]).read(path, maxBytes)
+        : remote.hostFiles.readBelow(directory, path, maxBytes),
     stat: async (path, options) =>
       (options?.isControllers && !isInNodeOverlay(path) ? local.hostFiles : await getHost(path)).stat(path, options),
     inspect: async (path) => (await getHost(path)).inspect(path),

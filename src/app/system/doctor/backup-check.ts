@@ -1,8 +1,11 @@
 // Reports the protection of every stack's data.
 
+import { ignoreFault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { groupWarnings } from '../../../core/status/group-warnings.ts';
+import { getBackupSettings } from '../../../operations/archive/backup-settings.ts';
+import { listUnsealedFiles } from '../../../operations/archive/read-absolute-files.ts';
 import { readBlindSpot } from '../../../operations/ask/known-answers.ts';
 import { listUndeclaredDatabases } from '../../../operations/backup/backup-needs.ts';
 import type { OperationContext } from '../../../operations/context.ts';
@@ -39,6 +42,8 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
     if (!spot) continue;
     results.push({ check: 'answers', ok: true, warning: true, says: `${stack}: ${spot.message}`, help: spot.help });
   }
+  for (const { stack, state } of protections)
+    if (state !== 'off') results.push(...(await checkAbsoluteFiles(ctx, snapshot?.fleet.stacks.get(stack))));
   return [...results, ...backedUp.flatMap(({ stack }) => checkDatabases(ctx, snapshot?.fleet.stacks.get(stack)))];
 }
 
@@ -52,5 +57,24 @@ function checkDatabases({ deps }: OperationContext, stack: LoadedStack | undefin
     warning: true,
     says: `${stack.name}: service ${service} looks like a database but is not declared, so backups hold no dump of it and may stop it`,
     help: `run \`windlass protect ${stack.name}\` in a checkout of the repository; it declares the database, or says why it cannot be dumped`,
+  }));
+}
+
+/** Names the secret and config files that a recovery would lack. Another check reports a node that does not answer. */
+async function checkAbsoluteFiles(
+  ctx: OperationContext,
+  stack: LoadedStack | undefined,
+): Promise<readonly CheckResult[]> {
+  const files = stack && ctx.deps.state.stack.resolveMetadata.get(stack.name)?.absoluteFiles;
+  if (!stack || !files?.length) return [];
+  const gaps = await listUnsealedFiles(ctx.forStack(stack.name).deps, files, getBackupSettings(stack)).catch(
+    ignoreFault,
+  );
+  return (gaps ?? []).map(({ message, help }) => ({
+    check: CHECK,
+    ok: true,
+    warning: true,
+    says: `${stack.name}: ${message}`,
+    help,
   }));
 }

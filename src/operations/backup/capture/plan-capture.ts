@@ -14,6 +14,7 @@ import type { Payloads } from '../../../ports/payloads.ts';
 import { findInInventory } from '../../../state/inventory.ts';
 import type { ChosenPart } from '../../../state/records/restore-plan.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
+import { listUnsealedFiles } from '../../archive/read-absolute-files.ts';
 import type { OperationContext } from '../../context.ts';
 import { findUnrecordedUpgrade } from '../../databases/version-change.ts';
 import type { HookSubject } from '../../hooks/load-revision.ts';
@@ -112,11 +113,13 @@ export async function planCapture(
       [...mounts.map(({ source }) => source), ...(copied?.paths ?? [])],
     ),
   ];
+  const unsealed = await listUnsealedFiles(ctx.deps, subject.resolved.absoluteFiles);
   const describe = (all: readonly DataLocation[]): CapturePlan => {
     const captured = all.flatMap(({ capture }) => capture ?? []);
     const notCaptured = [
       ...all.flatMap(({ verdict }) => (verdict && verdict.status !== 'captured' ? verdict.detail : [])),
       ...describeHostSecrets(input, model),
+      ...unsealed.map(({ message }) => message),
       ...captured.flatMap(({ location: { kind, name }, exclude }) =>
         exclude.map((path) => `${path} of ${kind} ${name} is excluded`),
       ),
@@ -241,9 +244,12 @@ const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly Moun
     isWritable && verdict ? [{ service, target, type, source, ...verdict }] : [],
   );
 
+/** Leaves out the files with an absolute path, for which `listUnsealedFiles` also gives the reason. */
 function describeHostSecrets({ deps, subject }: CaptureInput, model: ComposeProject): readonly string[] {
   const isSealed = (path: string): boolean =>
-    subject.resolved.hostFiles.some((file) => file.path === path && !leavesRepository(file.repositoryPath ?? ''));
+    [...subject.resolved.hostFiles, ...(subject.resolved.absoluteFiles ?? [])].some(
+      (file) => file.path === path && !leavesRepository(file.repositoryPath ?? ''),
+    );
   return listMountSources(model).flatMap(({ kind, path }) =>
     (kind === 'secret' || kind === 'config') && !isSealed(path) && !isWithin(path, getStacksDir(deps.settings.stateDir))
       ? `the ${kind} file ${path} stays on the host`

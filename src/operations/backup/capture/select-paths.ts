@@ -215,7 +215,9 @@ function findOmission(
   const isSealed =
     tracked?.isSealed === true || (!isOnHost && subject.resolved.hostFiles.some((file) => file.path === hostPath));
   if (isSealed) return { verdict: { status: 'captured', reason: 'encrypted', detail: 'in the archive, encrypted' } };
-  if (tracked && !mounts.some((mount) => mount.isWritable)) return { verdict: null };
+  // A secret or config with an absolute path is encrypted, or else reported with its own reason.
+  const isAbsoluteFile = isFile && !isListed && subject.resolved.absoluteFiles?.some((file) => file.path === hostPath);
+  if ((tracked || isAbsoluteFile) && !mounts.some((mount) => mount.isWritable)) return { verdict: null };
   if (!isChosen(hostPath)) return { verdict: unchosen(location) };
   const isExcluded =
     isOnHost || location.kind === 'host' ? matchesAnyGlob(optOuts, location) : !isIncludedInBackup(settings, location);

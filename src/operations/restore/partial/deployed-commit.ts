@@ -27,11 +27,12 @@ export async function buildDeployedCommit(
   // The salt keeps the plan's digest from confirming a guess at a secret file, and must be the same in every planning.
   const salt = sha256(`host files ${deps.state.controller.salt.get()}`);
   const hostFiles = (await readHostFiles(deps, subject, signal)).map(
-    ({ path, mode, bytes }): SyntheticFile => ({
+    ({ path, mode, bytes, isMounted }): SyntheticFile => ({
       path,
       mode: mode as SyntheticFile['mode'],
       oid: computeBlobOid(bytes),
       sealed: { salt },
+      ...(isMounted && { isMounted }),
     }),
   );
   const app = stack.layout.kind === 'app' ? stack.layout.app : null;

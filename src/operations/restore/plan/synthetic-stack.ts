@@ -9,7 +9,7 @@ import {
   type ManifestVar,
 } from '../../../core/archive/manifest.ts';
 import { checkArchivePath } from '../../../core/archive/safe-path.ts';
-import { SEALED_PREFIX } from '../../../core/archive/sealed-path.ts';
+import { findHostPathOf, SEALED_PREFIX } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import { isHostPort } from '../../../core/render/variant.ts';
@@ -22,6 +22,7 @@ import type { RestoreOverrides } from '../../../state/records/restore-plan.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../../state/records/synthetic-commit.ts';
 import { listPackedFiles } from '../../archive/packed-files.ts';
 import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
+import { readAbsoluteBytes } from '../../archive/read-absolute-files.ts';
 import { readArchiveBlob } from '../../archive/read-archive.ts';
 import { openContent } from '../../archive/sealed-content.ts';
 import { computeBlobOid, createSyntheticFile } from '../../archive/synthetic-commit.ts';
@@ -164,7 +165,10 @@ export async function collectStackFiles(
     archives,
     signal,
     ctx,
-  }: Pick<SyntheticStackInput, 'manifest' | 'derived' | 'live' | 'archives' | 'signal' | 'ctx'>,
+    target,
+  }: Pick<SyntheticStackInput, 'manifest' | 'derived' | 'live' | 'archives' | 'signal' | 'ctx'> & {
+    readonly target?: string;
+  },
   declared: LoadedStack | null,
   isApp: boolean,
 ): Promise<readonly SyntheticFile[]> {
@@ -198,7 +202,17 @@ export async function collectStackFiles(
     if (path.startsWith(SEALED_PREFIX)) {
       const restoredPath = path.slice(SEALED_PREFIX.length);
       const opened = await openContent(ctx.deps, restoredPath, bytes);
-      files.push({ ...file, path: restoredPath, oid: computeBlobOid(opened.bytes), sealed: { salt: opened.salt } });
+      const isMounted =
+        opened.isMounted &&
+        target !== undefined &&
+        (await needsArchivedCopy(ctx.forStack(target), restoredPath, opened.bytes));
+      files.push({
+        ...file,
+        path: restoredPath,
+        oid: computeBlobOid(opened.bytes),
+        sealed: { salt: opened.salt },
+        ...(isMounted && { isMounted }),
+      });
     } else files.push(file);
   }
   const packed = isApp ? manifest.app?.packedSource : manifest.packedFiles;
@@ -210,6 +224,14 @@ export async function collectStackFiles(
   if (unpacked.some(({ path }) => path.startsWith(SEALED_PREFIX)))
     throw new Fault('ARCHIVE_HOSTILE', `the archive has a packed file in ${SEALED_PREFIX}, which is reserved`);
   return [...(isApp ? unpacked.map(placeInApp) : unpacked), ...files];
+}
+
+/** While the node has the same secret or config, the stack mounts that file, whose owner and mode it may rely on. */
+async function needsArchivedCopy({ deps }: OperationContext, path: string, archived: Buffer): Promise<boolean> {
+  const hostPath = findHostPathOf(path);
+  if (hostPath === null) return false;
+  const current = await readAbsoluteBytes(deps, hostPath);
+  return current === null || !archived.equals(current);
 }
 
 /** Returns the folder where the loader discovers the project: the one with its Compose file or `.env`. */
