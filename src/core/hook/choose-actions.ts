@@ -1,4 +1,5 @@
 // Decides which hook actions a partial restore skips, so that they do not overwrite the data that stays.
+import { isWithin } from '../paths.ts';
 import { type HookAction, isHttpAction } from './action.ts';
 import type { HookPhase } from './phase.ts';
 
@@ -71,7 +72,7 @@ export function listReadOutputs(action: HookAction): readonly string[] {
 /** Whether the action lies in a skipped `if`, or reads an output that a skipped job may have set. */
 function lacksInput(entry: DueAction, due: readonly DueAction[], skipped: ReadonlySet<DueAction>): boolean {
   const earlier = due.slice(0, due.indexOf(entry)).filter(({ phase }) => phase === entry.phase);
-  if (earlier.some((outer) => skipped.has(outer) && entry.action.id.startsWith(`${outer.action.id}/`))) return true;
+  if (earlier.some((outer) => skipped.has(outer) && isWithin(entry.action.id, outer.action.id))) return true;
   const programs = earlier.filter(({ reach }) => reach !== null);
   return listReadOutputs(entry.action).some((name) => {
     const setters = programs.filter(({ action }) => JSON.stringify(action).includes(`set ${name}=`));
