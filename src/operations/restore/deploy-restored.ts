@@ -1,5 +1,6 @@
 // Evaluates and deploys one stack for a restore, its first boot or its rollback.
 
+import { MANIFEST_VERSION } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchivedImages } from '../../core/images/archived-images.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
@@ -16,15 +17,16 @@ import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-n
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /**
- * Reads which images the archive records for its services. Returns undefined if the request asked for the current
- * images instead.
+ * Reads which images the archive records for its services. If the request asked for the current images, it returns
+ * only the deployed ones that take the place of a lost tag, or undefined.
  */
 export async function loadArchivedImages(
   ctx: OperationContext,
   synthetic: SyntheticCommit,
   commit: string,
 ): Promise<ArchivedImages | undefined> {
-  if (synthetic.images === 'current') return undefined;
+  if (synthetic.images === 'current')
+    return synthetic.keptImages && { images: synthetic.keptImages, version: MANIFEST_VERSION, hasOtherVars: false };
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, synthetic.archive);
   const { vars = {} } = (await ctx.reader.read(commit)).fleet.stacks.get(synthetic.stack) ?? {};
   const hasOtherVars = Object.entries(vars).some(([name, value]) => {

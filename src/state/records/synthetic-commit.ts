@@ -1,4 +1,5 @@
 // A commit that describes a restored stack as if it came from git.
+import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Variant } from '../../core/render/variant.ts';
 
 /**
@@ -35,6 +36,8 @@ export interface SyntheticCommit {
   readonly only?: Variant['only'];
   /** Set if the services need not run the images that the archive recorded. */
   readonly images?: 'current';
+  /** With `images`, the deployed images that services keep because their archived tag cannot be had. */
+  readonly keptImages?: Manifest['images'];
   readonly enclosed?: Variant['enclosed'];
   readonly imitation?: Variant['imitation'];
   readonly rehearsal?: Variant['rehearsal'];

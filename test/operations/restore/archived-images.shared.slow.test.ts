@@ -106,6 +106,37 @@ describe('a restore', () => {
     expect(runningImage()).toBe(newer);
   });
 
+  async function loseTag(from: string, to: string) {
+    world.sim.world.addImage(from);
+    world.sim.world.addImage(to);
+    const { archive, image } = await deployAndBackUp(declare(`image: "${from}"`));
+    world.sim.source.push(declare(`image: "${to}"`));
+    await world.sim.apply();
+    removeImage(image);
+    return { archive, images: 'current' } as const;
+  }
+
+  it('keeps the deployed image if the archived tag cannot be had', async () => {
+    const request = await loseTag(TAG, 'registry.test/shop:2');
+    const deployed = runningImage();
+    expect(await plan(request)).toMatchObject({ plan: { made: { keptImages: [{ service: 'web' }] } } });
+    await planAndRestore(request);
+    expect(runningImage()).toBe(deployed);
+  });
+
+  it('prefers an archived tag that can be pulled to the deployed image', async () => {
+    const request = await loseTag(TAG, 'registry.test/shop:2');
+    const deployed = runningImage();
+    world.sim.world.publish(TAG, '3');
+    await planAndRestore(request);
+    expect(runningImage()).not.toBe(deployed);
+  });
+
+  it('refuses to keep another major version of a database', async () => {
+    const request = await loseTag('registry.test/mongo:6', 'registry.test/mongo:7');
+    expect(await faultOf(plan(request))).toMatchObject({ code: 'USAGE', data: { from: 6, to: 7 } });
+  });
+
   it('follows the tag if an archive of an earlier version names a local image that is gone', async () => {
     world.sim.world.addImage(TAG);
     const backedUp = await deployAndBackUp(declare(`image: "${TAG}"`));

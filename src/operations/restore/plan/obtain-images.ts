@@ -5,7 +5,7 @@ import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { type ArchivedImages, pinArchivedImage } from '../../../core/images/archived-images.ts';
-import { findPinnedImage } from '../../../core/images/pins.ts';
+import { findBuilder, findPinnedImage } from '../../../core/images/pins.ts';
 import { listRequiredImages } from '../../../core/images/required-images.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { formatImage, type ImagePin } from '../../../core/state/image-pin.ts';
@@ -14,7 +14,7 @@ import type { OperationContext } from '../../context.ts';
 import { pullImage } from '../../images/fetched-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
-const PULL_TIMEOUT_MS = 30 * 60_000;
+export const PULL_TIMEOUT_MS = 30 * 60_000;
 
 /** Pulls the missing images, which moves no tag. Throws IMAGE_MISSING if one cannot be obtained. */
 export async function obtainArchivedImages(
@@ -53,13 +53,13 @@ export async function obtainArchivedImages(
 const createMissingFault = (service: DesiredService, pin: ImagePin, why: string): Fault =>
   new Fault(
     'IMAGE_MISSING',
-    `the archived image ${formatImage(pin)} of service ${service.name} is not on the engine, and ${why}; load it with \`docker load\`, or create a request with --images current to ${pin.build === undefined ? `run what ${service.image} points to now` : 'build it again'}`,
+    `the archived image ${formatImage(pin)} of service ${service.name} is not on the engine, and ${why}; load it with \`docker load\`, or create a request with --images current to ${pin.build === undefined ? `run what ${service.image} points to now, or else the deployed image` : 'build it again'}`,
     { data: { image: pin.digest ?? pin.id, service: service.name } },
   );
 
 /** Lists the services that will not run their archived image, or whose tag has moved away from it. */
 export function describeImageChanges(
-  { index, images, resolved }: EvaluatedStack,
+  { index, images, resolved, applied }: EvaluatedStack,
   manifest: Manifest,
 ): readonly string[] {
   return resolved.desired.services.flatMap(({ name, image: reference }) => {
@@ -71,6 +71,15 @@ export function describeImageChanges(
     if (isArchived)
       return tagged?.id === pin.id ? [] : [`${name} runs the archived image ${formatImage(pin)} of ${reference}`];
     const id = pin?.id ?? tagged?.id;
+    const deployed = applied?.images?.[name];
+    if (deployed && !tagged && id === deployed.id)
+      return [
+        `${name} keeps its deployed image ${deployed.reference}, because the archived ${reference} cannot be had`,
+      ];
+    if (deployed && id === undefined && !resolved.desired.swarm && !findBuilder(resolved.desired, reference))
+      return [
+        `image ${reference} of ${name} is not present and will be pulled; if that fails, --images current keeps the deployed ${deployed.reference}`,
+      ];
     if (id === undefined) return [`image ${reference} of ${name} is not present and will be pulled or built`];
     return recorded.imageId === null || id === recorded.imageId
       ? []

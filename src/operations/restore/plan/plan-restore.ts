@@ -42,6 +42,7 @@ import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts'
 import { listReplacedByPlan } from './discards.ts';
 import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from './free-space.ts';
 import { listDataDroppedByGit } from './git-storage.ts';
+import { findKeptImages } from './kept-images.ts';
 import { assertQuiescedPortsFree, findSecondWriter, findUnrecordedStack } from './live-conflicts.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { isKeptWhole, type RestoredArchive, reviewSharing, type Sharing } from './other-owners.ts';
@@ -83,7 +84,11 @@ export async function planRestore(
   if (typeof rendered === 'string') return { kind: 'wait', why: rendered };
   const why = await findObstacle(rendered, stopped);
   if (why !== null) return { kind: 'wait', why };
-  return completePlan(rendered, await draftPlan(rendered, members));
+  const { ctx, evaluated, archive } = rendered;
+  const kept = request.images === 'current' ? await findKeptImages(ctx, evaluated, archive.manifest, signal) : [];
+  const final = kept.length > 0 ? await renderStack(checked, plannedProviders, stopped, kept) : rendered;
+  if (typeof final === 'string') return { kind: 'wait', why: final };
+  return completePlan(final, await draftPlan(final, members));
 }
 
 /** A request whose archive is intact and fits on the target's disks. */
@@ -169,6 +174,7 @@ async function renderStack(
   checked: CheckedRestore,
   plannedProviders: ReadonlyMap<string, string>,
   stopped: readonly Applied[],
+  keptImages?: SyntheticCommit['keptImages'],
 ): Promise<RenderedRestore | string> {
   const { request, ctx, placement, placed, backup, signal } = checked;
   const { id, manifest, derived } = checked.archive;
@@ -203,6 +209,7 @@ async function renderStack(
     ...unpinned,
     ...(Object.keys(constraints).length > 0 && { constraints }),
     ...(takenNames.length > 0 && { takenNames }),
+    ...(keptImages && { keptImages }),
   };
   const lines = [...(placement?.lines ?? []), ...commitNotes, ...(backup?.warnings ?? [])];
   const waiting = Object.values(integrate).find(
@@ -268,7 +275,7 @@ async function draftPlan(rendered: RenderedRestore, members: readonly RestoredAr
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, evaluated.resolved.desired.volumes);
   // With `plansQuickly`, no image is copied from the original's node, so on another node a missing image is no error.
   if (!deps.settings.plansQuickly || getNodeName(manifest.stack) === ctx.node.name)
-    await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
+    await obtainArchivedImages(ctx, evaluated, synthetic.keptImages ? undefined : archivedImages, signal);
   const model = await evaluated.resolved.project(signal);
   const restored = { stack: manifest.stack, target, made: synthetic, folders };
   const origins = listOverlayOrigins(deps, restored, manifest, model);
