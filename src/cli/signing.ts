@@ -4,7 +4,7 @@ import type { CloneAuthority } from '../app/clone/authority.ts';
 import type { CloneService, Signer } from '../app/clone/clone-service.ts';
 import { Fault } from '../core/fault.ts';
 import { parseDuration } from '../core/spec/duration.ts';
-import { formatInstant, parseInstant } from '../core/spec/kinds/request.ts';
+import { formatInstant, parseTimestamp } from '../core/spec/kinds/request.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { type CommandContext, type Flags, textFlag } from './command.ts';
 
@@ -62,12 +62,12 @@ export function requireBranch({ branch }: Pick<CloneAuthority, 'branch'>, altern
   );
 }
 
-/** Reads a future time, given as a duration from now such as `7d` or as a UTC timestamp. */
+/** Reads a future time, given as a duration from now such as `7d` or as in a request file. */
 export function instantFlag(flags: Flags, name: string, nowMs: number): number | undefined {
   const text = textFlag(flags, name);
   if (text === undefined) return undefined;
   const ms = parseDuration(text);
-  const timeMs = ms === null ? parseInstant(text) : Math.floor((nowMs + ms) / 1000) * 1000;
+  const timeMs = ms === null ? parseTimestamp(text) : Math.floor((nowMs + ms) / 1000) * 1000;
   if (timeMs === null)
     throw new UsageError(`--${name} takes a duration such as 7d or a time such as 2030-01-31T12:00:00Z, not ${text}`);
   if (timeMs <= nowMs) throw new UsageError(`--${name} ${text} is not in the future (now is ${formatInstant(nowMs)})`);

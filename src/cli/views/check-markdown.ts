@@ -4,7 +4,7 @@ import type { PullRequestDetails, PullRequestResult } from '../../app/stacks/che
 import { code, joinBlocks, list, table, text } from '../../core/markdown/markdown.ts';
 import { formatDiagnosticsMarkdown } from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';
-import { getTrustHelp } from '../../core/trust/authorisation-codes.ts';
+import { getRequestHelp } from '../../core/trust/authorisation-codes.ts';
 import type { Io } from '../io.ts';
 import { formatPlanAsMarkdown } from './plan-markdown.ts';
 import { formatStatusReading } from './published-status.ts';
@@ -24,7 +24,9 @@ const listRequestNotes = (row: CheckedRequest): readonly string[] =>
     ...(row.missing > 0 ? [`to approve it, run ${code(`windlass approve ${row.id} --push`)}`] : []),
     ...(row.outcome.state === 'unknown' ? [] : [text(`the controller reports it as ${row.outcome.state}`)]),
     ...row.doubts.map((doubt) => `**Warning:** ${text(doubt)}`),
-    ...(row.state === 'refused' ? [text(getTrustHelp(row.reason as Parameters<typeof getTrustHelp>[0]))] : []),
+    ...(row.state === 'refused'
+      ? [text(getRequestHelp(row.reason as Parameters<typeof getRequestHelp>[0], row.id))]
+      : []),
   ].map((note) => `${code(row.id)}: ${note}`);
 
 function formatTrustChanges({ name, changes }: PullRequestResult['trust'][number]): string | null {

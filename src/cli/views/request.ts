@@ -178,6 +178,7 @@ export function formatRequest(io: Painter, view: RequestView): string {
     const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
     if (status === evaluation && evaluation.state === 'refused' && !isExplained)
       lines.push(`  help       ${getRequestHelp(evaluation.reason, view.id)}`);
+    if (status === evaluation && evaluation.gitCommand) lines.push(`  with git   ${evaluation.gitCommand}`);
   }
   for (const { type, principal, oid, reason } of view.said)
     if (type !== 'request' || reason !== request?.reason)

@@ -3,7 +3,7 @@
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
-import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
+import { getRequestHelp } from '../../../core/trust/authorisation-codes.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
@@ -71,7 +71,8 @@ export const command: Command = {
         if (row.missing > 0)
           io.print(`  missing ${row.missing} of ${row.mayStillSign.join(', ')}: \`windlass approve ${row.id}\``);
         for (const warning of row.doubts) io.print(`  warning: ${warning}`);
-        if (row.state === 'refused') io.print(`  ${getTrustHelp(row.reason as Parameters<typeof getTrustHelp>[0])}`);
+        if (row.state === 'refused')
+          io.print(`  ${getRequestHelp(row.reason as Parameters<typeof getRequestHelp>[0], row.id)}`);
       }
     }
     const [fault] = details.faults;

@@ -37,9 +37,11 @@ export const WITHOUT_NUL = '^[^\\u0000]*$';
 /** For values that must stay on one line, such as names in logs and HTTP headers. */
 export const WITHOUT_CONTROLS = '^[^\\u0000-\\u0008\\u000a-\\u001f\\u007f]*$';
 
+export const TIMESTAMP_PATTERN =
+  '^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[Tt ][0-9]{2}:[0-9]{2}(?::[0-9]{2}(?:\\.[0-9]{1,9})?)?(?:[Zz]|[+-][0-9]{2}:[0-9]{2}))?$';
+
 export const Timestamp = Type.String({
-  pattern:
-    '^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[Tt ][0-9]{2}:[0-9]{2}(?::[0-9]{2}(?:\\.[0-9]{1,9})?)?(?:[Zz]|[+-][0-9]{2}:[0-9]{2}))?$',
+  pattern: TIMESTAMP_PATTERN,
   description: 'a date and time such as 2026-12-01T00:00:00Z',
 });
 

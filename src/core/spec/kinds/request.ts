@@ -1,15 +1,26 @@
 // The schemas of request files. Each describes one operation on data; the policy and signatures authorize it.
 import { type Static, Type } from 'typebox';
 import { formatStackId, getProjectName } from '../../state/stack-id.ts';
-import { documentHeader, Identifier, mapOf, Name, oneOf, Port, Service, strict } from './common.ts';
+import { documentHeader, Identifier, mapOf, Name, oneOf, Port, Service, strict, TIMESTAMP_PATTERN } from './common.ts';
 
-/** Only one format is allowed, UTC with whole seconds, so that a time in a signed file is unambiguous. */
+const TIMESTAMP = new RegExp(TIMESTAMP_PATTERN);
+
+/** A time needs its zone, so that it means the same to every signer. */
 const Instant = Type.String({
-  pattern: '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$',
-  description: 'a time in UTC such as 2026-12-01T00:00:00Z',
+  pattern: TIMESTAMP_PATTERN,
+  description:
+    'a time with its zone, such as 2026-12-01T18:00:00Z, or a date, which means the start of that day in UTC',
 });
 
-/** Returns milliseconds since the epoch, or null for another format or an impossible date. */
+/** Reads any spelling that a request file allows, rounded down to a second. Returns null for an impossible date. */
+export function parseTimestamp(text: string): number | null {
+  // `Date.parse` would turn 30 February into a day in March.
+  if (!TIMESTAMP.test(text) || parseInstant(`${text.slice(0, 10)}T00:00:00Z`) === null) return null;
+  const ms = Date.parse(text.toUpperCase().replace(' ', 'T'));
+  return Number.isFinite(ms) ? parseInstant(formatInstant(ms)) : null;
+}
+
+/** Reads the form that commands write and statements need: UTC with whole seconds. Returns null for another format or an impossible date. */
 export function parseInstant(text: string): number | null {
   if (!/^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}Z$/.test(text)) return null;
   const ms = Date.parse(text);

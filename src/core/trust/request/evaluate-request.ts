@@ -14,6 +14,7 @@ import type {
 import { hashFileBytes, type PolicyVersion } from '../policy/policy-file.ts';
 import { getMinDelayMs, type MatchingRule } from '../policy/policy-rule.ts';
 import type { Statement, StatementVerification } from '../statement.ts';
+import { formatGitCommand } from './git-command.ts';
 import type {
   CountedSignature,
   EvaluateRequestInput,
@@ -155,7 +156,7 @@ class Evaluation {
     const requests = supporting.filter(({ statement }) => statement.type === 'request');
     if (requests.length === 0) {
       for (const entry of supporting) this.#ignore(entry.statement, 'nobody-asks');
-      return this.#refuseUnsigned(file);
+      return this.#refuseUnsigned(file, policy);
     }
 
     const {
@@ -306,7 +307,7 @@ class Evaluation {
   /**
    * Refuses a request that has no valid request statement. The ignored statements may show why, such as a squash merge.
    */
-  #refuseUnsigned(file: RequestFile): RequestEvaluation {
+  #refuseUnsigned(file: RequestFile, policy: PolicyVersion): RequestEvaluation {
     const requestOids = new Set<string>();
     for (const { reading } of this.#input.statements) {
       const { kind } = reading;
@@ -329,11 +330,13 @@ class Evaluation {
     if (cancelled !== undefined) return this.#refuse('request-cancelled', cancelled.detail);
     const requestStatement = ignoredRequests[0];
     const { signedVersion: earlier } = this.#input;
-    if (requestStatement === undefined && earlier !== undefined) return this.#refuse('request-altered', earlier);
-    return this.#refuse(
-      'request-unsigned',
-      requestStatement === undefined ? '' : `${requestStatement.oid}: ${requestStatement.reason}`,
-    );
+    if (requestStatement)
+      return this.#refuse('request-unsigned', `${requestStatement.oid}: ${requestStatement.reason}`);
+    if (earlier !== undefined) return this.#refuse('request-altered', earlier);
+    return {
+      ...this.#refuse('request-unsigned', ''),
+      gitCommand: formatGitCommand(file, this.#input.anchor, policy.sha256),
+    };
   }
 
   /** Returns the final result if an approver rejected the request or the requester withdrew it. */

@@ -123,4 +123,6 @@ export interface RequestEvaluation {
   readonly ignored: readonly IgnoredStatement[];
   /** The nonces that running the request uses up: those of the requester's signature and of the counted approvals. */
   readonly nonces: readonly string[];
+  /** For a file that nobody has requested, the shell command that signs it with git alone. */
+  readonly gitCommand?: string;
 }

@@ -2,10 +2,11 @@
 
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnostic.ts';
 import {
+  formatInstant,
   getRecoverTarget,
   getRequestTarget,
   isInPlaceRequest,
-  parseInstant,
+  parseTimestamp,
   REQUEST_KINDS,
   type Request,
   type RequestKind,
@@ -83,8 +84,8 @@ export function readRequest(path: string, bytes: Uint8Array): RequestParseResult
   if (checked.value === null) return { file: null, diagnostics: checked.diagnostics };
   checkNodes(checked.value, addError);
   const request = normalizeStackIds(checked.value);
-  const expiresMs = parseInstant(request.expires);
-  const notBeforeMs = request.notBefore === undefined ? null : parseInstant(request.notBefore);
+  const expiresMs = parseTimestamp(request.expires);
+  const notBeforeMs = request.notBefore === undefined ? null : parseTimestamp(request.notBefore);
   if (expiresMs === null) addError(['expires'], '`expires` is not a valid date', `found ${request.expires}`);
   if (request.notBefore !== undefined && notBeforeMs === null)
     addError(['notBefore'], '`notBefore` is not a valid date', `found ${request.notBefore}`);
@@ -93,7 +94,15 @@ export function readRequest(path: string, bytes: Uint8Array): RequestParseResult
   checkTargets(request, addError);
   const allDiagnostics = sortDiagnostics([...checked.diagnostics, ...errors]);
   if (expiresMs === null || hasErrors(allDiagnostics)) return { file: null, diagnostics: allDiagnostics };
-  return { file: { id, sha256: hashFileBytes(bytes), request, expiresMs, notBeforeMs }, diagnostics: allDiagnostics };
+  // Every view shows the times in one form, however the file spells them.
+  const times = {
+    expires: formatInstant(expiresMs),
+    ...(notBeforeMs !== null && { notBefore: formatInstant(notBeforeMs) }),
+  };
+  return {
+    file: { id, sha256: hashFileBytes(bytes), request: { ...request, ...times }, expiresMs, notBeforeMs },
+    diagnostics: allDiagnostics,
+  };
 }
 
 function readKind(value: unknown): string | undefined {

@@ -112,7 +112,7 @@ describe('a request file', () => {
     [
       'a malformed time',
       'Purge',
-      'stack: shop\nvolumes: all\nnotBefore: 2026-11-01\n',
+      'stack: shop\nvolumes: all\nnotBefore: 2026-11-01 12:00\n',
       'SPEC_INVALID',
       7,
       '`notBefore`',
@@ -219,4 +219,27 @@ it('a time must be a real date in the canonical format', () => {
     '2026-01-01',
   ])
     expect([text, parseInstant(text)]).toEqual([text, null]);
+});
+
+describe('a hand-written `expires`', () => {
+  const readExpiry = (text: string) =>
+    readRequest(path, Buffer.from(head('Purge', 'stack: shop\nvolumes: all\n').replace('2026-12-01T00:00:00Z', text)));
+
+  it.each([
+    ['2026-12-01', '2026-12-01T00:00:00Z'],
+    ['2026-12-01 18:30+01:00', '2026-12-01T17:30:00Z'],
+    ['2026-12-01t18:30:15z', '2026-12-01T18:30:15Z'],
+    ['2026-12-31T23:30:15.999999999-02:00', '2027-01-01T01:30:15Z'],
+  ])('reads %s as %s', (text, expires) => {
+    expect(readExpiry(text).file).toMatchObject({ request: { expires }, expiresMs: Date.parse(expires) });
+  });
+
+  it.each(['2026-02-30', '2026-12-01T25:00Z', '2026-12-01T18:00', '01.12.2026', '9999-12-31T23:00-05:00'])(
+    'refuses %s',
+    (text) => {
+      const { file, diagnostics } = readExpiry(text);
+      expect(file).toBeNull();
+      expect(diagnostics).toMatchObject([{ place: { line: 4 } }]);
+    },
+  );
 });
