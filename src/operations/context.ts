@@ -20,8 +20,16 @@ import { createNode, type Node } from './runtime/node.ts';
 import type { StackRuntime } from './runtime/stack-runtime.ts';
 import { FleetReader } from './source/fleet-reader.ts';
 
-/** `untilMs` is set if the caller has a timeout. */
-type CreateArchive = (stack: string, signal: AbortSignal, untilMs?: number) => Promise<void>;
+/**
+ * Returns the archive's ID, unless the context takes no backups. `untilMs` is set if the caller has a timeout, and
+ * `forClient` if the caller updates another stack, which uses a database of this one.
+ */
+export type CreateArchive = (
+  stack: string,
+  signal: AbortSignal,
+  untilMs?: number,
+  forClient?: { readonly isNested: boolean; readonly mustKeepServing: boolean },
+) => Promise<string | undefined>;
 
 /**
  * Lets a deploy leave the live stack to jobs and backups while it rehearses its update, and take it back afterwards.

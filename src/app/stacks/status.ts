@@ -13,6 +13,7 @@ import { type BackupStatus, getBackupStatus } from '../../operations/backup/back
 import type { OperationContext } from '../../operations/context.ts';
 import { dropRetriedFailure } from '../../operations/deploy/report-waiting.ts';
 import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
+import { withFailedClientHooks } from '../../operations/hooks/open-phases.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { type AvailableUpdate, listAvailableUpdates } from '../../operations/images/available-updates.ts';
 import { type JobStatus, listJobStatuses } from '../../operations/jobs/job-schedule.ts';
@@ -174,8 +175,10 @@ export function withLiveState(
   if (ctx.deps.disks?.isStateFull()) return withFullDisk(ctx, previous);
   const failure = unrestored.get(stack);
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
-  if (!failure && !isReady) return dropRetriedFailure(ctx.deps, stack, previous) ?? previous;
-  if (!failure && !isQuiescedByBackup(ctx, stack)) return withUnfinishedUpdate(ctx, stack, withOutage(previous));
+  if (!failure && !isReady)
+    return dropRetriedFailure(ctx.deps, stack, previous) ?? withFailedClientHooks(ctx.deps, stack, previous);
+  if (!failure && !isQuiescedByBackup(ctx, stack))
+    return withFailedClientHooks(ctx.deps, stack, withUnfinishedUpdate(ctx, stack, withOutage(previous)));
   const { conditions } = computeStatus({
     stack,
     nowMs: failure?.atMs ?? ctx.deps.clock.nowMs(),

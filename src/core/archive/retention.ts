@@ -34,6 +34,8 @@ export interface RetentionCandidate extends Ordered {
   readonly wasVerified?: boolean;
   /** A damaged archive does not count toward `keep`, so it cannot displace an intact one. */
   readonly isDamaged?: boolean;
+  /** Set if it was taken for the update of another stack. Such archives may be many, so they displace only each other. */
+  readonly isForClient?: boolean;
   /** Set if the stack lost data after this archive, so that later archives lack it. The text says how it was lost. */
   readonly loss?: string | undefined;
   /** The databases for which this is the newest archive that is known to restore them. */
@@ -113,6 +115,16 @@ function listKeptByDate(
 
 /** Returns one decision per archive, newest first. */
 export function decideRetention(input: RetentionInput): readonly RetentionDecision[] {
+  const ofAll = decideTogether(input);
+  const own = input.archives.filter(({ isForClient }) => !isForClient);
+  if (own.length === input.archives.length) return ofAll;
+  const kept = decideTogether({ ...input, archives: own }).filter(({ isKept }) => isKept);
+  return ofAll.map((decision) =>
+    decision.isKept ? decision : (kept.find(({ id }) => id === decision.id) ?? decision),
+  );
+}
+
+function decideTogether(input: RetentionInput): readonly RetentionDecision[] {
   const { keep, pins, nowMs, otherTimesMs = [] } = input;
   const earliestNowMs = Math.min(nowMs, ...otherTimesMs);
   const archives = [...input.archives].sort(newestFirst);
@@ -123,7 +135,7 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
   // A damaged archive may become readable again, so it stays for as long as an intact one would in its place.
   const intact = archives.filter(({ isDamaged }) => isDamaged !== true);
   for (const archive of archives.filter(({ isDamaged }) => isDamaged)) {
-    const ifIntact = decideRetention({ ...input, archives: [...intact, { ...archive, isDamaged: false }] });
+    const ifIntact = decideTogether({ ...input, archives: [...intact, { ...archive, isDamaged: false }] });
     if (ifIntact.some(({ id, isKept }) => id === archive.id && isKept))
       addReason(archive.id, 'DAMAGED, does not count toward `keep`; delete it with `windlass backups remove`');
   }

@@ -24,6 +24,7 @@ quote() { printf "CONCAT(_utf8mb4 x'60', REPLACE(%s, _utf8mb4 x'60', _utf8mb4 x'
 system="('mysql', 'sys', 'information_schema', 'performance_schema')"
 own_databases="information_schema.schemata WHERE schema_name NOT IN $system AND schema_name NOT LIKE '#mysql50#%'"
 own_tables="information_schema.tables WHERE table_schema NOT IN $system AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')"
+unsafe_tables="$own_tables AND engine NOT IN ('InnoDB', 'MEMORY')"
 is_ready() {
   is_local=$(sql -e 'SELECT @@skip_networking + 0') &&
     { [ "$is_local" = 0 ] || grep -q -e '^mariadbd$' -e '^mysqld$' /proc/1/comm; }
@@ -47,6 +48,7 @@ directory=$(sql -e 'SELECT @@datadir')
 printf 'directory %s\\n' "$(cd "$directory" && pwd -P)"
 sql -e "SELECT 'version', SUBSTRING_INDEX(VERSION(), '-', 1);
 SELECT 'bytes', COALESCE(SUM(data_length + index_length), 0) FROM $own_tables;
+SELECT DISTINCT 'locks tables' FROM $unsafe_tables;
 SELECT 'obstacle InnoDB has files outside the data directory' FROM (
   SELECT @@innodb_data_home_dir AS folder UNION SELECT @@innodb_log_group_home_dir UNION SELECT @@innodb_undo_directory
 ) folders WHERE folder LIKE '/%' AND LOCATE(@@datadir, CONCAT(folder, '/')) <> 1;
@@ -114,7 +116,7 @@ dump_system_rows global_priv,user,global_grants "NOT (User IN ($image_accounts) 
 dump_system_rows db,tables_priv,columns_priv,procs_priv,proxies_priv,roles_mapping,role_edges,default_roles,servers,plugin,func,component TRUE
 dump_system_rows time_zone,time_zone_name,time_zone_transition,time_zone_transition_type,time_zone_leap_second TRUE
 echo 'FLUSH PRIVILEGES;'
-unsafe=$(sql -e "SELECT COUNT(*) FROM $own_tables AND engine NOT IN ('InnoDB', 'MEMORY')")
+unsafe=$(sql -e "SELECT COUNT(*) FROM $unsafe_tables")
 if [ "$unsafe" = 0 ]; then options="$options --single-transaction"; else options="$options --lock-all-tables"; fi
 if supports "$dumper" --dump-history; then options="$options --dump-history"; fi
 databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")

@@ -72,7 +72,7 @@ export interface Recipe {
     /**
      * Prints lines of `KEY VALUE`: `version`, `directory`, `bytes`, a `login` for each account that accepts the container's
      * password, `subscription DATABASE NAME HAS_SLOT` for each logical subscription, with the names in hex, and an
-     * `obstacle` for each reason why a dump could not bring the server back.
+     * `obstacle` for each reason why a dump could not bring the server back. `locks` says that a dump blocks writes.
      */
     readonly inspect: string;
     /**

@@ -87,6 +87,8 @@ export interface Attempt {
   readonly followsPartialDeploy?: boolean;
   /** The archive that was taken for this update, before its hooks or containers could change the data. */
   readonly backup?: string;
+  /** The same for each other stack whose database the update uses. Null if the update has gone on without one. */
+  readonly databaseBackups?: Readonly<Record<string, string | null>>;
   /**
    * The mounts that the archive in `backup` leaves out, by mistake (`uncovered`) and on purpose (`excluded`). Absent if
    * the archive holds all of the stack's data.

@@ -13,6 +13,7 @@ export type EventReason =
   | 'BackedUp'
   | 'BackupFailed'
   | 'BackupOpened'
+  | 'BackupSkipped'
   | 'BackupStands'
   | 'Bootstrapped'
   | 'ControllerBackedUp'

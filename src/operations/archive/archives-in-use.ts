@@ -1,11 +1,15 @@
 // Finds the archives that a deployed stack or a running operation needs.
 import { isTerminal } from '../../core/request/lifecycle.ts';
+import type { Attempt } from '../../core/state/applied.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
 import { listOperationArchives } from '../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { Dependencies } from '../dependencies.ts';
+
+const listUpdateBackups = (attempt: Attempt | null): readonly string[] =>
+  [attempt?.backup, ...Object.values(attempt?.databaseBackups ?? {})].flatMap((archive) => archive ?? []);
 
 /** Maps the ID of each archive that is in use to a description of that use. */
 export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, string> {
@@ -20,8 +24,8 @@ export function findArchivesInUse(deps: Dependencies): ReadonlyMap<string, strin
   for (const { stack, archives } of state.archive.activeDrills.list())
     for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
   for (const { stack } of deps.store.allApplied()) {
-    const backup = deps.store.attempt(stack)?.backup;
-    if (backup) needed.set(backup, `the unfinished update of ${stack}`);
+    for (const backup of listUpdateBackups(deps.store.attempt(stack)))
+      needed.set(backup, `the unfinished update of ${stack}`);
   }
   for (const [stack, { vanished }] of state.stack.watchedData.entries())
     for (const archive of vanished.flatMap(({ notice, unreadArchives }) => [notice.archive, ...unreadArchives]))

@@ -16,7 +16,7 @@ import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, OnBlobBytes } from '../../ports/archive-store.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
-import { findDamage } from '../../state/store-memory.ts';
+import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { forgetArchivedImages } from '../images/archive-needs.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -365,6 +365,13 @@ export class ArchiveCatalog {
     if (!this.#isReplica && this.#archives.replicas?.length)
       state.archive.removedAtMs.put(id, this.#deps.clock.nowMs(), 'soon');
     forgetArchivedImages(this.#deps, id);
+    const { backupDurationMs, replicaCopies, takenForClients } = state.archive;
+    const isElsewhere =
+      (this.#isReplica && backupDurationMs.get(id) !== null) ||
+      this.#deps.archives?.replicas?.some(
+        ({ name }) => name !== this.#replica && replicaCopies.get(toCopyId(name, id)),
+      );
+    if (takenForClients.get(id) && !isElsewhere) takenForClients.delete(id);
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);

@@ -70,6 +70,7 @@ export async function decideArchives(
         verifiedAtMs,
         readAtMs,
         isDamaged,
+        isForClient: state.archive.takenForClients.get(id) !== null,
         ...state.archive.formerProofs.get(id),
       });
       if (read.kind === 'archive' && purpose === 'backup')

@@ -1,4 +1,5 @@
 // What the caller of a backup can ask for.
+import { Fault } from '../../core/fault.ts';
 import type { ChosenPart } from '../../state/records/restore-plan.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import type { TurnOptions } from './backup-turn.ts';
@@ -9,6 +10,8 @@ export interface BackupOptions extends TurnOptions {
   readonly onTransfer?: TransferListeners['onTransfer'];
   /** Called when the backup has stopped or paused a running service. */
   readonly onDowntime?: () => void;
+  /** Ends the backup with `createDowntimeFault` before it would stop, pause or lock a running service. */
+  readonly mustKeepServing?: boolean;
   /** Reads all data, even if it is unchanged since the last backup. */
   readonly isFull?: boolean;
   /**
@@ -24,3 +27,9 @@ export interface BackupOptions extends TurnOptions {
    */
   readonly only?: readonly ChosenPart[] | undefined;
 }
+
+/** `need` is, for example, "stop db". */
+export const createDowntimeFault = (need: string): Fault =>
+  new Fault('CANCELLED', `the backup would have to ${need}, which others may be using`, {
+    data: { needsDowntime: true },
+  });

@@ -23,6 +23,11 @@ export interface TurnOptions {
   /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
   readonly isNested?: boolean;
   /**
+   * Set for the backup before the update of a stack that uses this one's database. It runs no backup hooks, which may
+   * stop or lock the server, and it leaves all waiting to that update.
+   */
+  readonly isForClient?: boolean;
+  /**
    * The ID of the move that needs this backup. The whole stack is stopped and stays stopped. The move runs the
    * post-backup hooks if it restarts the stack.
    */
@@ -42,7 +47,7 @@ export async function withBackupTurn<T>(
   work: Work<T>,
 ): Promise<T> {
   const attempt = (): Promise<T> => takeTurn(ctx, stack, options, work);
-  if (options.isNested || options.trigger === 'schedule') return attempt();
+  if (options.isNested || options.isForClient || options.trigger === 'schedule') return attempt();
   for (let isRepeat = false; ; isRepeat = true)
     try {
       return await (isRepeat ? retryWhileLocked(ctx.deps, options, attempt) : attempt());
@@ -56,7 +61,8 @@ async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOp
   const { deps } = ctx;
   const { isNested = false, move, purpose, trigger = 'cli' } = options;
   // A scheduled backup does not wait for jobs, since that would hold up the other backups of its node. It stays due.
-  const endTurn = isNested || trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
+  const endTurn =
+    isNested || options.isForClient || trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
   // A failed move archives its target, whose first deploy has not succeeded.
   const isRescue = isNested && move !== undefined;
   const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));

@@ -14,7 +14,7 @@ import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archi
 import { reviewAfterBackup } from '../archive/health/review-store.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore, probeMainStore } from '../archive/store-presence.ts';
-import type { OperationContext } from '../context.ts';
+import type { CreateArchive, OperationContext } from '../context.ts';
 import { explainAbort } from '../guards/explain-abort.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
@@ -40,8 +40,10 @@ const SKIP_POST_BACKUP = {
 
 /** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
 export const createBackupAction =
-  (ctx: OperationContext) =>
-  async (stack: string, signal: AbortSignal, untilMs?: number): Promise<void> => {
+  (ctx: OperationContext): CreateArchive =>
+  async (stack, signal, untilMs, forClient) => {
+    if (forClient)
+      return (await backup(ctx, stack, { signal, trigger: 'hook', untilMs, isForClient: true, ...forClient })).archive;
     const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true, untilMs });
     const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, archive);
     const attempt = ctx.deps.store.attempt(stack);
@@ -49,6 +51,7 @@ export const createBackupAction =
       attempt?.operation === 'update' && !attempt.lastFault && !attempt.completedPhases.includes('pre_update');
     if (isBeforeUpdate && !attempt.backup)
       ctx.deps.store.putAttempt({ ...attempt, backup: archive, backupGaps: findBackupGaps(manifest) });
+    return archive;
   };
 
 /**
@@ -60,7 +63,7 @@ export async function backup(parent: OperationContext, stack: string, options: B
   const result = await avoidFutileStops(ctx, stack, options, (options) =>
     withBackupTurn(ctx, stack, options, (applied, turn, run) =>
       runBackup(ctx, applied, { ...options, signal: turn.signal }, turn, run).catch(async (error: unknown) => {
-        if (options.isNested || !turn.isInTheWay) throw error;
+        if (options.isNested || options.isForClient || !turn.isInTheWay) throw error;
         const fault = asFault(explainAbort(turn.signal, error), 'ARCHIVE_FAILED');
         const owner = { stack, operation: 'backup' } as const;
         throw withRemarks(fault, await endPostPhase(ctx, owner, { note: options.note, ended: run.addHook }));
@@ -68,12 +71,12 @@ export async function backup(parent: OperationContext, stack: string, options: B
     ),
   );
   // A deploy or a restore does not wait for the review, which the controller then makes.
-  if (!options.isNested) await reviewAfterBackup(ctx.deps, stack, options.signal);
+  if (!options.isNested && !options.isForClient) await reviewAfterBackup(ctx.deps, stack, options.signal);
   return result;
 }
 
-const runsHooks = ({ obstacle }: BackupSubject, { isNested }: BackupOptions): boolean =>
-  !isNested && obstacle === undefined;
+const runsHooks = ({ obstacle }: BackupSubject, { isNested, isForClient }: BackupOptions): boolean =>
+  !isNested && !isForClient && obstacle === undefined;
 
 async function runBackup(
   ctx: OperationContext,

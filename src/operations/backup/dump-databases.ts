@@ -21,6 +21,7 @@ import { locateServer } from '../databases/find-server.ts';
 import { listOutput } from '../databases/prove-dump.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import { createDowntimeFault } from './backup-options.ts';
 import type { BlobWriter } from './blob-writer.ts';
 import type { DataLocation } from './capture/data-location.ts';
 import { cleanPath } from './capture/live-mounts.ts';
@@ -39,6 +40,7 @@ export interface DumpInput extends TransferListeners {
    * deploy that would repair it.
    */
   readonly toleratesFailure: boolean;
+  readonly mustKeepServing?: boolean | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -64,6 +66,7 @@ export async function dumpDatabases(
   for (const database of databases) {
     const result = await dumpAtMostTwice(ctx, database, input).catch((error: unknown) => {
       if (!input.toleratesFailure || input.signal.aborted || !(error instanceof Fault)) throw error;
+      if (error.data['needsDowntime']) throw error;
       return useFiles(error.message);
     });
     if (typeof result !== 'string') dumped.push(result);
@@ -117,6 +120,7 @@ async function dumpDatabase(
   const { server } = live;
   const found = await server.inspect();
   if ('obstacle' in found) return useFiles(found.obstacle);
+  if (input.mustKeepServing && found.facts.dumpLocks) return createDowntimeFault(`lock the tables of ${service}`);
   const { dataDirectory, sizeBytes, version, caveats } = found.facts;
   // A restore of an app sets the passwords of all logins that `RECIPES` lists for this kind of database, because the
   // stacks that use the database get their passwords from the vault.

@@ -15,6 +15,7 @@ import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import { createDowntimeFault } from './backup-options.ts';
 import { replaceAuto } from './backup-sources.ts';
 import type { BackupTurn } from './backup-turn.ts';
 import type { LacksNames } from './capture/data-location.ts';
@@ -39,6 +40,7 @@ export interface ReadSourcesInput
   /** Called when the services are back, just before other work may change the stack. */
   readonly confirmRead: () => Promise<void>;
   readonly signal: AbortSignal;
+  readonly mustKeepServing?: boolean | undefined;
   readonly onDowntime?: (() => void) | undefined;
   /** Called once other work can no longer prolong the services' downtime. It may be called more than once. */
   readonly onDowntimeEnd?: () => void;
@@ -181,6 +183,7 @@ class SourceReader {
     this.#running = new Set(await this.#listRunningServices());
     // If no service with `auto` is running, treat them all as `stop`, which costs nothing then and needs no scan.
     if (!this.#isRunningWith('auto')) this.#modes = replaceAuto(this.#modes, 'stop');
+    this.#assertMayQuiesce();
     const isStopCertain = this.#isRunningWith('stop', 'pause');
     const isAuto = this.#isRunningWith('auto');
     if (move !== undefined || !(isAuto || isStopCertain)) this.#input.onDowntimeEnd?.();
@@ -236,6 +239,9 @@ class SourceReader {
     // heal.
     await turn.keepFromHeals(stoppable);
     await this.#addHealedServices();
+    // A heal may have started a service that was down when the backup began.
+    if (this.#input.mustKeepServing)
+      this.#running = new Set([...this.#running, ...(await this.#listRunningServices())]);
     const started = Promise.withResolvers<void>();
     try {
       do {
@@ -272,6 +278,7 @@ class SourceReader {
     for (const copy of changed)
       if (this.#listAutoWriters(copy).length > 0) this.#keptChanging.set(copy, copy.changedPaths);
     this.#setMode(writers, 'stop');
+    this.#assertMayQuiesce();
     const due = [...replaceAuto(this.#modes, 'none')].filter(([name]) => !this.#quiesced.has(name));
     const names = due.flatMap(([name, mode]) => (mode === 'none' ? [] : name));
     for (const name of names) this.#quiesced.add(name);
@@ -281,6 +288,12 @@ class SourceReader {
     await quiesceStack(this.#ctx, stack, project, new Map(due), signal, move, { note, irreplaceable });
     if (names.some((name) => this.#running.has(name))) this.#input.onDowntime?.();
     this.#killed = await this.#findKilledServices();
+  }
+
+  #assertMayQuiesce(): void {
+    const due = [...this.#running].filter((service) => ['stop', 'pause'].includes(this.#getMode(service)));
+    if (this.#input.mustKeepServing && due.length > 0)
+      throw createDowntimeFault(due.map((service) => `${this.#getMode(service)} ${service}`).join(' and '));
   }
 
   #setMode(services: readonly string[], mode: Quiesce): void {

@@ -40,6 +40,7 @@ async function runSteps(
     if (restartFault) onRestartFault(restartFault);
     if (!(await contents.proofs.replayPending())) return null;
     const archive = await store.publish(encodeManifest(manifest).bytes);
+    if (order.options.isForClient) ctx.deps.state.archive.takenForClients.put(archive, true);
     return await reportArchive(plan, contents, quiesce, { archive, manifest });
   } catch (error) {
     const { move } = order.options;

@@ -46,6 +46,8 @@ export interface ServerFacts {
   readonly logins: readonly string[];
   /** What the replay of a dump does not bring back. */
   readonly caveats: readonly RestoreCaveat[];
+  /** Set if a dump blocks all writes. */
+  readonly dumpLocks?: true;
 }
 
 export interface Dump {
@@ -130,7 +132,14 @@ export class DatabaseServer {
     if (!version || !directory?.startsWith('/')) throw this.#createFault(command, 'it names no data directory', lines);
     const sizeBytes = Number(read('bytes')[0]) || 0;
     const caveats = read('subscription').map((fields) => describeSubscription(this.#service, fields));
-    this.#facts = { version, dataDirectory: directory.replace(/\/+$/, ''), sizeBytes, logins: read('login'), caveats };
+    this.#facts = {
+      version,
+      dataDirectory: directory.replace(/\/+$/, ''),
+      sizeBytes,
+      logins: read('login'),
+      caveats,
+      ...(read('locks').length > 0 && { dumpLocks: true }),
+    };
     return { facts: this.#facts };
   }
 

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { listDatabases } from '../../core/databases/declared.ts';
 import { planDigest } from '../../engine/digest.ts';
 import type { PlanData } from '../../engine/plan.ts';
-import { findDuePhases, renderPhaseActions } from '../hooks/due-phases.ts';
+import { findDuePhases, guardsOnlyDatabases, renderPhaseActions } from '../hooks/due-phases.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployTarget } from './deploy-run.ts';
 
@@ -39,7 +39,7 @@ export const DEPLOY_STEPS = [
  */
 const OPTIONAL_STEPS: Readonly<Record<string, (stack: EvaluatedStack) => unknown>> = {
   rehearse: ({ safeguards }) => safeguards,
-  'back-up': ({ safeguards }) => safeguards,
+  'back-up': (evaluated) => evaluated.safeguards ?? guardsOnlyDatabases(evaluated),
   ask: ({ safeguards }) => safeguards,
   'check-databases': ({ stack }) => listDatabases(stack).length > 0,
 };

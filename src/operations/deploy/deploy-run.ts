@@ -32,12 +32,13 @@ export type UpgradeDatabases = (
 
 export interface DeployRun {
   readonly id: string;
+  readonly startedAtMs: number;
   readonly deps: Dependencies;
   readonly ctx: OperationContext;
   /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
   readonly stacks: Map<string, EvaluatedStack>;
   /** Shares the workers among the stacks of this deploy. */
-  readonly scheduler: Pick<DeployScheduler, 'schedule' | 'acquirePostHookWorker' | 'releaseWorker'>;
+  readonly scheduler: DeployScheduler;
   /**
    * The slots that the controller's deploys of single stacks share. A stack holds one while it changes the engine but
    * not while it settles, so that waiting never blocks another stack.

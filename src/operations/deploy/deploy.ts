@@ -133,6 +133,7 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
   const planned = new Map(stacks.map((evaluated) => [evaluated.name, evaluated]));
   const run: DeployRun = {
     id,
+    startedAtMs: clock.nowMs(),
     deps,
     ctx,
     stacks: new Map(planned),
@@ -316,17 +317,28 @@ function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
  * migration did to the data.
  */
 function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
-  if (!attempt?.backup || listOwedPhases(attempt).length === 0) return fault;
-  const { uncovered = [], excluded = [], isEmpty } = attempt.backupGaps ?? {};
-  if (isEmpty && uncovered.length === 0) return fault;
+  if (!attempt || listOwedPhases(attempt).length === 0) return fault;
+  const { uncovered = [], excluded: ownExcluded = [], isEmpty } = attempt.backupGaps ?? {};
+  const databases = Object.entries(attempt.databaseBackups ?? {});
+  const saved = new Map(databases.filter(([, archive]) => archive !== null));
+  if (saved.size === 0 && (!attempt.backup || (isEmpty && uncovered.length === 0))) return fault;
+  const excluded = [
+    ...ownExcluded,
+    ...databases.flatMap(([name]) => (saved.has(name) ? [] : `the database in ${name}`)),
+  ];
+  if (attempt.backup) saved.set(attempt.stack, attempt.backup);
+  const stacks = [...saved.keys()].join();
+  const request = saved.size > 1 ? `recover --stacks ${stacks}` : `restore ${stacks}`;
   // Give the full archive ID, because a git clone that lacks the controller's status document cannot expand a short
   // one.
-  const command = `windlass request restore ${attempt.stack} --archive ${attempt.backup} --reason "undo the failed update"`;
+  const command = `windlass request ${request} --archive ${[...saved.values()].join()} --reason "undo the failed update"`;
   const exception = excluded.length > 0 ? ` except for ${excluded.join(', ')},` : '';
+  // Without an archive of its own, the new version would stay, and migrate the restored rows again.
+  const rollback = attempt.backup ? '' : ' roll the stack back, and then';
   const hint =
     uncovered.length > 0
       ? `the backup from before the update lacks ${uncovered.join(', ')}, so it cannot undo the update`
-      : `to get the data from before the update back,${exception} run \`${command}\``;
+      : `to get the data from before the update back,${exception}${rollback} run \`${command}\``;
   const message = `${fault.message.trimEnd()}; ${hint}`;
   return new Fault(fault.code, message, { data: fault.data, cause: fault });
 }
@@ -389,6 +401,14 @@ function listUnblocked(
   return waiting.filter((evaluated) => !blocked.has(evaluated.name));
 }
 
+/** The backups from before an update stay its way back, because a new one might hold migrated data. */
+function selectKeptBackups(before: Attempt | null, isRetry: boolean): Partial<Attempt> {
+  if (!before) return {};
+  const { backup, backupGaps, databaseBackups, touched } = before;
+  if (!isRetry && !touched) return {};
+  return { ...(backup && { backup, backupGaps }), ...(databaseBackups && { databaseBackups }) };
+}
+
 /** Stores the attempt and the run record, so that the intent is on disk before the first mutation. */
 function recordStart(
   run: DeployRun,
@@ -434,7 +454,7 @@ function recordStart(
     converged: false,
     ...(before?.stopped ? { stopped: before.stopped } : {}),
     ...(before?.touched ? { touched: true } : {}),
-    ...(before?.backup && (isRetry || before.touched) ? { backup: before.backup, backupGaps: before.backupGaps } : {}),
+    ...selectKeptBackups(before, isRetry),
     // The old version's answers stay the measure once it may be gone. The copy's hold only for the same update.
     ...(before?.answers && !describeSkip(run.deps, evaluated) && (before.touched || listOwedPhases(before).length > 0)
       ? { answers: { ...before.answers, ...(!isRetry && { ofCopy: [] }) } }

@@ -40,6 +40,8 @@ export class DeployScheduler {
   readonly #deployWorkers: WorkerPool;
   readonly #postHookWorkers: WorkerPool;
   readonly #releases = new Map<string, () => void>();
+  readonly #deploying = new Set<string>();
+  readonly #heldBack = new Map<string, Promise<unknown>>();
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency;
@@ -57,11 +59,14 @@ export class DeployScheduler {
         // These waits need no signal: `halted` ends the admission, and running stacks always return their workers.
         const leave = await inFlight.acquire();
         this.#releases.set(stack, await this.#deployWorkers(stack));
+        while (this.#heldBack.has(stack)) await this.#heldBack.get(stack);
         if (halted()) return this.releaseWorker(stack);
+        this.#deploying.add(stack);
         let slot = 0;
         while (usedSlots.has(slot)) slot++;
         usedSlots.add(slot);
         const done = work(stack, slot).finally(() => {
+          this.#deploying.delete(stack);
           usedSlots.delete(slot);
           this.releaseWorker(stack);
           leave();
@@ -83,6 +88,29 @@ export class DeployScheduler {
   async acquirePostHookWorker(stack: string, signal: AbortSignal): Promise<void> {
     this.releaseWorker(stack);
     this.#releases.set(stack, await this.#postHookWorkers(stack, signal));
+  }
+
+  isDeploying(stack: string): boolean {
+    return this.#deploying.has(stack);
+  }
+
+  /** Keeps a stack that is not deploying from starting or going on during `work`. Its lease is that of the whole deploy. */
+  holdBack<T>(stack: string, work: () => Promise<T>): Promise<T> {
+    const result = work().finally(() => this.#heldBack.delete(stack));
+    this.#heldBack.set(stack, Promise.allSettled([result]));
+    return result;
+  }
+
+  /** The stack does not count as deploying during `work`, so that two stacks that wait for each other both get a turn. */
+  async pause<T>(stack: string, work: () => Promise<T>): Promise<T> {
+    this.#deploying.delete(stack);
+    try {
+      return await work();
+    } finally {
+      while (this.#heldBack.has(stack)) await this.#heldBack.get(stack);
+      // A hook action that has timed out may end after its deploy.
+      if (this.#releases.has(stack)) this.#deploying.add(stack);
+    }
   }
 
   releaseWorker(stack: string): void {

@@ -16,6 +16,7 @@ import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { isHarmlessUpdate } from './harmless-update.ts';
 import { digestPhase } from './hooks-digest.ts';
+import { optsOut } from './stack-safeguards.ts';
 
 /**
  * Whether the deploy gives new secrets or host files to a stack that is rolled back, and leaves its images as they
@@ -81,12 +82,24 @@ export const findDuePhases = (evaluated: EvaluatedStack, attempt: Attempt | null
  * and are due as long as that phase is, unless the update cannot affect the data.
  */
 export const findDueSafeguards = (evaluated: EvaluatedStack, attempt: Attempt | null): Safeguards =>
-  evaluated.safeguards &&
+  evaluated.safeguards && areSafeguardsDue(evaluated, attempt) ? evaluated.safeguards : NO_SAFEGUARDS;
+
+export const areSafeguardsDue = (evaluated: EvaluatedStack, attempt: Attempt | null): boolean =>
   !attempt?.migration &&
   findDuePhases(evaluated, attempt).before.includes('pre_update') &&
-  !isHarmlessUpdate(evaluated, attempt)
-    ? evaluated.safeguards
-    : NO_SAFEGUARDS;
+  !isHarmlessUpdate(evaluated, attempt);
+
+/**
+ * Whether the fleet's `safeUpdates` takes no backup of the stack itself, which has none, although the stack may keep
+ * its rows in another one.
+ */
+export const guardsOnlyDatabases = ({ stack, safeguards, resolved: { desired } }: EvaluatedStack): boolean =>
+  stack.safeUpdates !== undefined &&
+  !safeguards?.takesBackup &&
+  !optsOut(stack) &&
+  !stack.hooks['pre_update']?.some((action) => 'backup' in (action as object)) &&
+  (Object.keys(stack.integrate).length > 0 ||
+    desired.networks.some(({ external, key, name }) => external || name !== `${desired.project}_${key}`));
 
 /** Throws InvalidStack if a job or one of its templates is invalid. */
 export function renderPhaseActions(

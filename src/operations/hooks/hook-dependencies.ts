@@ -100,11 +100,15 @@ function findReferencedStack(name: string, node: string, stacks: readonly string
   return only !== undefined && others.length === 0 ? only : null;
 }
 
+/** What a `backup` action does once it has the stack's own archive. The action times out at `untilMs`. */
+export type AfterBackup = (signal: AbortSignal, untilMs: number) => Promise<void>;
+
 export function createHookDeps(
   parent: OperationContext,
   subject: HookSubject,
   secrets: readonly SecretRef[],
   note: ((line: string) => void) | undefined,
+  afterBackup?: AfterBackup,
 ): HookDeps {
   const ctx = parent.forStack(subject.stack);
   const { deps } = ctx;
@@ -140,8 +144,10 @@ export function createHookDeps(
         isOneShot: (service) => isOneShot(service, running.desired, applied),
         ...(ctx.createArchive
           ? {
-              backup: (_: string, signal: AbortSignal, untilMs: number) =>
-                ctx.createArchive!(stack.name, signal, untilMs),
+              async backup(_: string, signal: AbortSignal, untilMs: number) {
+                await ctx.createArchive!(stack.name, signal, untilMs);
+                await afterBackup?.(signal, untilMs);
+              },
             }
           : {}),
         jobs: { desired: resolved.desired, model: (signal) => loadPinnedModel(ctx, resolved, signal) },

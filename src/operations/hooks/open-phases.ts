@@ -2,6 +2,7 @@
 // after a failure or a crash. Such a record is called an open phase.
 
 import { type OpenPhase, withResults } from '../../core/hook/open-phase.ts';
+import type { Condition } from '../../core/status/condition.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -44,13 +45,30 @@ export const CLIENT_OPERATION = 'provider-restore';
 export const describeClientFailure = (stack: string): string =>
   `post_restore of ${stack} failed; to repeat it, run \`windlass hooks run ${stack} post_restore\``;
 
+/** Shows a failed `post_restore` in the Ready condition. It is not stored there, because it must hold up no deploy. */
+export function withFailedClientHooks(
+  { state }: Dependencies,
+  stack: string,
+  conditions: readonly Condition[],
+): readonly Condition[] {
+  const failure = state.stack.failedClientHooks.get(stack);
+  if (!failure) return conditions;
+  const message = `after the restore of ${failure.provider}, ${describeClientFailure(stack)}`;
+  return conditions.map((condition) => {
+    if (condition.type !== 'Ready') return condition;
+    if (condition.status !== 'True') return { ...condition, message: `${condition.message}; ${message}` };
+    return { ...condition, status: 'False', reason: 'HookFailed', message, sinceMs: failure.atMs };
+  });
+}
+
 /**
  * Notes that a stack has run the hooks that it owed for its provider's restore. A later run by hand, or in the stack's
  * own restore, counts if it succeeded. Failed hooks are reported and not repeated, because they may not be idempotent.
  */
 export function settleClientHooks(deps: Dependencies, { state, fault, outcome }: HookResult): void {
   const { stack, phase, operation, attempt } = state.run;
-  const { restoredProviders } = deps.state.stack;
+  const { restoredProviders, failedClientHooks } = deps.state.stack;
+  if (phase === 'post_restore' && !fault && failedClientHooks.get(stack)) failedClientHooks.delete(stack);
   const owed = phase === 'post_restore' ? restoredProviders.get(stack) : null;
   if (!owed) return;
   const isOwedRun =
@@ -61,6 +79,7 @@ export function settleClientHooks(deps: Dependencies, { state, fault, outcome }:
     return;
   }
   if (fault) {
+    failedClientHooks.put(stack, { provider: owed.provider, atMs: deps.clock.nowMs() });
     const message = `after the restore of ${owed.provider}, ${describeClientFailure(stack)}`;
     publishEvent(deps, { stack, level: 'error', reason: 'HookIncomplete', message, revision: state.revision });
   }

@@ -12,7 +12,7 @@ import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { getStacksDir } from '../stack-paths.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
-import { createHookDeps } from './hook-dependencies.ts';
+import { type AfterBackup, createHookDeps } from './hook-dependencies.ts';
 import type { HookSubject } from './load-revision.ts';
 import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
 import { type PendingDeploy, startDependencies } from './start-dependencies.ts';
@@ -24,7 +24,9 @@ export interface PhaseOptions {
   /** For a deploy that a newer revision may supersede. */
   readonly supervision?: Omit<Supervision, 'stack' | 'phase'> | undefined;
   /** Set for the pre phase of a deploy, so that the phase can start the services that its jobs depend on. */
-  readonly deploy?: (PendingDeploy & { readonly services: DeployServices }) | undefined;
+  readonly deploy?:
+    | (PendingDeploy & { readonly services: DeployServices; readonly afterBackup: AfterBackup })
+    | undefined;
   /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;
   readonly note?: (line: string) => void;
@@ -54,7 +56,7 @@ export async function runPhase(
   };
   const { deploy } = options;
   const hookDeps: HookDeps = {
-    ...createHookDeps(ctx, subject, secrets, options.note),
+    ...createHookDeps(ctx, subject, secrets, options.note, deploy?.afterBackup),
     afterAction: stopIfSuspended,
     ...(deploy ? { startDependencies: (request) => startDependencies(ctx, subject, deploy, request) } : {}),
   };

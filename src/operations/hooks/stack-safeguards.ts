@@ -7,7 +7,7 @@ import { isOptedOut } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { State } from '../../state/state.ts';
 
-const optsOut = ({ layout, backup }: LoadedStack): boolean =>
+export const optsOut = ({ layout, backup }: LoadedStack): boolean =>
   isOptedOut((layout.kind === 'app' && readAppBackup(layout.app)?.value) || null, backup);
 
 /**

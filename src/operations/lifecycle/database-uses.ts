@@ -149,7 +149,7 @@ async function findUsers(
   return link === 'plug' && naming.length === 0 ? candidates : naming;
 }
 
-const sharesNetwork = (one: DesiredService, other: DesiredService): boolean =>
+export const sharesNetwork = (one: DesiredService, other: DesiredService): boolean =>
   one.networks.some(({ name }) => other.networks.some((network) => network.name === name));
 
 const getAppSpec = ({ declared }: Party): AppSpec | undefined =>

@@ -23,6 +23,8 @@ export function defineArchiveScope(store: StateStore) {
     /** Why the archive must be kept, as written by `formatArchivePin`. */
     pins: new Repository<string>(store, 'archive-pin/'),
     backupDurationMs: new Repository<number>(store, 'archive-took/'),
+    /** Marks the backup of a database before a client's update. It is deleted when the archive leaves its last store. */
+    takenForClients: new Repository<true>(store, 'archive-for-client/'),
     /** When the archive last passed `backups verify`. */
     verifiedAtMs: new Repository<number>(store, 'archive-verified/'),
     /** When the archive last passed a drill. Only a drill proves that it can be restored. */

@@ -147,6 +147,10 @@ export function defineStackScope(store: StateStore) {
         clearOn: 'always',
       },
     ),
+    /** The failure of `post_restore` after a provider's restore. A good run of the hook or a later deploy deletes it. */
+    failedClientHooks: define<{ readonly provider: string; readonly atMs: number }>('failed-client-hooks/', {
+      clearOn: 'always',
+    }),
     /** The ID is `STACK/PHASE/ACTION/DIGEST`. */
     hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
     /** The ID is `STACK/PHASE/ACTION`. */

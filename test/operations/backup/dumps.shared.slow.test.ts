@@ -140,6 +140,20 @@ it('names a subscription in the archive, the warnings, the event and the plan of
   expect(plan.lines).toContainEqual(cure);
 });
 
+it('neither locks a server that must keep serving, nor stops it as a fallback', async () => {
+  const shop = await deployShop({ ...DATABASES, backup: { quiesce: { web: 'none' } } });
+  const options = { isNested: true, mustKeepServing: true, onDowntime: vi.fn() };
+  const refusal = { data: { needsDowntime: true } };
+  expect((await shop.backUp(options)).manifest.databases).toHaveLength(1);
+  shop.server.endDump.mockReturnValue(1);
+  await expect(shop.backUp(options)).rejects.toMatchObject(refusal);
+  shop.server.endDump.mockClear();
+  shop.server.inspect += 'locks tables\n';
+  await expect(shop.backUp(options)).rejects.toMatchObject(refusal);
+  expect(shop.server.endDump).not.toHaveBeenCalled();
+  expect(options.onDowntime).not.toHaveBeenCalled();
+});
+
 describe("a stack's dump jobs", () => {
   it("rebuild the server's excluded volume, and no other", async () => {
     const shop = await deployShop({ backup: JOBS });

@@ -61,6 +61,7 @@ export async function readData(
     note,
     onStep: plan.options.onStep,
     onTransfer,
+    mustKeepServing: plan.options.mustKeepServing,
     onDowntime: plan.options.onDowntime,
     onDowntimeEnd: () => void store.storeProject(contents.sealed).catch(() => {}),
   };

@@ -51,6 +51,7 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
     repository,
     proofs,
     toleratesFailure: isNested,
+    mustKeepServing: plan.options.mustKeepServing,
     signal,
     note,
     onStep,

@@ -116,6 +116,9 @@ export function record(run: DeployRun): Step<DeployTarget> {
       const change = hasNewJobs ? 'jobs' : null;
       await recordDeployedVersion(run.deps, after, isNewVersion ? 'services' : change);
       await recheckWatchedData(run.ctx.forStack(evaluated.stack).deps, evaluated, 'deployed');
+      // A heal, or a commit that leaves the stack as it is, does nothing about a restore hook that has failed.
+      if ((isNewVersion || before?.hooks !== after.hooks) && state.stack.failedClientHooks.get(payload.stack))
+        state.stack.failedClientHooks.delete(payload.stack);
       store.putApplied(after);
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;

@@ -5,25 +5,32 @@ import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
-import { isOutOfReach } from '../../../core/status/circumstance.ts';
 import { isGateCode } from '../../../core/status/limited-attempts.ts';
 import { hasUpdateFailed, isClear, type Rehearsal, summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
-import { findDueSafeguards } from '../../hooks/due-phases.ts';
+import { areSafeguardsDue, findDueSafeguards, guardsOnlyDatabases } from '../../hooks/due-phases.ts';
 import { isFixOfOutage } from '../../reconcile/outages.ts';
 import { isAutomaticRetry } from '../../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { assertNotCancelled } from '../cancelled-rehearsal.ts';
+import {
+  backUpProviders,
+  hasBegunChanges,
+  isBackupImpossible,
+  listDueProviders,
+  type Provider,
+  selectBackedUp,
+} from '../database-backups.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { withRehearsalTurn } from '../rehearsal-turn.ts';
 import { describeSkip } from '../skipped-rehearsal.ts';
 import { askBeforeUpdate } from './ask.ts';
 
 const rehearsedKey = planKey<true>('rehearsed');
-const backupWaivedKey = planKey<true>('backup-waived');
+const backedUpKey = planKey<true>('backed-up');
 
 async function loadDue(
   run: DeployRun,
@@ -124,35 +131,47 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
     name: 'back-up',
     title: 'back up before the update',
     touches: 'runtime',
-    applicable: async (ctx, { payload }) => (await loadDue(run, ctx, payload.stack)).takesBackup,
-    check: (ctx, { payload }) =>
-      run.deps.store.attempt(payload.stack)?.backup !== undefined ||
-      ctx.cache.get(backupWaivedKey.at(payload.stack)) === true,
-    async execute(ctx, { payload }) {
-      if (!run.ctx.createArchive) throw new Error('this context cannot take a backup');
-      ctx.note('backing up before the update');
-      try {
-        await run.ctx.createArchive(payload.stack, ctx.signal);
-      } catch (error) {
-        const message = getErrorMessage(error);
-        if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
-        if (isBackupImpossible(run, (await loadDue(run, ctx, payload.stack)).evaluated, error)) {
-          ctx.note(`warning: updating without a backup, because the stack cannot be backed up: ${message}`);
-          ctx.cache.set(backupWaivedKey.at(payload.stack), true);
-          return;
-        }
-        // Without its backup, the update must not go on. It is retried like one whose backup has failed.
-        throw isCancelledBy(error, 'operator') ? new Fault('ARCHIVE_FAILED', `before the update, ${message}`) : error;
+    applicable: async (ctx, { payload: { stack } }) =>
+      (await loadDue(run, ctx, stack)).takesBackup || (await loadProviders(run, ctx, stack)).length > 0,
+    check: async (ctx, { payload: { stack } }) =>
+      ctx.cache.get(backedUpKey.at(stack)) === true ||
+      (run.deps.store.attempt(stack)?.backup !== undefined && (await loadProviders(run, ctx, stack)).length === 0),
+    async execute(ctx, { payload: { stack } }) {
+      const { store } = run.deps;
+      const { evaluated, takesBackup } = await loadDue(run, ctx, stack);
+      const hadBackup = store.attempt(stack)?.backup !== undefined;
+      if (takesBackup && !hadBackup) await backUpOwnData(run, ctx, evaluated);
+      const providers = await loadProviders(run, ctx, stack);
+      await backUpProviders(run, stack, providers, { signal: ctx.signal, note: (line) => ctx.note(line) });
+      // The update may have waited long for the backup of a database, and the stack's files must match those rows.
+      if (takesBackup && hadBackup && !hasBegunChanges(run.stacks.get(stack)!)) {
+        const { backup: _outdated, ...attempt } = store.attempt(stack)!;
+        store.putAttempt(attempt);
+        await backUpOwnData(run, ctx, evaluated);
       }
+      ctx.cache.set(backedUpKey.at(stack), true);
     },
   };
 }
 
-/**
- * The fleet's `when-possible` also reaches stacks whose data no backup has ever been able to read. It must not hold all
- * of their updates. A stack that sets `safeUpdates` itself, or that has had a backup, is still held.
- */
-function isBackupImpossible({ deps }: DeployRun, { stack }: EvaluatedStack, error: unknown): boolean {
-  if (stack.safeUpdates !== 'with-backups' || !stack.acceptsInconclusive) return false;
-  return error instanceof Fault && isOutOfReach(error.code) && deps.state.stack.lastBackups.get(stack.name) === null;
+async function loadProviders(run: DeployRun, ctx: StepContext, stack: string): Promise<readonly Provider[]> {
+  const { evaluated, takesBackup } = await loadDue(run, ctx, stack);
+  if (takesBackup) return listDueProviders(run, evaluated, ctx.signal);
+  if (!guardsOnlyDatabases(evaluated) || !areSafeguardsDue(evaluated, run.deps.store.attempt(stack))) return [];
+  return selectBackedUp(run, await listDueProviders(run, evaluated, ctx.signal));
+}
+
+async function backUpOwnData(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<void> {
+  if (!run.ctx.createArchive) throw new Error('this context cannot take a backup');
+  ctx.note('backing up before the update');
+  try {
+    await run.ctx.createArchive(evaluated.name, ctx.signal);
+  } catch (error) {
+    const message = getErrorMessage(error);
+    if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
+    if (isBackupImpossible(run, evaluated, evaluated.name, error))
+      return ctx.note(`warning: updating without a backup, because the stack cannot be backed up: ${message}`);
+    // Without its backup, the update must not go on. It is retried like one whose backup has failed.
+    throw isCancelledBy(error, 'operator') ? new Fault('ARCHIVE_FAILED', `before the update, ${message}`) : error;
+  }
 }

@@ -367,6 +367,6 @@ export function createIsolatedContext(
     },
     ...ports,
   });
-  isolatedCtx.createArchive = async () => {};
+  isolatedCtx.createArchive = async () => undefined;
   return isolatedCtx;
 }
