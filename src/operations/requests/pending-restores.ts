@@ -17,8 +17,9 @@ export async function findPendingRestores(deps: Dependencies, tip: string): Prom
   const lost = new Map<string, string>();
   try {
     const { requests, ledger } = await loadTrustSnapshot(deps, tip);
+    // A request that has lost its premise is refused, although its signatures are still valid.
     for (const { id, evaluation } of requests)
-      if (evaluation.request !== null && isAuthorised(evaluation))
+      if (evaluation.request !== null && isAuthorised(evaluation) && ledger.snapshot(id)?.state !== 'refused')
         for (const stack of listRequestTargets(evaluation.request)) stacks.set(stack, id);
     // Running and interrupted requests have used up their signatures, so they no longer evaluate as ready.
     for (const { id } of ledger.snapshots().filter(isClaimed)) {

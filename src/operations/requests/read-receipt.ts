@@ -1,4 +1,4 @@
-// Reads a claimed request and its signers from its ledger receipt, for display only.
+// Reads a claimed request and its signers from its ledger receipt. A receipt authorises nothing.
 import type { Request } from '../../core/spec/kinds/request.ts';
 import { policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';

@@ -1,5 +1,6 @@
 // Stores what other processes need to show a request's activity. It is only for display, and authorises nothing.
 import { isDeepStrictEqual } from 'node:util';
+import { isTerminal } from '../../core/request/lifecycle.ts';
 import { listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
 import type { OpenRequest } from '../../state/records/open-request.ts';
@@ -7,13 +8,14 @@ import type { Dependencies } from '../dependencies.ts';
 import { watchTransfers } from '../transfer-meter.ts';
 import type { TrustSnapshot } from '../trust/trust-snapshot.ts';
 
-const OPEN_STATES: readonly string[] = ['awaitingApprovals', 'scheduled', 'ready'];
+export const OPEN_STATES: readonly string[] = ['awaitingApprovals', 'scheduled', 'ready'];
 
 /** Unsigned requests are left out, because anyone who can push can add them. */
-export function recordOpenRequests({ state }: Dependencies, { requests }: TrustSnapshot): void {
+export function recordOpenRequests({ state }: Dependencies, { requests, ledger }: TrustSnapshot): void {
   const open = requests.flatMap(({ id, evaluation }): OpenRequest[] => {
     const { request, requester, missing, mayStillSign } = evaluation;
     if (request === null || requester === null || !OPEN_STATES.includes(evaluation.state)) return [];
+    if (isTerminal(ledger.snapshot(id)?.state ?? 'observed')) return [];
     const stacks = listRequestTargets(request);
     return stacks.length === 0 ? [] : [{ id, stacks, missing, mayStillSign }];
   });

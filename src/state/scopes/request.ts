@@ -6,6 +6,7 @@ import type { DiscardsRecord } from '../records/discards.ts';
 import type { OpenRequest, RequestTransfer } from '../records/open-request.ts';
 import type { RecoverRecord } from '../records/recover.ts';
 import type { RequestOperation } from '../records/request-intent.ts';
+import type { RequestPremise } from '../records/request-premise.ts';
 import type { RestoreRecord } from '../records/restore.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
@@ -15,6 +16,8 @@ export function defineRequestScope(store: StateStore) {
     intents: new Repository<RequestOperation>(store, 'request-intent/'),
     /** The stacks that an approved request will restore, until it succeeds or the stacks are put on hold. */
     awaitedStacks: new Repository<readonly string[]>(store, 'request-awaited/'),
+    /** By the SHA-256 of the request's file. It is deleted when the request expires. */
+    premises: new Repository<RequestPremise>(store, 'request-premise/'),
     open: new SingleValue<readonly OpenRequest[]>(store, 'requests-open'),
     /** The latest figures of the data transfer that the request is running. */
     transfers: new Repository<RequestTransfer>(store, 'request-transfer/'),
