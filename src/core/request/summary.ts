@@ -58,6 +58,8 @@ export interface RequestSummary {
   readonly storage?: readonly string[];
   /** What an approver should doubt, such as a missing archive or an unknown stack. Empty once the request is claimed. */
   readonly warnings: readonly string[];
+  /** Why a request in an open pull request could not run after the merge. Absent if no cause is known. */
+  readonly obstacles?: readonly string[];
   /** The results of the request's work so far. */
   readonly items: readonly { readonly item: string; readonly state: string }[];
   /** The ledger's record, with the time of each state. Null until the request has reached the tracked branch. */

@@ -36,6 +36,12 @@ export const AUTHORISATION_CODES = {
   'outcome-unknown': state(
     'No controller has used this state directory, so it does not record whether the request ran; run `windlass requests ID` on the controller.',
   ),
+  'request-overtaken': state(
+    'A later request changed the same data while this one waited, so it will not run; check that data, and create a new request if you still need one.',
+  ),
+  'target-holds-data': state(
+    'The target was not deployed when the request was made, and now holds data that its signers did not know of; create a new request to replace that data, or choose another target.',
+  ),
   'request-expired': state('The request expired; create a new request.'),
 
   // Why a request is refused.
