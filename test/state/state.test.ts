@@ -150,6 +150,7 @@ const KEYS = {
   request: {
     intents: 'request-intent/',
     awaitedStacks: 'request-awaited/',
+    premises: 'request-premise/',
     open: 'requests-open',
     transfers: 'request-transfer/',
     discards: 'discards/',
