@@ -58,11 +58,12 @@ const ENDINGS: Readonly<Record<string, string>> = {
   gone: 'Cancelled',
 };
 
-/** Success means that the request has all its signatures, so that the status can be required for the merge. */
+/** Success means that the request has its signatures and no known obstacle, so the merge can require the status. */
 export function decideRequestVerdict(summary: RequestSummary, isMerged: boolean): RequestVerdict {
   const { state, reason, missing } = summary;
   if (state === 'succeeded') return { state: 'success', headline: 'Succeeded' };
   if (state === 'claimed' || state === 'executing') return { state: 'success', headline: 'Running' };
+  if (summary.obstacles?.length) return { state: 'failure', headline: 'Cannot run' };
   if (state === 'ready' || state === 'scheduled')
     return { state: 'success', headline: isMerged ? 'Approved, waiting to run' : 'Approved, ready to merge' };
   if (state === 'awaitingApprovals') return { state: 'pending', headline: `Needs ${plural(missing, 'more approval')}` };
@@ -85,6 +86,7 @@ export function formatRequest(view: RequestView): string {
     isAbandoned ? formatWithdrawal(summary) : null,
     !isMerged && state === 'succeeded' ? 'This request has already run. The merge only records it.' : null,
     explainState(view),
+    formatList('Why it cannot run', (summary.obstacles ?? []).map(text)),
     ...warnings.map((warning) => `**Warning:** ${text(warning)}`),
     table(['Request', code(id)], listRows(view)),
     formatSignerReasons(view),
@@ -200,7 +202,7 @@ function formatCommands(summary: RequestSummary): string | null {
   if (!isRequestLive(summary) || summary.state === 'refused') return null;
   const signing = ['Sign in your own clone. A review on this page does not count.', formatCommand('approve', summary)];
   return joinBlocks([
-    ...(summary.state === 'awaitingApprovals' ? signing : []),
+    ...(summary.state === 'awaitingApprovals' && !summary.obstacles ? signing : []),
     `To stop the request, run ${code(formatSigningCommand('reject', summary))}.`,
   ]);
 }

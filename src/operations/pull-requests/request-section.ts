@@ -6,22 +6,25 @@ import { listRequestFields } from '../../core/request/fields.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
-import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { isMisnamedRequest, parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
 import { createSummaryCache } from '../requests/summary-cache.ts';
 import { loadAcceptedTrust } from '../trust/accepted-trust.ts';
 import { readBoundedFile } from '../trust/bounded-file.ts';
 import { previewRequests } from '../trust/preview-requests.ts';
 import { listSignerComments } from '../trust/signer-comments.ts';
-import type { TrustSnapshot } from '../trust/trust-snapshot.ts';
+import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
+import { createRequestCheck } from './check-requests.ts';
 import { mergeSections } from './compose-report.ts';
 import type { Section, SectionInput, SectionProvider } from './section.ts';
 
 const MAX_REQUESTS = 20;
 const SUMMARY_TTL_MS = 5 * 60_000;
 
+type Summarise = (id: string, evaluated: EvaluatedRequest | undefined, isMerged: boolean) => Promise<RequestSummary>;
+
 export function createRequestSection(): SectionProvider {
   const summariseCached = createSummaryCache(SUMMARY_TTL_MS);
+  const check = createRequestCheck();
   return async (input) => {
     const { ctx, source, head, changedPaths, signal } = input;
     const { trust: config } = ctx.deps;
@@ -38,9 +41,12 @@ export function createRequestSection(): SectionProvider {
     if (written.length > MAX_REQUESTS)
       return refuse('Requests', `more than ${MAX_REQUESTS} requests cannot be shown, so split the pull request`);
 
-    const summarise = (id: string, evaluation: RequestEvaluation | null): Promise<RequestSummary> =>
-      summariseCached(ctx, { id, evaluation, isMerged: input.mergeCommit !== null }, signal);
     const trust = await loadAcceptedTrust(ctx.deps, () => input.snapshot.revision.commit);
+    const summarise: Summarise = async (id, evaluated, isMerged) => {
+      const evaluation = evaluated?.evaluation ?? null;
+      const summary = await summariseCached(ctx, { id, evaluation, isMerged: input.mergeCommit !== null }, signal);
+      return evaluated && !isMerged ? check(input, trust, evaluated, summary) : summary;
+    };
     const sections: Section[] = [];
     for (const path of written) sections.push(await describeFile(input, trust, path, summarise));
     return mergeSections(removals ? [...sections, removals] : sections);
@@ -51,7 +57,7 @@ async function describeFile(
   { ctx, source, head, mergeCommit, isClosed = false }: SectionInput,
   trust: TrustSnapshot,
   path: string,
-  summarise: (id: string, evaluation: RequestEvaluation | null) => Promise<RequestSummary>,
+  summarise: Summarise,
 ): Promise<Section> {
   const { redact, clock } = ctx.deps;
   const id = parseRequestPath(path);
@@ -82,7 +88,7 @@ async function describeFile(
     ? { ...trust, requests: isOnBranch ? [onBranch] : [] }
     : { ...trust, ...(await previewRequests(deps, trust, head, [path])) };
   const evaluation = signed.requests[0]?.evaluation ?? null;
-  const summary = await summarise(id, evaluation);
+  const summary = await summarise(id, signed.requests[0], isMerged);
   const request = readRequest(path, bytes).file?.request;
   const fields = listRequestFields(request);
   const notes = {

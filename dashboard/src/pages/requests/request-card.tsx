@@ -58,6 +58,11 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
             )}
           </Banner>
         )}
+        {request.obstacles && (
+          <Banner tone={tone} title="Why it cannot run">
+            {request.obstacles.join('\n')}
+          </Banner>
+        )}
         {warnings.length > 0 && (
           <Banner tone="warn" title="Check this before you sign">
             {warnings.join('\n')}

@@ -48,7 +48,11 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   if (reason === undefined && !mayOmitReason)
     throw new UsageError('--reason is missing; approvers need to know why you are making this request');
   checkRouteFlags(context);
-  const given = buildDocument(args, flags);
+  // Only the check of a pull request reads `allowBlocked`, and --wait opens none.
+  const given: RequestDocument = {
+    ...buildDocument(args, flags),
+    ...(flags['allow-blocked'] && !flags['wait'] ? { allowBlocked: true } : {}),
+  };
   const local = await openCloneService(context);
   const route = await chooseRoute(context, local, given['kind']);
   const fleet = route.remote && (await fetchFleet(local, route.remote));

@@ -45,6 +45,12 @@ const commonFields = {
   reason: Type.String({ minLength: 1, maxLength: 2_000, description: 'the reason for the request' }),
   notBefore: Type.Optional(Instant),
   expires: Instant,
+  allowBlocked: Type.Optional(
+    Type.Boolean({
+      description: 'the request is meant to wait, so its pull request only warns if it cannot run yet',
+      default: false,
+    }),
+  ),
   plan: Type.Optional(
     Type.String({
       pattern: '^(?:sha256:)?[0-9a-f]{64}$',

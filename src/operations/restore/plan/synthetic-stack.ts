@@ -43,6 +43,8 @@ export interface SyntheticStackInput {
   readonly live: FleetSnapshot | null;
   /** Maps the providers that are restored before this stack to their synthetic commits. */
   readonly plannedProviders: ReadonlyMap<string, string>;
+  /** A preview cannot reach volumes, so its commit does not say where the data goes. */
+  readonly isPreview?: true;
   /** Replaces the files of the archive. */
   readonly files?: readonly SyntheticFile[];
   /** The file blobs are read from this store to compute their git IDs. */
@@ -98,14 +100,9 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
   );
   const { enclosed, imitation, rehearsal } = overrides;
-  const privateData = await planPrivateData(
-    input.ctx,
-    input.archive,
-    manifest,
-    target,
-    overrides.isSuccessor === true,
-    input.signal,
-  );
+  const privateData =
+    !input.isPreview &&
+    (await planPrivateData(input.ctx, input.archive, manifest, target, overrides.isSuccessor === true, input.signal));
   const ports = mergePortOverrides(manifest.requestedPorts, overrides.ports);
   const synthetic: SyntheticCommit = {
     archive: input.archive,

@@ -104,6 +104,16 @@ async function readRecovery(ctx: OperationContext, request: RecoverRequest, sign
   return { ctx, request, signal, archived, order };
 }
 
+/** Lists the restores of a recovery, providers first. It reads only manifests. */
+export async function listMemberRequests(
+  ctx: OperationContext,
+  request: RecoverRequest,
+  signal: AbortSignal,
+): Promise<readonly RestoreRequest[]> {
+  const { order, archived } = await readRecovery(ctx, request, signal);
+  return order.flat().map((node) => toMemberRequest(node, request, archived.get(node.stack)?.earlier));
+}
+
 /** Precedes the plans, which read whole archives. Swarm stacks are left to their plans, which find their nodes. */
 async function assertStagingSpace({ ctx, archived, signal }: Recovery): Promise<void> {
   const needs: SpaceNeed[] = [];
