@@ -44,7 +44,7 @@ async function setUp(stack: string, files: Files) {
 
 it('finds a taken port, unless the request or the merge avoids it', async () => {
   const { check } = await setUp('shop', {
-    ...publish('${PORT:-8080}'),
+    ...publish(`\${PORT:-8080}`),
     'stacks/blog/compose.yaml': compose('ports: ["9090:80"]'),
   });
   expect(await check({})).toEqual(blockedBy('8080/tcp'));

@@ -32,7 +32,7 @@ beforeAll(async () => {
 });
 afterAll(() => template.close());
 
-async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
+async function setUp(provide: SectionProvider, { hasAnchor = true, hasPayloads = false } = {}) {
   const people = new SigningFixture(template);
   const hint = people.read('trust/anchor.yaml').match(/^(fleet|ref|environment|genesis|policy):.*/gm) ?? [];
   const config = people.file('windlass.yaml');
@@ -45,7 +45,7 @@ async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
     people.close();
   });
   const engine = openSimContainerEngine(new SimWorld({ clock: new SimulatedClock({ seed: 1 }), seed: '1' }));
-  const ctx = new OperationContext({ ...opened, engine, payloads: null });
+  const ctx = new OperationContext({ ...opened, engine, payloads: hasPayloads ? ({} as never) : null });
   const mirror = opened.pullRequestMirror!;
   const accept = async () => {
     const tip = await opened.source.fetch();
@@ -102,11 +102,15 @@ async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
   };
 }
 
-async function request(people: SigningFixture, reason = 'closed'): Promise<void> {
+async function request(
+  people: SigningFixture,
+  reason = 'closed',
+  args = ['purge', 'shop', '--volumes', 'all'],
+): Promise<void> {
   // Git dates have whole seconds, and a statement must not be dated before the ledger.
   const second = Math.floor(Date.now() / 1000);
   await expect.poll(() => Math.floor(Date.now() / 1000), { timeout: 5_000 }).toBeGreaterThan(second);
-  await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--id', ID, '--reason', reason);
+  await people.runAs('anna', 'request', ...args, '--id', ID, '--reason', reason);
 }
 
 it('follows a request from its signatures through a squash to its removal', async () => {
@@ -130,6 +134,17 @@ it('follows a request from its signatures through a squash to its removal', asyn
   people.git('rm', '-q', REQUEST);
   people.git('commit', '-q', '-m', 'Remove');
   expect(await describe(merged)).toMatchObject({ state: 'failure', isProvisional: false });
+});
+
+it.each([
+  ['failure', []],
+  ['pending', ['--allow-blocked']],
+])('reports %s for an unapproved clone of a stack that is not deployed, with the flags %j', async (state, flags) => {
+  const { people, describe } = await setUp(createRequestSection(), { hasPayloads: true });
+  await request(people, 'try it', ['clone', 'shop', '--target', 'copy', '--allow-unknown', ...flags]);
+  const section = await describe();
+  expect(section?.state).toBe(state);
+  expect(section?.markdown).toContain('the request names no archive');
 });
 
 it('fails a rejected request before the merge', async () => {

@@ -17,8 +17,10 @@ const TONES: Readonly<Record<string, Tone>> = {
   gone: 'neutral',
 };
 
-export const getTone = ({ state, reason }: RequestReview): Tone =>
-  reason === 'request-unsigned' ? 'warn' : (TONES[state] ?? 'bad');
+export function getTone({ state, reason, obstacles }: RequestReview): Tone {
+  if (obstacles) return 'bad';
+  return reason === 'request-unsigned' ? 'warn' : (TONES[state] ?? 'bad');
+}
 
 export const isOpen = ({ isFinished, state }: RequestReview): boolean => !isFinished && state !== 'gone';
 
