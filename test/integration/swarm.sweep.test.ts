@@ -1,9 +1,10 @@
 // One controller deploys fixtures/swarm-fleet to a real Swarm of three hosts. The tests build on each other.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
+import { PROTECTED } from '../protect.ts';
 
 const FIXTURE = resolve(import.meta.dirname, '../../fixtures/swarm-fleet/shop');
 const NODES = ['node1', 'node2', 'node3'] as const;
@@ -14,6 +15,19 @@ const [FRONT, API, CACHE] = [`${SHOP}_front`, `${SHOP}_api`, `${SHOP}_cache`];
 const SHOP_ID = `${SHOP}@cluster`;
 const STACK_FILE = 'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\nnode: cluster\n';
 const COMPOSE_FILE = readFileSync(join(FIXTURE, 'compose.yaml'), 'utf8');
+const NOTES = `services:
+  web:
+    image: windlass-test/busybox:1
+    command: sleep 1d
+    user: "0"
+    stop_grace_period: 0s
+    volumes: [data:/data]
+    deploy:
+      endpoint_mode: dnsrr
+      update_config: { monitor: 1s }
+      placement: { constraints: [node.hostname == node2] }
+volumes: { data: {} }
+`;
 
 let swarm: TestSwarm<(typeof NODES)[number]>;
 let fleet: RemoteFleet;
@@ -56,6 +70,31 @@ beforeAll(async () => {
 afterAll(async () => {
   await fleet?.dispose();
   await swarm?.stop();
+});
+
+it('backs up the volume of a service on a worker, and restores it on a signed request', async () => {
+  const stack = 'wlt-swarm-notes';
+  const [id, service] = [`${stack}@cluster`, `${stack}_web`];
+  // This fleet has the settings of `protect`, which would rehearse each update of the other tests.
+  const nodes = { cluster: swarm.manager.getSettings('tls'), worker: swarm.hosts.node2.getSettings('tls') };
+  const protectedFleet = new RemoteFleet(nodes, { settings: PROTECTED });
+  onTestFinished(() => protectedFleet.dispose());
+  async function run(...args: string[]): Promise<string> {
+    const { code, out, err } = await protectedFleet.windlass(...args);
+    expect(code, out + err).toBe(0);
+    return out.trim();
+  }
+  protectedFleet.push({ [`${stack}/stack.yaml`]: STACK_FILE, [`${stack}/compose.yaml`]: NOTES });
+  await protectedFleet.initTrust();
+  await run('apply', '--yes');
+  await swarm.execInService(service, 'sh', '-c', 'echo archived >/data/note');
+  const archive = await run('backup', id);
+  await swarm.execInService(service, 'sh', '-c', 'echo later >/data/note');
+
+  await protectedFleet.submitRequest('back', 'restore', id, '--archive', archive);
+  await run('run', '--once');
+  expect(await protectedFleet.readJson('requests', 'back')).toMatchObject({ snapshot: { state: 'succeeded' } });
+  expect(await swarm.execInService(service, 'cat', '/data/note')).toBe('archived');
 });
 
 describe('a stack on a Swarm of three nodes', () => {

@@ -287,9 +287,7 @@ describe('the purge workflow', () => {
     await until(volumeExists, (exists) => !exists);
   });
 
-  it('with trust.deploy: head, refuses an unsigned tip and deploys a signed one', {
-    tags: 'release-only',
-  }, async () => {
+  it('with trust.deploy: head, refuses an unsigned tip and deploys a signed one', async () => {
     const workflow = open();
     const { people } = workflow;
     await workflow.begin();

@@ -96,7 +96,9 @@ export function describeActions(ui: Dashboard): void {
       await page.getByRole('dialog').getByText('Back to').waitFor(SLOW);
     });
 
-    it('gives the exit code, the lack of memory, the restarts and a link to the commit', async () => {
+    it('gives the exit code, the lack of memory, the restarts and a link to the commit', {
+      tags: 'release-only',
+    }, async () => {
       const { proxy } = ui.sample.names;
       const url = 'https://git.example.org/ops/fleet/commit/1234567';
       const page = await ui.open(`/stacks/${proxy}`, {
@@ -146,7 +148,7 @@ export function describeActions(ui: Dashboard): void {
       await ui.checkLayout(page, 'restarted');
     });
 
-    it('shows the running work of a stack, and cancels it', async () => {
+    it('shows the running work of a stack, and cancels it', { tags: 'release-only' }, async () => {
       const { proxy } = ui.sample.names;
       const activities = [{ kind: 'job', job: MARKUP, trigger: 'cli', sinceMs: Date.now(), isCancellable: true }];
       const page = await ui.open(`/stacks/${proxy}/events`, {
@@ -163,7 +165,9 @@ export function describeActions(ui: Dashboard): void {
       await page.getByText('Cancelled nothing').waitFor();
     });
 
-    it('acknowledges the data that it shows, and calls no action failed whose answer breaks off', async () => {
+    it('acknowledges the data that it shows, and calls no action failed whose answer breaks off', {
+      tags: 'release-only',
+    }, async () => {
       const { proxy } = ui.sample.names;
       const message = `volume old with the data of proxy (/data) is left behind ${MARKUP}`;
       const page = await ui.open(`/stacks/${proxy}/events`, {

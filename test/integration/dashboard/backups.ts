@@ -68,7 +68,7 @@ export function describeBackups(ui: Dashboard): void {
       await ui.checkLayout(page, 'archive-phone');
     });
 
-    it('shows a failed backup, an overdue one and an unreadable store', async () => {
+    it('shows a failed backup, an overdue one and an unreadable store', { tags: 'release-only' }, async () => {
       const { billing } = ui.sample.names;
       const prepare = (page: Page) =>
         page.route('**/backups/timeline?*', async (route) => {
@@ -95,7 +95,7 @@ export function describeBackups(ui: Dashboard): void {
       await ui.checkLayout(page, 'backups-problems');
     });
 
-    it('explains a stack without backups, and an archive that does not exist', async () => {
+    it('explains a stack without backups, and an archive that does not exist', { tags: 'release-only' }, async () => {
       const page = await ui.open(`/backups/stacks/${ui.sample.names.proxy}`, { allowErrors: /status of 4\d\d/ });
       await page.getByText('No backups yet').waitFor();
       await page.goto(`${ui.sample.url}/#/backups/archives/${'0'.repeat(12)}`);

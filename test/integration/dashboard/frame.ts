@@ -31,7 +31,7 @@ export function describeFrame(ui: Dashboard): void {
       expect(page.url()).toBe(`${ui.sample.url}/#/`);
     });
 
-    it('works by keyboard, and remembers the theme', async () => {
+    it('works by keyboard, and remembers the theme', { tags: 'release-only' }, async () => {
       const { proxy } = ui.sample.names;
       const page = await ui.open('/', { theme: 'dark' });
       await findRow(page, proxy).waitFor();
@@ -53,7 +53,9 @@ export function describeFrame(ui: Dashboard): void {
       await page.getByRole('heading', { level: 1, name: proxy }).waitFor();
     });
 
-    it('frees its connection in a background tab, and reloads when it is shown again', async () => {
+    it('frees its connection in a background tab, and reloads when it is shown again', {
+      tags: 'release-only',
+    }, async () => {
       const page = await ui.open('/events');
       await page.getByRole('status', { name: 'Connection' }).getByText('Live').waitFor();
       await page.getByRole('list', { name: 'Events' }).waitFor();

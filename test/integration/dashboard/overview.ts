@@ -42,7 +42,7 @@ export function describeOverview(ui: Dashboard): void {
       await ui.checkLayout(page, 'overview-phone');
     });
 
-    it('keeps the search and the filters in the address', async () => {
+    it('keeps the search and the filters in the address', { tags: 'release-only' }, async () => {
       const { wiki, shop } = ui.sample.names;
       const page = await ui.open('/');
       await page.getByRole('button', { name: 'On hold 1' }).click();
@@ -83,7 +83,9 @@ export function describeOverview(ui: Dashboard): void {
       await operator.getByRole('status').getByText('Reconcile triggered').waitFor();
     });
 
-    it('renders only a part of 1,000 stacks, below the problems of the source and of nodes', async () => {
+    it('renders only a part of 1,000 stacks, below the problems of the source and of nodes', {
+      tags: 'release-only',
+    }, async () => {
       const fleet = ready('@fleet');
       const outage = { status: 'False', reason: 'SourceUnreachable', message: `git fetch failed ${MARKUP}` } as const;
       const stacks = [
@@ -107,7 +109,7 @@ export function describeOverview(ui: Dashboard): void {
       await ui.checkLayout(page, 'overview-outage');
     });
 
-    it('shows a failed load as an error, and an empty fleet as empty', async () => {
+    it('shows a failed load as an error, and an empty fleet as empty', { tags: 'release-only' }, async () => {
       const json = { error: { code: 'STATE_DAMAGED', message: 'cannot read the state' } };
       const page = await ui.open('/', {
         allowErrors: /status of 500/,

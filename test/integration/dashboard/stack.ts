@@ -106,7 +106,9 @@ export function describeStack(ui: Dashboard): void {
       await page.getByText('took the then branch').waitFor();
     });
 
-    it('shows rehearsals with their logs as text, and offers no return to their commits', async () => {
+    it('shows rehearsals with their logs as text, and offers no return to their commits', {
+      tags: 'release-only',
+    }, async () => {
       const passed = {
         stack: ui.sample.names.db,
         revision: 'a'.repeat(40),
@@ -153,7 +155,7 @@ export function describeStack(ui: Dashboard): void {
       await ui.checkLayout(page, 'stack-rehearsals');
     });
 
-    it('folds repeated attempts into one row, with the kept log as text', async () => {
+    it('folds repeated attempts into one row, with the kept log as text', { tags: 'release-only' }, async () => {
       const log = { service: 'web', lines: ['listening on :8080', `\u001b[31mpanic: no such column ${MARKUP}`] };
       const page = await open('shop', 'history', {
         prepare: (target) =>
@@ -198,7 +200,7 @@ export function describeStack(ui: Dashboard): void {
       await ui.checkLayout(page, 'phone-logs');
     });
 
-    it('follows a running hook and its log to the end', { timeout: 180_000 }, async () => {
+    it('follows a running hook and its log to the end', { tags: 'release-only', timeout: 180_000 }, async () => {
       const { names } = ui.sample;
       const [compose, declaration] = [`stacks/${names.mailer}/compose.yaml`, `stacks/${names.mailer}/stack.yaml`];
       const original = createSampleFiles(names, 2, MARKUP)[compose] ?? '';

@@ -18,6 +18,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type InstalledPackage, installPackage, PACKAGED_FILES } from '../installed-package.ts';
 import { findServerProgram } from '../servers.ts';
+import { named, sweep } from '../sweep.ts';
+
+const RESOLUTIONS = [
+  ['nodenext', 'nodenext'],
+  ['bundler', 'esnext'],
+];
 
 let installed: InstalledPackage;
 beforeAll(async () => {
@@ -52,38 +58,38 @@ describe('a project that depends on the package', () => {
     return stdout;
   }
 
-  it.each([
-    ['nodenext', 'nodenext'],
-    ['bundler', 'esnext'],
-  ])("compiles and runs the engine's example with %s resolution", (moduleResolution, module) => {
-    const readme = readFileSync(join(installed.directory, 'src/engine/README.md'), 'utf8');
-    const [, example, output] = /```ts\n(.*?)```.*?\$ node example.ts\n(.*?)```/s.exec(readme)!;
-    writeFileSync(join(project, 'example.ts'), example!);
-    writeFileSync(
-      join(project, 'types.ts'),
-      `import { Plan } from 'windlass/engine';
+  it.each(sweep(RESOLUTIONS, named('nodenext')))(
+    "compiles and runs the engine's example with %s resolution",
+    (moduleResolution, module) => {
+      const readme = readFileSync(join(installed.directory, 'src/engine/README.md'), 'utf8');
+      const [, example, output] = /```ts\n(.*?)```.*?\$ node example.ts\n(.*?)```/s.exec(readme)!;
+      writeFileSync(join(project, 'example.ts'), example!);
+      writeFileSync(
+        join(project, 'types.ts'),
+        `import { Plan } from 'windlass/engine';
        import type { ExecutablePlan } from 'windlass/dist/engine/plan.js';
        export const built: ExecutablePlan<string> = new Plan<string>().build();
        // @ts-expect-error: a number is no string, unless the packed types have become any.
        new Plan<string>().addPhase('a').addTargets({ id: 'b', payload: 1 });`,
-    );
-    const compilerOptions = {
-      strict: true,
-      skipLibCheck: false,
-      module,
-      moduleResolution,
-      target: 'es2022',
-      lib: ['es2022'],
-      types: ['node'],
-    };
-    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-    rmSync(join(project, 'motd.txt'), { force: true });
+      );
+      const compilerOptions = {
+        strict: true,
+        skipLibCheck: false,
+        module,
+        moduleResolution,
+        target: 'es2022',
+        lib: ['es2022'],
+        types: ['node'],
+      };
+      writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+      rmSync(join(project, 'motd.txt'), { force: true });
 
-    runNode(join(tools, '.bin/tsc'));
-    expect(runNode('example.js')).toBe(output);
-    expect(readFileSync(join(project, 'motd.txt'), 'utf8')).toBe('hello');
-    expect(runNode('example.ts')).toContain('0 will execute, 1 satisfied');
-  });
+      runNode(join(tools, '.bin/tsc'));
+      expect(runNode('example.js')).toBe(output);
+      expect(readFileSync(join(project, 'motd.txt'), 'utf8')).toBe('hello');
+      expect(runNode('example.ts')).toContain('0 will execute, 1 satisfied');
+    },
+  );
 
   it("gets the same objects from the engine's entry and from its files, and every class from the entry", () => {
     const files = globSync('dist/engine/**/*.js', { cwd: installed.directory, exclude: ['**/library.js'] });

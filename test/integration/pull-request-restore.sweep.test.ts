@@ -9,6 +9,7 @@ import { docker, Fleet, until } from '../e2e/fleet.ts';
 import { type Gitea, type GiteaRepository, type MergeStyle, startGitea } from '../gitea.ts';
 import { PROGRAM, warmStart } from '../program.ts';
 import { PROTECTED } from '../protect.ts';
+import { sweep } from '../sweep.ts';
 
 const STACK = 'wlt-pr-shop';
 const CONTAINER = `${STACK}-web-1`;
@@ -31,6 +32,7 @@ let archive: string;
 let log = '';
 let stopController = async (): Promise<void> => {};
 let files = 0;
+let last: { id: string; replacedOrders: string };
 
 const inFolder = (...path: string[]): string => join(fleet.dir, ...path);
 
@@ -86,7 +88,8 @@ async function merge(pull: Pull, style: MergeStyle): Promise<void> {
   expect(isKept).toBe(style === 'merge' || style === 'fast-forward-only');
 }
 
-const request = () => runAs('anna', 'windlass', 'request', 'restore', STACK, '--archive', 'latest', '--pr', '--yes');
+const request = (source = 'latest') =>
+  runAs('anna', 'windlass', 'request', 'restore', STACK, '--archive', source, '--pr', '--yes');
 const approveTwice = (id: string) =>
   Promise.all(['bert', 'cleo'].map((user) => runAs(user, 'windlass', 'approve', id, '--push', '--yes')));
 const writeOrders = (text: string) => docker('exec', CONTAINER, 'sh', '-c', `echo ${text} > /data/orders`);
@@ -174,7 +177,7 @@ afterAll(async () => {
 });
 
 // A rebase rewrites the signed commit. The set-up and the later tests squash, which replaces it.
-describe.each(['merge', 'rebase', 'squash'])('merged with %s', (style) => {
+describe.each(sweep(['merge', 'rebase', 'squash'], ['rebase']))('merged with %s', (style) => {
   it('a restore takes three commands and the merge button, runs once and shows its outcome', async () => {
     showLogOnFailure();
     writeOrders(style);
@@ -197,11 +200,25 @@ describe.each(['merge', 'rebase', 'squash'])('merged with %s', (style) => {
     const outcome = await waitForReport(pull, 'success', /Succeeded/);
     for (const fact of ['Succeeded', ...SIGNERS]) expect(outcome).toContain(fact);
     expect([readOrders(), countRestores()]).toEqual(['original', restores + 1]);
+    last = { id, replacedOrders: style };
   });
 });
 
+it('undoes that restore with the safety archive that its outcome names', async () => {
+  showLogOnFailure();
+  const [, safetyArchive] = /archived as ([0-9a-f]{64})/.exec(await runOnHost('requests', last.id, '-o', 'json')) ?? [];
+  expect(safetyArchive).toBeDefined();
+  const id = await request(safetyArchive);
+  const pull = await findOpenPull();
+  await approveTwice(id);
+  await waitForReport(pull, 'success', /ready to merge/);
+  await merge(pull, 'fast-forward-only');
+  await waitForReport(pull, 'success', /Succeeded/);
+  expect(readOrders()).toBe(last.replacedOrders);
+});
+
 // A rejection is a tag, so one style that replaces the signed commit stands for all.
-describe('merged although it was rejected', () => {
+describe('merged although it was rejected', { tags: 'release-only' }, () => {
   it('a restore that has all its approvals does not run', async () => {
     showLogOnFailure();
     writeOrders('newer');
@@ -223,7 +240,9 @@ describe('merged although it was rejected', () => {
   });
 });
 
-it('reports who must sign a new policy version, and that it is in effect after a squash', async () => {
+it('reports who must sign a new policy version, and that it is in effect after a squash', {
+  tags: 'release-only',
+}, async () => {
   showLogOnFailure();
   await runAs('anna', 'git', 'switch', '-q', '-C', 'main', 'origin/main');
   await runAs('anna', 'windlass', 'trust', 'policy', 'new');
