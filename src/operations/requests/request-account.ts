@@ -11,6 +11,7 @@ import { listRecoverSteps } from '../../state/request-subjects.ts';
 import type { OperationContext } from '../context.ts';
 import { reviewParts } from '../restore/partial/review-parts.ts';
 import { foreseeRestoreEffects, readDeployedEffects } from '../restore/plan/stack-effects.ts';
+import { listMemberRequests } from '../restore/recover/plan-recover.ts';
 import { listRequestDiscards } from './request-discards.ts';
 import { checkRequestStorage } from './request-storage.ts';
 
@@ -120,7 +121,10 @@ async function foreseeEffects(
   signal: AbortSignal,
 ): Promise<readonly StackEffects[]> {
   if (isInPlaceRequest(request)) return [];
-  if (request.kind === 'Recover') return [];
+  if (request.kind === 'Recover') {
+    const members = await listMemberRequests(ctx, request, signal);
+    return Promise.all(members.map((member) => foreseeRestoreEffects(ctx, member)));
+  }
   const { stack, archive } = request;
   if (request.kind === 'Restore' && request.only) {
     const { applied, facts } = await reviewParts(ctx, request, request.only, signal);

@@ -1,8 +1,13 @@
 // Tests that the account of a request says what its plan does.
+
 import { expect, it } from 'vitest';
+import { App } from '../../../src/app/app.ts';
+import type { CommandContext } from '../../../src/cli/command.ts';
+import { knowsRequest } from '../../../src/cli/commands/requests/read-account.ts';
 import { buildAccount } from '../../../src/core/request/account.ts';
+import { formatItemName } from '../../../src/core/request/item-name.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
-import { accountForRequest } from '../../../src/operations/requests/request-account.ts';
+import { accountForRequest, storeAccount } from '../../../src/operations/requests/request-account.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 import { execute, plan, planWork, toRequest } from './partial-fixture.ts';
 import { worlds } from './restore-fixture.ts';
@@ -73,7 +78,7 @@ it('names the provider of a copy that waits for its port', async () => {
 it('foresees for a pull request the effects that the plan has', async () => {
   const { world, archive, readAccount } = await deployPlugged();
   const clone = { ...COPY, kind: 'Clone', integrate: { rows: 'store' } };
-  for (const fields of [{}, { only: ['data'] }, COPY, clone]) {
+  for (const fields of [{}, { only: ['data'] }, { kind: 'Recover', stacks: ['shop'] }, COPY, clone]) {
     const foreseen = await world.sim.run(accountForRequest(world.ctx, toRequest({ archive, ...fields }), null, never));
     const planned = await readAccount(fields);
     expect(planned.isPlanned).toBe(true);
@@ -85,6 +90,29 @@ it('names no commit that the repository lacks', async () => {
   const { world, archive, backUp, readAccount } = await deployPlugged();
   await execute(world, await planWork(world, { archive, safety: 'none' }));
   expect((await readAccount({ archive: await backUp() })).stacks[0]?.version.commit).toBeNull();
+});
+
+it('keeps for the outcome the account that the signer read', async () => {
+  const { world, archive, readAccount } = await deployPlugged();
+  const fields = { archive, ...COPY };
+  await world.sim.run(storeAccount(world.ctx, 'r1', toRequest(fields), await planWork(world, fields), never));
+  expect(world.sim.deps.state.request.discards.get('r1')?.account).toEqual(await readAccount(COPY));
+});
+
+it("does not take an empty state on a laptop for the controller's", async () => {
+  const { world, archive } = await deployPlugged();
+  const laptop = new RestoreWorld();
+  worlds.push(laptop);
+  const knows = ({ sim }: RestoreWorld): Promise<boolean> => {
+    const context = { hasState: async () => true, openApp: async () => new App(sim.deps) } as unknown as CommandContext;
+    return sim.run(knowsRequest(context, 'fleet', toRequest({ archive })));
+  };
+  expect(await knows(world)).toBe(true);
+  expect(await knows(laptop)).toBe(false);
+});
+
+it('names a recovered stack once in its results', () => {
+  expect(formatItemName('db3, db3')).toBe('db3, services');
 });
 
 it("says what a signer's clone cannot know", () => {

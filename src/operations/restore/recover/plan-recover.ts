@@ -80,6 +80,20 @@ export async function planRecover(
   return { kind: 'plan', plan: buildPlan(recovery, members, networks, shared.lines) };
 }
 
+/** Lists the restores that `planRecover` plans. It reads only manifests, and opens no secret. */
+export async function listMemberRequests(
+  ctx: OperationContext,
+  request: RecoverRequest,
+  signal: AbortSignal,
+): Promise<readonly RestoreRequest[]> {
+  const { archived, order } = await readRecovery(ctx, request, signal);
+  return order.flat().map((node) => {
+    const { manifest, earlier } = archived.get(node.stack)!;
+    const currentSecrets = chooseCurrentSecrets(ctx.deps, request, node.stack, manifest);
+    return { ...toMemberRequest(node, request, earlier), ...(currentSecrets && { currentSecrets }) };
+  });
+}
+
 type Recovery = Awaited<ReturnType<typeof readRecovery>>;
 
 interface Member extends RecoverMember, RecoveredStack {
@@ -102,16 +116,6 @@ async function readRecovery(ctx: OperationContext, request: RecoverRequest, sign
   const targets = Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)]));
   const order = orderRecovery({ ...request, members: group.members, edges, rename: { ...request.rename, ...targets } });
   return { ctx, request, signal, archived, order };
-}
-
-/** Lists the restores of a recovery, providers first. It reads only manifests. */
-export async function listMemberRequests(
-  ctx: OperationContext,
-  request: RecoverRequest,
-  signal: AbortSignal,
-): Promise<readonly RestoreRequest[]> {
-  const { order, archived } = await readRecovery(ctx, request, signal);
-  return order.flat().map((node) => toMemberRequest(node, request, archived.get(node.stack)?.earlier));
 }
 
 /** Precedes the plans, which read whole archives. Swarm stacks are left to their plans, which find their nodes. */
