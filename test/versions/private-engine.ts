@@ -1,5 +1,5 @@
-// Runs Docker Engine 28 or newer with the containerd image store, beside the machine's own engine. It has its own
-// socket, data, containerd and network namespace, so it shares no bridge and no firewall rule with the host.
+// Runs a Docker engine beside the machine's own. It has its own socket, data, containerd and network namespace, so it
+// shares no bridge and no firewall rule with the host.
 import { execFile, spawn } from 'node:child_process';
 import {
   closeSync,
@@ -38,6 +38,8 @@ export interface PrivateEngine {
 }
 
 export interface PrivateEngineOptions {
+  /** `classic` is the distribution's engine. The default is Engine 28 or newer with the containerd image store. */
+  readonly pair?: 'classic' | 'newest';
   /** The images to copy from the machine's own engine. The default is all test images. */
   readonly images?: readonly string[];
   /** Keeps the engine running after this process exits. */
@@ -56,7 +58,7 @@ const getConfigPath = (folder: string): string => join(folder, 'daemon.json');
 export async function startPrivateEngine(options: PrivateEngineOptions = {}): Promise<PrivateEngine> {
   if (process.getuid?.() !== 0) throw new Error('only root can start a private Docker engine');
   const folder = mkdtempSync(join(tmpdir(), FOLDER_PREFIX));
-  writeConfig(folder);
+  writeConfig(folder, options);
   const stop = (): Promise<void> => stopPrivateEngine(folder);
   let pid: number | undefined;
   try {
@@ -85,7 +87,8 @@ export async function startPrivateEngine(options: PrivateEngineOptions = {}): Pr
 }
 
 async function startDaemon(folder: string, options: PrivateEngineOptions): Promise<number | undefined> {
-  const searchPath = [...findEnginePrograms(), process.env['PATH'], '/usr/sbin', '/sbin'].join(delimiter);
+  const unpacked = options.pair === 'classic' ? [] : findEnginePrograms();
+  const searchPath = [...unpacked, process.env['PATH'], '/usr/sbin', '/sbin'].join(delimiter);
   const logPath = join(folder, 'dockerd.log');
   const log = openSync(logPath, 'a');
   const namespaces = ['unshare', '--net', '--uts', '--mount', '--propagation', 'slave'];
@@ -126,7 +129,7 @@ export async function stopPrivateEngine(folder: string): Promise<void> {
   removeCgroups(basename(folder));
 }
 
-function writeConfig(folder: string): void {
+function writeConfig(folder: string, { pair }: PrivateEngineOptions): void {
   mkdirSync(join(folder, 'data'));
   const config = {
     hosts: [getHost(folder)],
@@ -137,7 +140,7 @@ function writeConfig(folder: string): void {
     'exec-opts': ['native.cgroupdriver=cgroupfs'],
     'default-address-pools': [{ base: '10.221.0.0/16', size: 28 }],
     'shutdown-timeout': 5,
-    features: { 'containerd-snapshotter': true },
+    features: { 'containerd-snapshotter': pair !== 'classic' },
   };
   writeFileSync(getConfigPath(folder), JSON.stringify(config));
 }
