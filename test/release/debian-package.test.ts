@@ -8,6 +8,7 @@ import { readVersion } from '../../src/bootstrap/package-files.ts';
 import { type SystemdHost, startSystemdHost } from '../hosts/systemd/systemd-host.ts';
 import { buildBaseImage } from '../integration/base-image.ts';
 import { findServerProgram, type RunningServer, startRegistry } from '../servers.ts';
+import { PACKAGED_COMPOSE } from '../versions/compose.ts';
 import { type BuiltRelease, buildRelease } from './built-release.ts';
 
 const VERSION = readVersion();
@@ -94,10 +95,9 @@ describe('on Debian 12', { timeout: 900_000 }, () => {
   beforeAll(async () => {
     const gitConfig = '[user]\nname = Anna\nemail = anna@example.org\n[init]\ndefaultBranch = main\n';
     host = await startSystemdHost({ suite: 'bookworm', hasWindlass: false, files: { '/etc/gitconfig': gitConfig } });
-    // Debian 12 has only Compose 1, so its users take the plugin from Docker.
-    const composePath = '{{range .ClientInfo.Plugins}}{{if eq .Name "compose"}}{{.Path}}{{end}}{{end}}';
+    // Debian 12 has only Compose 1, so its users take the plugin from Docker. Its old engine gets Compose 2.
     const plugin = host.locate('/usr/libexec/docker/cli-plugins/docker-compose');
-    cpSync(docker('info', '--format', composePath), plugin, { dereference: true });
+    cpSync(PACKAGED_COMPOSE, plugin, { dereference: true });
     cpSync(join(release.folder, PACKAGE), host.locate(`/srv/${PACKAGE}`));
     await host.loadImages(['windlass-test/busybox:1']);
     await host.run(

@@ -102,13 +102,15 @@ it.concurrent('Follow an image tag', PATIENTLY, async (context) => {
   terminal.substitute('registry.example.org', (await startFlakyRegistry(resources)).address);
   runAtEnd('docker rm -f clock-app-1; docker rmi -f $(docker images -qf label=clock)');
   const image = 'registry.example.org/clock:stable';
-  // The engine's tag stays as it was, as after a push from another machine.
+  // The engine's tag stays as it was, as after a push from another machine. The containerd store would drop the old
+  // image without its second tag.
   const publish = (version: number) =>
     run(`before=$(docker images -q ${image})
+      [ -z "$before" ] || docker tag $before ${image}-before
       printf 'FROM busybox:1.37\\nENV VERSION=${version}\\nCMD ["sleep", "1d"]' | docker build -q --label clock=1 -t ${image} -
       docker push -q ${image}
       docker rmi ${image}
-      [ -z "$before" ] || docker tag $before ${image}`);
+      [ -z "$before" ] || { docker tag $before ${image}; docker rmi ${image}-before; }`);
   const readVersion = () => run(`docker exec clock-app-1 sh -c 'echo $VERSION'`);
   const page = 'guides/follow-an-image-tag.md';
 

@@ -120,11 +120,15 @@ export WINDLASS_SERVER=http://127.0.0.1:8470 WINDLASS_API_TOKEN=$(cat ../ci.toke
     async publish(version: number, { tag = String(version), files = {} as Files } = {}): Promise<void> {
       const reference = `${image}:${tag}`;
       const before = await docker('images', '-q', reference);
+      // The containerd store drops an image whose only tag a build takes.
+      if (before) await docker('tag', before, `${reference}-before`);
       writeFiles(join(folder, 'source'), { ...renderShop(name, { version }), ...files });
       await docker('build', '-q', '--label', label, '-t', reference, join(folder, 'source/app'));
       await docker('push', '-q', reference);
       await docker('rmi', reference);
-      if (before) await docker('tag', before, reference);
+      if (!before) return;
+      await docker('tag', before, reference);
+      await docker('rmi', `${reference}-before`);
     },
     /** Opens a pull request that changes only the database's patch version, as Renovate does. */
     async proposeBump(branch: string) {

@@ -20,7 +20,8 @@ it('follows a moved tag without root, and keeps the settings and the files besid
   const image = `127.0.0.1:1/${stack.name}:latest`;
   docker('tag', OLD, image);
   onTestFinished(() => void docker('rmi', image));
-  const volumes = [`data:${HOME}/data`, 'other:/var/run/postgresql', './init.sql:/docker-entrypoint-initdb.d/init.sql'];
+  // Debian's Engine 28 cannot read files from a container that has this mount under its other name, below /var/run.
+  const volumes = [`data:${HOME}/data`, 'other:/run/postgresql', './init.sql:/docker-entrypoint-initdb.d/init.sql'];
   stack.declare(
     { image, user: '999:999', environment: { PGDATA: `${HOME}/data/pgdata` }, volumes },
     {},
@@ -31,7 +32,7 @@ it('follows a moved tag without root, and keeps the settings and the files besid
   docker('exec', '-w', `${HOME}/data`, stack.container, 'sh', '-c', 'mkdir base; echo a >base/x; echo b >".n [1]"');
   docker('tag', NEW, image);
   const request = await stack.expectHold();
-  expect(await stack.execute({ ...request, mounts: ['other:/var/run/postgresql'] })).toMatchObject({
+  expect(await stack.execute({ ...request, mounts: ['other:/run/postgresql'] })).toMatchObject({
     code: 'PLAN_STALE',
   });
   expect(await stack.execute({ ...request, image: `${image}@sha256:${'0'.repeat(64)}` })).toMatchObject({

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, vi } from 'vitest';
 import { findServerProgram } from '../servers.ts';
 
-const PACKAGED_COMPOSE = '/usr/libexec/docker/cli-plugins/docker-compose';
+export const PACKAGED_COMPOSE = '/usr/libexec/docker/cli-plugins/docker-compose';
 
 /**
  * Makes that version the plugin of `dockerConfig` and returns that folder, for use as DOCKER_CONFIG. Calling it on a
