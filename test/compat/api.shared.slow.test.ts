@@ -17,7 +17,7 @@ describe.each(LATER_RELEASES)('the state of release $name', (release) => {
     const installation = cleanup.use(await Installation.unpack(release));
     // The answers were recorded before the last commit. The server never fetches, so a command has to.
     execFileSync('git', ['reset', '-q', '--hard', 'HEAD~'], { cwd: installation.pathOf('fleet') });
-    await installation.run(['requests']);
+    await installation.call(['requests']);
     const { now } = Date;
     const offsetMs = release.recordedAtMs - now();
     cleanup.adopt(

@@ -72,7 +72,7 @@ const WRITER_IMAGE: ImageRecipe = {
 const FIRST_ORDERS = ['rest', 'ambush', 'busy'];
 const ORDERS = bySuite({
   ci: FIRST_ORDERS,
-  release: Array.from({ length: 50 }, (_, index) => FIRST_ORDERS[index % 6] ?? 'bursts'),
+  release: [...FIRST_ORDERS, ...Array<string>(24).fill('bursts')],
 });
 
 function readLedger(path: string): { integrity: unknown; moves: number; balance: number } {

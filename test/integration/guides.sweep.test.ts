@@ -34,6 +34,8 @@ const PATHS: readonly (readonly string[])[] = [
 ];
 
 const SAMPLE = /getting-started|restore\.md/;
+/** These guides need no settle time in which a service could crash or a database could start. */
+const QUICK = /as-a-team|left-behind|remove-a-stack|keep-secrets|run-a-job|apps-repository/;
 
 describe('a reader can follow', () => {
   // No guide of the sample runs PostgreSQL.
@@ -44,7 +46,7 @@ describe('a reader can follow', () => {
   const guides = PATHS.map((path) => [path.filter((page) => !page.includes('#')).join(', '), path] as const);
   const rows = sweep(guides, ([, path]) => SAMPLE.test(path.at(-1)!));
   it.for(rows)('%s', options, async ([, path], { onTestFinished }) => {
-    const terminal = new Terminal();
+    const terminal = new Terminal(QUICK.test(path.at(-1)!) ? { settle: '2s' } : {});
     onTestFinished(() => terminal.close());
     for (const step of path.flatMap(readSteps)) await performStep(terminal, step);
   });

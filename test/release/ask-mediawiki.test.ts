@@ -27,6 +27,8 @@ const ROUTES = {
   services: { wiki: { loadBalancer: { servers: [{ url: 'http://web' }] } } },
 };
 const DATABASE = { MARIADB_DATABASE: 'wiki', MARIADB_USER: 'wiki', MARIADB_PASSWORD: PASSWORD };
+/** An update that stays broken would otherwise be asked for a minute. */
+const SHORT_WAIT = { ask: { web: { wait: '20s' } } };
 let stack: AskedStack;
 let port: number;
 const readPage = () => curl(port, '/index.php?title=Main_Page&action=raw', '-H', `Host: ${HOST}`);
@@ -92,14 +94,14 @@ it('keeps a browser in an opened backup of the wiki', async () => {
 });
 
 it('holds a wrong database password', async () => {
-  const rehearsal = await stack.expectHeld({ web: { environment: { DB_PASSWORD: 'wrong' } } });
+  const rehearsal = await stack.expectHeld({ web: { environment: { DB_PASSWORD: 'wrong' } } }, SHORT_WAIT);
   expectAnswer(rehearsal, { verdict: 'failed', before: { status: 200 }, after: { status: 500 } });
   await expectServing();
 });
 
 it('holds an image without the database driver', async () => {
   const image = stack.buildImage('web', 'RUN rm /usr/lib/php/*/mysqli.so');
-  expectAnswer(await stack.expectHeld({ web: { image } }), { verdict: 'failed', after: { status: 500 } });
+  expectAnswer(await stack.expectHeld({ web: { image } }, SHORT_WAIT), { verdict: 'failed', after: { status: 500 } });
   await expectServing();
 });
 
@@ -112,7 +114,7 @@ it('holds a database whose data path has moved', async () => {
 
 it('holds an image that looks for the settings elsewhere, and offers its installer', async () => {
   const image = stack.buildImage('web', 'ENV MW_CONFIG_FILE=/config/LocalSettings.php');
-  expectAnswer(await stack.expectHeld({ web: { image } }), { verdict: 'failed', after: { status: 200 } });
+  expectAnswer(await stack.expectHeld({ web: { image } }, SHORT_WAIT), { verdict: 'failed', after: { status: 200 } });
   await expectServing();
 });
 

@@ -86,13 +86,9 @@ const STORES = {
   'postgres-unlogged': { ...declarePostgres('unlogged table'), reason: 'unlogged tables' },
 } satisfies Record<string, DataStore>;
 
-const CASES = Object.entries<DataStore>(STORES).flatMap(([name, store]) =>
-  ['idle', 'busy'].map((load) => ({ name, store, load })),
-);
-
-const buildWriter = (put: string, condition: string): string =>
-  `count=0; while ${condition}; do key=key-$((tries = tries + 1))
-     if { ${put}; } >/dev/null 2>&1; then echo $key >>/tmp/acknowledged; count=$((count + 1)); else sleep 0.2; fi; done`;
+const buildWriter = (put: string, load: Load, condition: string): string =>
+  `count=0; while ${condition}; do key=${load}-$((tries = tries + 1))
+     if { ${put}; } >/dev/null 2>&1; then echo $key >>/tmp/${load}; count=$((count + 1)); else sleep 0.2; fi; done`;
 
 function removeProject(project: string): void {
   const filter = ['--quiet', '--filter', `label=com.docker.compose.project=${project}`];
@@ -140,37 +136,59 @@ async function deploy(stack: string, store: DataStore) {
   });
   await fleet.initTrust();
   await run('apply', '--yes');
-  return { fleet, server, client, run, runInClient };
+  return { stack, store, fleet, server, client, run, runInClient };
 }
 
-it.for(CASES)(
-  'restores every acknowledged write of $name, which was $load',
-  { timeout: 900_000 },
-  async ({ name, store, load }) => {
-    const stack = `wlt-store-${name}-${load}`;
-    const { fleet, server, client, run, runInClient } = await deploy(stack, store);
-    if (load === 'idle') {
-      runInClient(buildWriter(store.put, '[ $count -lt 5 ]'));
-      awaitRest(docker('volume', 'inspect', '--format', '{{.Mountpoint}}', `${stack}_data`));
-    } else docker('exec', '--detach', client, 'sh', '-c', buildWriter(store.put, '[ ! -e /tmp/end ]'));
-    const acknowledged = await until(
-      () => runInClient('touch /tmp/acknowledged; cat /tmp/acknowledged'),
-      (keys) => keys.length >= 5,
-    );
-    const { StartedAt } = inspect(server).State;
-    const { out: archive, err } = await run('backup', stack);
-    const wasStopped = inspect(server).State.StartedAt !== StartedAt;
-    if (load === 'idle') expect(wasStopped, err).toBe(store.reason !== undefined);
-    if (store.reason) expect(err).toContain(store.reason);
-    expect(err).not.toContain('warning');
+type Deployed = Awaited<ReturnType<typeof deploy>>;
+type Load = 'idle' | 'busy';
 
-    runInClient(`touch /tmp/end; key=later; until ${store.put}; do sleep 0.2; done 2>/dev/null`);
-    expect(runInClient(store.list)).toEqual(expect.arrayContaining(acknowledged));
-    await fleet.submitRequest('undo', 'restore', stack, '--archive', archive, '--safety', 'none');
-    const { err: log } = await run('run', '--once');
-    expect(await fleet.readJson('requests', 'undo'), log).toMatchObject({ snapshot: { state: 'succeeded' } });
-    const restored = runInClient(`until ${store.list}; do sleep 0.2; done 2>/dev/null`);
-    expect(restored).toEqual(expect.arrayContaining(acknowledged));
-    expect(restored).not.toContain('later');
+interface Backup {
+  readonly load: Load;
+  readonly archive: string;
+  /** The keys that were written under this load, and acknowledged before the backup. */
+  readonly acknowledged: readonly string[];
+}
+
+async function backUp({ stack, store, server, client, run, runInClient }: Deployed, load: Load): Promise<Backup> {
+  if (load === 'idle') {
+    runInClient(buildWriter(store.put, load, '[ $count -lt 5 ]'));
+    awaitRest(docker('volume', 'inspect', '--format', '{{.Mountpoint}}', `${stack}_data`));
+  } else docker('exec', '--detach', client, 'sh', '-c', buildWriter(store.put, load, '[ ! -e /tmp/end ]'));
+  const acknowledged = await until(
+    () => runInClient(`touch /tmp/${load}; cat /tmp/${load}`),
+    (keys) => keys.length >= 5,
+  );
+  const { StartedAt } = inspect(server).State;
+  const { out: archive, err } = await run('backup', stack);
+  const wasStopped = inspect(server).State.StartedAt !== StartedAt;
+  if (load === 'idle') expect(wasStopped, err).toBe(store.reason !== undefined);
+  if (store.reason) expect(err, load).toContain(store.reason);
+  expect(err, load).not.toContain('warning');
+  return { load, archive, acknowledged };
+}
+
+async function expectRestore(
+  { stack, store, fleet, run, runInClient }: Deployed,
+  { load, archive, acknowledged }: Backup,
+): Promise<void> {
+  runInClient(`touch /tmp/end; key=later; until ${store.put}; do sleep 0.2; done 2>/dev/null`);
+  expect(runInClient(store.list), load).toEqual(expect.arrayContaining([...acknowledged]));
+  await fleet.submitRequest(load, 'restore', stack, '--archive', archive, '--safety', 'none');
+  const { err: log } = await run('run', '--once');
+  expect(await fleet.readJson('requests', load), log).toMatchObject({ snapshot: { state: 'succeeded' } });
+  const restored = runInClient(`until ${store.list}; do sleep 0.2; done 2>/dev/null`);
+  expect(restored, load).toEqual(expect.arrayContaining([...acknowledged]));
+  expect(restored, load).not.toContain('later');
+}
+
+it.for(Object.entries<DataStore>(STORES))(
+  'restores every acknowledged write of %s, which was idle and then busy',
+  { timeout: 900_000 },
+  async ([name, store]) => {
+    const deployed = await deploy(`wlt-store-${name}`, store);
+    const idle = await backUp(deployed, 'idle');
+    const busy = await backUp(deployed, 'busy');
+    await expectRestore(deployed, busy);
+    await expectRestore(deployed, idle);
   },
 );

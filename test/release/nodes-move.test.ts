@@ -52,6 +52,15 @@ const waitForWrites = (host: Host): Promise<unknown> =>
     (rows) => rows.length >= 5,
   );
 
+const startPausingAt = (point: MovePointName): void =>
+  fleet.startController({ PAUSE_AT: point }, ['--import', PAUSE_HOOK]);
+
+const waitForPause = (point: MovePointName): Promise<unknown> =>
+  fleet.waitFor(
+    () => ({ point, isPaused: fleet.isControllerPaused() }),
+    ({ isPaused }) => isPaused,
+  );
+
 /** Deploys the database, puts it under load and requests the move. Returns once the controller is paused at `point`. */
 async function startMove(settings: Settings, point?: MovePointName): Promise<void> {
   fleet = new RemoteFleet({ source: source.getSettings('ssh'), target: target.getSettings('tls') }, { settings });
@@ -61,7 +70,7 @@ async function startMove(settings: Settings, point?: MovePointName): Promise<voi
   });
   await fleet.initTrust();
   if (point === undefined) fleet.startController();
-  else fleet.startController({ PAUSE_AT: point }, ['--import', PAUSE_HOOK]);
+  else startPausingAt(point);
   await fleet.waitForReady(fleet.push(), `${STACK}@source`);
   await query(source, 'create table entries (id text primary key)');
   const password = await source.docker('exec', `${STACK}-postgres-1`, 'sh', '-c', 'echo "$POSTGRES_PASSWORD"');
@@ -72,7 +81,7 @@ async function startMove(settings: Settings, point?: MovePointName): Promise<voi
   }
   await waitForWrites(source);
   await fleet.submitRequest(REQUEST, 'move', `${STACK}@source`, '--node', 'target');
-  if (point !== undefined) await fleet.waitFor(() => fleet.isControllerPaused(), Boolean);
+  if (point !== undefined) await waitForPause(point);
 }
 
 async function expectCompleteMove(): Promise<void> {
@@ -127,13 +136,19 @@ describe('a move loses no acknowledged row and never has two writers', () => {
     await expectCompleteMove();
   });
 
-  it.each(ALL_POINTS)('with the controller killed at %s', async (point) => {
-    await startMove(PROTECTED, point);
+  it('with the controller killed at each point', { timeout: 1_200_000 }, async () => {
+    await startMove(PROTECTED, ALL_POINTS[0]);
+    for (const point of ALL_POINTS.slice(1)) {
+      await fleet.killController();
+      startPausingAt(point);
+      await waitForPause(point);
+    }
     await fleet.killController();
     fleet.startController();
     await expectCompleteMove();
   });
 
+  // Each cut has its own move, because the controller may reach the next point before it misses the link.
   it.each(ALL_POINTS)('with the link cut at %s', async (point) => {
     await startMove(PROTECTED, point);
     const host = set.hosts[MOVE_POINTS[point].node];

@@ -53,10 +53,13 @@ export class Terminal {
   readonly #exitCodes: AsyncIterator<string>;
   #scripts = 0;
 
-  constructor() {
+  /** `settle` replaces the default settle time of `apply` and `run`. */
+  constructor({ settle }: { readonly settle?: string } = {}) {
     const bin = join(this.#folder, 'bin');
     for (const folder of [bin, this.home]) mkdirSync(folder);
-    writeFileSync(join(bin, 'windlass'), `#!/bin/sh\nexec '${process.execPath}' '${PROGRAM}' "$@"\n`, { mode: 0o755 });
+    const addFlag = settle ? `case $1 in apply | run) set -- "$@" --settle ${settle} ;; esac\n` : '';
+    const launcher = `#!/bin/sh\n${addFlag}exec '${process.execPath}' '${PROGRAM}' "$@"\n`;
+    writeFileSync(join(bin, 'windlass'), launcher, { mode: 0o755 });
     writeFileSync(join(this.home, '.gitconfig'), '[user]\nname = Anna\nemail = anna@example.org\n');
     const inherited = Object.entries(process.env).filter(([name]) => /^(?:DOCKER_|NODE_COMPILE_CACHE$)/.test(name));
     this.#shell = spawn('bash', ['-c', READ_SCRIPTS], {
