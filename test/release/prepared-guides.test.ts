@@ -1,17 +1,9 @@
-// Follows the guides whose reader brings something along: a registry, a password store, Gitea's image, restic, or stacks
-// to take away.
+// Follows the guides whose reader brings something along: a registry, a password store, restic, or stacks to take away.
 import { dirname } from 'node:path';
-import { expect, it, type TestContext } from 'vitest';
-import { ensureImage } from '../integration/app-images/debian-image.ts';
-import { GITEA_IMAGE } from '../integration/app-images/gitea-image.ts';
-import { ensurePostgresImages, POSTGRES, POSTGRES_15_IMAGE } from '../integration/app-images/postgres-images.ts';
-import { performStep } from '../integration/guides/perform-step.ts';
-import { readSteps } from '../integration/guides/steps.ts';
-import { Terminal } from '../integration/guides/terminal.ts';
+import { expect, it } from 'vitest';
 import { findServerProgram, pathOf } from '../servers.ts';
 import { startFlakyRegistry } from './flaky-registry.ts';
-
-const PATIENTLY = { timeout: 900_000 };
+import { PATIENTLY, startTrial } from './guide-trial.ts';
 
 const WIKI = `services:
   app:
@@ -23,79 +15,6 @@ const WIKI = `services:
 volumes:
   data:
 `;
-
-async function startTrial({ onTestFinished }: TestContext) {
-  const resources = new AsyncDisposableStack();
-  onTestFinished(() => resources.disposeAsync());
-  const terminal = resources.adopt(new Terminal(), (opened) => opened.close());
-  const follow = async (page: string): Promise<void> => {
-    for (const step of readSteps(page)) await performStep(terminal, step);
-  };
-  const run = async (command: string): Promise<string> => {
-    const { exitCode, output } = await terminal.run(command);
-    expect(exitCode, `$ ${command}\n${output}`).toBe(0);
-    return output.trim();
-  };
-  const runAtEnd = (command: string): void => resources.defer(async () => void (await terminal.run(command)));
-  await follow('getting-started.md#Create a trial repository');
-  return { resources, terminal, follow, run, runAtEnd };
-}
-
-it.concurrent('Use a bundled app', PATIENTLY, async (context) => {
-  await Promise.all([ensurePostgresImages(), ensureImage(GITEA_IMAGE)]);
-  const { terminal, follow, run } = await startTrial(context);
-  terminal.substitute('forge', `${terminal.prefix}forge`);
-  for (const [app, image] of Object.entries({ postgres: `${POSTGRES}:18`, gitea: GITEA_IMAGE.tag }))
-    terminal.substitute(`app: ${app}`, `app: ${app}\nvars: { image: ${image} }`);
-  await follow('guides/use-a-bundled-app.md');
-  const login = 'gitea-admin:$(windlass vault get adminPassword --scope stack/forge --reveal)';
-  expect(JSON.parse(await run(`curl -fsS -u "${login}" 127.0.0.1:3000/api/v1/user`))).toMatchObject({ is_admin: true });
-});
-
-it.concurrent('Catch a bad update', PATIENTLY, async (context) => {
-  await ensureImage(GITEA_IMAGE);
-  const { terminal, follow, run } = await startTrial(context);
-  terminal.substitute('forge', `${terminal.prefix}forge`);
-  terminal.substitute('gitea/gitea:1.25-rootless', GITEA_IMAGE.tag);
-  const page = 'guides/catch-a-bad-update.md';
-  await follow(`${page}#Deploy Gitea`);
-  const form = new URLSearchParams({
-    ...{ db_type: 'sqlite3', db_path: '/var/lib/gitea/gitea.db', app_name: 'Gitea: Git with a cup of tea' },
-    ...{ repo_root_path: '/var/lib/gitea/repositories', log_root_path: '/var/lib/gitea/log', run_user: 'git' },
-    ...{ domain: 'localhost', http_port: '3000', app_url: 'http://localhost:3000/', offline_mode: 'on' },
-  });
-  const curl = 'curl -fsS --retry 60 --retry-delay 2 --retry-all-errors';
-  await run(`${curl} --data '${form}' 127.0.0.1:3000; ${curl} 127.0.0.1:3000/api/v1/version`);
-  await follow(`${page}#Push a bad update`);
-  await follow(`${page}#Check the result`);
-});
-
-it.concurrent('Rotate a database password', PATIENTLY, async (context) => {
-  await ensureImage(POSTGRES_15_IMAGE);
-  const { follow, run } = await startTrial(context);
-  await follow('guides/rotate-a-database-password.md');
-  const runs = JSON.parse(await run('windlass history wiki -o json'));
-  expect(runs.filter(({ operation }) => operation === 'rehearsal')).toMatchObject([{ outcome: 'succeeded' }]);
-});
-
-it.concurrent('Restore a part of a stack', PATIENTLY, async (context) => {
-  await Promise.all([GITEA_IMAGE, POSTGRES_15_IMAGE].map(ensureImage));
-  const { terminal, follow, run } = await startTrial(context);
-  terminal.substitute('forge', `${terminal.prefix}forge`);
-  terminal.substitute('gitea/gitea:1.25-rootless', GITEA_IMAGE.tag);
-  const page = 'guides/restore-a-part.md';
-  await follow(`${page}#Deploy Gitea`);
-  await follow('guides/restore.md#Create a policy');
-  await follow('guides/restore.md#Give the controller the anchor');
-  await follow(`${page}#Restore only the database`);
-  await follow(`${page}#Undo it`);
-  const readServerStart = () => run(`docker inspect -f '{{.State.StartedAt}}' forge-db-1`);
-  const started = await readServerStart();
-  await follow(`${page}#Restore only the files`);
-  await follow(`${page}#Undo it`);
-  expect(await readServerStart()).toBe(started);
-  await follow(`${page}#Check the result`);
-});
 
 it.concurrent('Follow an image tag', PATIENTLY, async (context) => {
   const { resources, terminal, follow, run, runAtEnd } = await startTrial(context);

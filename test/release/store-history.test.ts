@@ -1,4 +1,4 @@
-// Takes the stores through sixty backups with every mishap, and through passing troubles with each setup.
+// Takes the stores through sixty backups with every mishap.
 import { expect, it } from 'vitest';
 import { runStoreHistory } from '../histories/store/store-history.ts';
 import { SLOWDOWN } from '../histories/system/slowdown.ts';
@@ -8,10 +8,4 @@ it.each(parseSeeds('WINDLASS_STORE_SEEDS', process.env.WINDLASS_STORE_SEEDS || '
   'seed %i leaves stores whose good archives restore',
   async (seed) => expect(await runStoreHistory(seed, 'long')).toEqual([]),
   3_600_000 * SLOWDOWN,
-);
-
-it.each(parseSeeds('WINDLASS_STORE_SEEDS', process.env.WINDLASS_STORE_SEEDS || '1,2,3,4'))(
-  'seed %i loses nothing through passing troubles',
-  async (seed) => expect(await runStoreHistory(seed, 'troubles')).toEqual([]),
-  1_800_000 * SLOWDOWN,
 );

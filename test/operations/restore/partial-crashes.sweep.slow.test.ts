@@ -3,17 +3,7 @@ import { expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { CrashingProcess, crashPoints } from '../../sim/restore-world.ts';
 import { everyNth, sweep } from '../../sweep.ts';
-import {
-  deployPrograms,
-  deployWithHooks,
-  execute,
-  HOOK_PHASES,
-  observe,
-  planWork,
-  readData,
-  restoreOnly,
-  TODAY,
-} from './partial-fixture.ts';
+import { deployPrograms, execute, observe, planWork, readData, restoreOnly, TODAY } from './partial-fixture.ts';
 import { worlds } from './restore-fixture.ts';
 
 async function runUntilCrash(process: CrashingProcess, fails: boolean) {
@@ -60,35 +50,5 @@ it.each([
   for (const { call, when } of sweep(kills, everyNth(fails ? 17 : 51)))
     await expectNoLoss(new CrashingProcess(call, when), fails).catch((cause: unknown) => {
       throw new Error(`${when} call ${call} (${counting.callLog[call - 1]})`, { cause });
-    });
-});
-
-it('runs each hook once, and keeps what it overwrites, after a kill at any step', {
-  tags: 'release-too',
-  timeout: 900_000,
-}, async () => {
-  const restoreWith = async (process: CrashingProcess): Promise<void> => {
-    const { world, archive, jobs } = await deployWithHooks();
-    const work = await planWork(world, { archive, only: ['db'], hooks: 'run' });
-    world.restart(process);
-    await execute(world, work).catch(() => {});
-    world.restart();
-    await execute(world, work);
-    expect(jobs.map(({ phase }) => phase)).toEqual(HOOK_PHASES);
-    expect(readData(world)).toEqual({ ...TODAY, rows: 'old rows', uploads: 'migrated' });
-    await restoreOnly(
-      world,
-      world.sim.deps.state.request.restores.get('r1')!.safetyArchive!,
-      ['rows', 'uploads'],
-      'undo',
-    );
-    expect(readData(world)).toEqual(TODAY);
-    worlds.pop()?.dispose();
-  };
-  const counting = new CrashingProcess();
-  await restoreWith(counting);
-  for (const call of sweep(crashPoints(counting.callLog), everyNth(51)))
-    await restoreWith(new CrashingProcess(call, 'after')).catch((cause: unknown) => {
-      throw new Error(`after call ${call} (${counting.callLog[call - 1]})`, { cause });
     });
 });

@@ -4,16 +4,10 @@ import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
 import { docker, inspect, until } from '../e2e/fleet.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
-import {
-  ETCD_IMAGE,
-  MONGODB_IMAGE,
-  MOSQUITTO_IMAGE,
-  SQLITE_IMAGE,
-} from '../integration/app-images/data-store-images.ts';
 import { ensureImage, type ImageRecipe } from '../integration/app-images/debian-image.ts';
 import { PROTECTED } from '../protect.ts';
 
-interface DataStore {
+export interface DataStore {
   readonly image: string | ImageRecipe;
   /** Further settings of the server's service. Its data is in /data. */
   readonly service?: object;
@@ -24,67 +18,8 @@ interface DataStore {
   readonly reason?: string;
 }
 
-const REDIS = {
-  image: 'windlass-test/redis:7',
-  put: 'redis-cli -h server set $key 1 | grep -x OK',
-  list: 'redis-cli -e -h server keys "*"',
-};
-
 /** `protect` does not take this server for one that it can dump, because the image and the folder have other names. */
-const POSTGRES_TAG = 'windlass-test-apps/ledger:15';
-const psql = (statement: string): string => `PGPASSWORD=secret psql -qtAX -h server -U postgres -c "${statement}"`;
-const declarePostgres = (table: string): DataStore => ({
-  image: POSTGRES_TAG,
-  service: { environment: { POSTGRES_PASSWORD: 'secret', PGDATA: '/data/cluster' } },
-  put: psql(`create ${table} if not exists entries (key text); insert into entries values ('$key')`),
-  list: psql('select key from entries'),
-});
-
-const STORES = {
-  redis: { ...REDIS, reason: 'Redis and its forks' },
-  'redis-aof': { ...REDIS, service: { command: ['--appendonly', 'yes'] } },
-  'redis-stale-aof': {
-    ...REDIS,
-    service: {
-      command: ['sh', '-c', 'mkdir -p appendonlydir; exec docker-entrypoint.sh redis-server --appendonly no'],
-    },
-    reason: 'Redis and its forks',
-  },
-  'redis-embedded': {
-    ...REDIS,
-    service: {
-      command: ['sh', '-c', 'trap "kill \\$$!; wait" TERM; sh -c "exec $$START" & wait'],
-      environment: { START: 'redis-server --protected-mode no' },
-    },
-    reason: 'Redis and its forks',
-  },
-  'redis-script': {
-    ...REDIS,
-    service: { init: true, restart: 'always', command: ['sh', '-c', 'redis-server --protected-mode no; exit'] },
-    reason: 'to save and exit',
-  },
-  'redis-daemon': {
-    ...REDIS,
-    service: { init: true, command: ['sh', '-c', 'redis-server --protected-mode no --daemonize yes; exec sleep 1d'] },
-    reason: 'to save and exit',
-  },
-  mosquitto: {
-    image: MOSQUITTO_IMAGE,
-    put: 'mosquitto_pub -h server -q 1 -r -t entries/$key -m $key',
-    // The first message that is not a retained one ends the list, and the broker sends its uptime every second.
-    list: "mosquitto_sub -h server --retained-only -W 60 -t 'entries/#' -t '$SYS/broker/uptime'",
-    reason: 'Mosquitto',
-  },
-  mongodb: { image: MONGODB_IMAGE, put: 'entries $key', list: 'entries' },
-  etcd: {
-    image: ETCD_IMAGE,
-    put: 'etcdctl --endpoints server:2379 put $key 1',
-    list: 'etcdctl --endpoints server:2379 get --prefix --keys-only ""',
-  },
-  sqlite: { image: SQLITE_IMAGE, put: 'wget -qO- http://server:8080/put/$key', list: 'wget -qO- http://server:8080/' },
-  postgres: declarePostgres('table'),
-  'postgres-unlogged': { ...declarePostgres('unlogged table'), reason: 'unlogged tables' },
-} satisfies Record<string, DataStore>;
+export const POSTGRES_TAG = 'windlass-test-apps/ledger:15';
 
 const buildWriter = (put: string, load: Load, condition: string): string =>
   `count=0; while ${condition}; do key=${load}-$((tries = tries + 1))
@@ -181,14 +116,17 @@ async function expectRestore(
   expect(restored, load).not.toContain('later');
 }
 
-it.for(Object.entries<DataStore>(STORES))(
-  'restores every acknowledged write of %s, which was idle and then busy',
-  { timeout: 900_000 },
-  async ([name, store]) => {
-    const deployed = await deploy(`wlt-store-${name}`, store);
-    const idle = await backUp(deployed, 'idle');
-    const busy = await backUp(deployed, 'busy');
-    await expectRestore(deployed, busy);
-    await expectRestore(deployed, idle);
-  },
-);
+/** Declares a test for each store. */
+export function testDataStores(stores: Readonly<Record<string, DataStore>>): void {
+  it.for(Object.entries(stores))(
+    'restores every acknowledged write of %s, which was idle and then busy',
+    { timeout: 900_000 },
+    async ([name, store]) => {
+      const deployed = await deploy(`wlt-store-${name}`, store);
+      const idle = await backUp(deployed, 'idle');
+      const busy = await backUp(deployed, 'busy');
+      await expectRestore(deployed, busy);
+      await expectRestore(deployed, idle);
+    },
+  );
+}

@@ -1,0 +1,4 @@
+// Dumps and replays PostgreSQL.
+import { testRecipes } from './database-recipes.ts';
+
+testRecipes('postgres');
