@@ -1,10 +1,10 @@
-// Runs the engine contract on the classic pair, because the slow suite runs it on the newest one.
+// Runs the engine contract with Compose 5.5 on Engine 26, because the slow suite runs it only on the newest engine.
 import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { useCompose } from '../versions/compose.ts';
 import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
 
-useCompose(2);
+useCompose(5);
 
 let engine: PrivateEngine | undefined;
 beforeAll(async () => {
