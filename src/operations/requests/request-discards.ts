@@ -84,6 +84,7 @@ export async function describeRequestClients(
 }
 
 interface RequestedRestore extends RestoredArchive, RestoredServices {
+  readonly archive: string;
   /** The live data that a partial restore replaces. */
   readonly chosen?: readonly ReplacedData[];
 }
@@ -99,6 +100,7 @@ async function readRestoredArchives(
     return [
       {
         target: request.stack,
+        archive: request.archive,
         manifest: toReplacingManifest(review),
         chosen: listChosenData(review),
         writers: review.writers,
@@ -112,9 +114,9 @@ async function readRestoredArchives(
       : (await readRequestedGroup(archives, request)).members.flatMap(({ stack, archive }) =>
           request.stacks.includes(stack) ? { target: getRecoverTarget(request, stack), archive } : [],
         );
-  const restored: RestoredArchive[] = [];
+  const restored: RequestedRestore[] = [];
   for (const { target, archive } of requested)
-    restored.push({ target, manifest: (await readArchive(archives, archive)).manifest });
+    restored.push({ target, archive, manifest: (await readArchive(archives, archive)).manifest });
   return restored;
 }
 

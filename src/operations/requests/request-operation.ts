@@ -202,6 +202,7 @@ export async function executeRequestOperation(
     ...new Set(warnings),
     ...describeCaveats(ctx, id, work),
     ...describeLostMetadata(restores),
+    ...restores.flatMap(({ clientRemarks = [] }) => clientRemarks),
     ...restores.flatMap(({ secretRemarks = [] }) => secretRemarks),
   ].join('; ');
 }

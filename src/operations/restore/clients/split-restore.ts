@@ -15,7 +15,7 @@ import { listDeployedImages } from '../partial/compare-versions.ts';
 
 export interface RestoredMember {
   readonly target: string;
-  readonly archive?: string;
+  readonly archive: string;
   readonly manifest: Manifest;
 }
 
