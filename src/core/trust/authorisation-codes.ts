@@ -73,7 +73,7 @@ export const AUTHORISATION_CODES = {
     'The request file was removed or renamed after it was signed, which cancelled it. Create a new request, or pull the branch and sign again: first `windlass request sign ID`, then `windlass approve ID`.',
   ),
   'request-unsigned': request(
-    'The current content of the file has no valid requester signature. Run `git fetch --tags` in case one exists. An ordinary signed commit does not count: the requester must run `windlass request sign ID --push`, or the git command that `windlass requests ID` prints on the controller.',
+    'The current content of the file has no valid requester signature. Run `git fetch --tags` in case one exists. An ordinary signed commit does not count: the requester must run `windlass request sign ID --tag --push`, or sign with git alone as docs/guides/sign-with-plain-git.md shows.',
   ),
   'request-altered': request(
     'The request was changed after it was signed, and the new content has no valid requester signature. Review the change (`git log --all -p -- requests/ID.yaml`) and restore the exact file to make the signatures valid again. If the change is intended, the requester must run `windlass request sign ID --tag`.',
