@@ -11,12 +11,16 @@ import { Terminal } from './guides/terminal.ts';
 const TRIAL = 'getting-started.md#Create a trial repository';
 const NOTES = 'guides/back-up.md#Deploy a stack with data';
 const POLICY = ['guides/restore.md#Create a policy', 'guides/restore.md#Give the controller the anchor'];
+const TEAM = ['Give everyone a key and a clone', 'Create the policy', 'Give the controller the anchor'].map(
+  (heading) => `guides/restore-as-a-team.md#${heading}`,
+);
 const BACKUP = 'guides/back-up.md#Take a backup';
 
 /** Each guide, after the pages or sections that it asks for. The longest come first. */
 const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', 'guides/restore.md'],
   [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
+  [TRIAL, NOTES, ...TEAM, 'guides/sign-with-plain-git.md'],
   [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
   [TRIAL, 'guides/get-one-record-back.md'],
   [TRIAL, 'guides/back-up-a-database.md'],
