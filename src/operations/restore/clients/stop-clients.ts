@@ -22,7 +22,7 @@ import { listRunningContainers } from '../../lifecycle/running-containers.ts';
 import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { planServiceQuiesce, quiesceServices } from '../../runtime/swarm/data/quiesce-services.ts';
-import { findCertainClients } from '../database-clients.ts';
+import { findCertainClients, findPossibleClients, type RestoredServices } from '../database-clients.ts';
 import { ignoreUnresolved } from '../drill/neighbours.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 
@@ -44,8 +44,10 @@ export async function stopClients(journal: RestoreJournal, signal: AbortSignal):
   // An upgrade keeps every row, and no other stack reaches an isolated copy.
   if (plan.upgrade || plan.made.enclosed) return;
   const ctx = journal.ctx.unrouted;
-  const find = () => findCertainClients(ctx, { target: plan.target, writers: plan.only?.writers }, signal);
-  const pending = new Set([...(await find()).keys()].filter((stack) => findReplacement(ctx.deps, stack) === null));
+  const restored = { target: plan.target, writers: plan.only?.writers };
+  const before = await findCertainClients(ctx, restored, signal);
+  await reportUnreachable(journal, restored, before);
+  const pending = new Set([...before.keys()].filter((stack) => findReplacement(ctx.deps, stack) === null));
   if (pending.size === 0) return;
   journal.save({ clients: [...new Set([...(journal.record.clients ?? []), ...pending])] });
   const forEachClient = (work: (stack: string) => Promise<void>) =>
@@ -62,8 +64,25 @@ export async function stopClients(journal: RestoreJournal, signal: AbortSignal):
   // No client is down while the restore waits for another.
   await forEachClient((stack) => waitForClient(journal, stack, signal));
   // A deploy that has ended meanwhile may have changed the services.
-  const clients = await find();
-  await forEachClient((stack) => stopClient(journal, stack, clients.get(stack) ?? [], signal));
+  const clients = await findCertainClients(ctx, restored, signal);
+  await forEachClient((stack) => stopClient(journal, stack, clients.get(stack) ?? before.get(stack) ?? [], signal));
+}
+
+/** The settings of a stack may be unreadable while its node is away, so it can be a client without being `certain`. */
+async function reportUnreachable(
+  journal: RestoreJournal,
+  restored: RestoredServices,
+  certain: ReadonlyMap<string, unknown>,
+): Promise<void> {
+  // Only the networks of a swarm reach other nodes.
+  if (!journal.plan.volumeNodes) return;
+  const ctx = journal.ctx.unrouted;
+  const { servers, candidates } = await findPossibleClients(ctx, restored);
+  for (const { stack } of servers.length > 0 ? candidates.map(({ applied }) => applied) : []) {
+    if (certain.has(stack) || !(await findNodeOutage(ctx, [stack]).catch(ignoreFault))) continue;
+    const cure = `if it uses the database, run \`windlass stack restart ${stack}\``;
+    reportClient(journal, stack, `was not stopped (its node cannot be reached): ${cure}`, true);
+  }
 }
 
 /** Keeps new work away from the client, and lets its running deploy, backup, jobs and one-shots end. */

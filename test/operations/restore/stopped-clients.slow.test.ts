@@ -1,0 +1,271 @@
+// Tests that no client in another stack runs across the switch of its database, and that none is left down.
+import { describe, expect, it } from 'vitest';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { runJob } from '../../../src/operations/jobs/run-job.ts';
+import { listInterruptedStacks, resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
+import { describeRequestClients } from '../../../src/operations/requests/request-discards.ts';
+import { executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
+import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+import { pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
+import { execute, planWork, toRequest } from './partial-fixture.ts';
+import { worlds } from './restore-fixture.ts';
+
+const IMAGE = 'image: windlass-test/busybox:1';
+const NETWORK = 'networks: { default: { external: true, name: shop_default } }';
+const toDocument = (kind: string, fields: object): string =>
+  JSON.stringify({ apiVersion: 'windlass/v1', kind, ...fields });
+const toRelease = (release: number) => ({
+  'stacks/blog/compose.yaml': `services:
+  app: { image: "windlass-test/web:${release}", restart: always, environment: { DB_HOST: db }, volumes: [files:/files] }
+  static: { ${IMAGE} }
+volumes: { files: {} }
+${NETWORK}`,
+});
+const toPlugged = (settings: object, service = '') => ({
+  'apps/login/app.yaml': toDocument('App', { name: 'login', version: '1', plugs: { database: { interface: 'sql' } } }),
+  'apps/login/compose.yaml': `services: { app: { ${IMAGE} }, ${service} }`,
+  'stacks/sso.yaml': toDocument('Stack', { app: 'login', integrate: { database: 'shop' }, ...settings }),
+});
+
+async function deploy(world: RestoreWorld, files: Record<string, string>): Promise<void> {
+  world.sim.source.push(files);
+  expect([...((await world.sim.apply())?.failures.values() ?? [])].map(String)).toEqual([]);
+}
+
+/** The stack blog uses the server of shop. `starts` gets the release and the rows that each start of its app meets. */
+async function deployPair({ server = 'redis:7', hooks = {} } = {}) {
+  const world = new RestoreWorld();
+  worlds.push(world);
+  world.sim.world.addImage(server);
+  await deploy(world, {
+    'apps/server/app.yaml': toDocument('App', {
+      name: 'server',
+      version: '1',
+      provides: { sql: { host: 'db' } },
+      hooks,
+    }),
+    'apps/server/fail.job.yaml': toDocument('Job', { service: 'web', script: 'exit 1' }),
+    'apps/server/compose.yaml': `services:
+  db: { image: "${server}", volumes: [rows:/rows] }
+  web: { ${IMAGE}, volumes: [uploads:/uploads] }
+volumes: { rows: {}, uploads: {} }`,
+    'stacks/shop.yaml': toDocument('Stack', { app: 'server' }),
+  });
+  await deploy(world, {
+    ...toRelease(1),
+    'stacks/blog/stack.yaml': toDocument('Stack', { hooks: { post_restore: [{ sleep: '1s' }] } }),
+    'stacks/blog/migrate.job.yaml': toDocument('Job', { service: 'app', script: 'sleep 40', manual: true }),
+  });
+  for (const volume of ['shop_rows', 'shop_uploads', 'blog_files']) world.data.set(volume, 'old');
+  const backUp = async (stack: string) => (await world.sim.run(backup(world.ctx, stack, { signal: never }))).archive;
+  const [archive, ofBlog] = [await backUp('shop'), await backUp('blog')];
+  world.data.set('shop_rows', 'new');
+  const starts: string[] = [];
+  const { engine } = world.sim.world;
+  const start = engine.start.bind(engine);
+  engine.start = (container, ...rest) => {
+    const isServing = world.sim.world
+      .containersOf('shop')
+      .some(({ name, state }) => name === 'shop-db-1' && state === 'running');
+    if (container.name.endsWith('blog-app-1'))
+      starts.push(`${container.spec.image.at(-1)} on ${isServing ? world.data.get('shop_rows') : 'nothing'}`);
+    else if (/^(?:blog-static|sso)/.test(container.name)) starts.push(container.name);
+    return start(container, ...rest);
+  };
+  const both = { kind: 'Recover', stacks: ['blog', 'shop'], archive, moreArchives: [ofBlog] };
+  return { world, starts, archive, ofBlog, both };
+}
+
+async function deployMigrated(options = {}) {
+  const pair = await deployPair(options);
+  await deploy(pair.world, toRelease(2));
+  pair.starts.length = 0;
+  return pair;
+}
+
+async function recoverFromCrash({ ctx, sim }: RestoreWorld): Promise<void> {
+  for (const stack of listInterruptedStacks(ctx))
+    await sim.run(resumeInterruptedWork(ctx, stack, { signal: never, onResumed() {} }));
+}
+
+async function observeApp({ sim, ctx }: RestoreWorld) {
+  const { containers } = (await sim.run(ctx.observer.observe('all'))).observed;
+  const { state, detail } = containers.find(({ name }) => name === 'blog-app-1') ?? {};
+  return { state, restart: detail?.resources.restart };
+}
+
+async function expectReleased(world: RestoreWorld): Promise<void> {
+  expect(await observeApp(world)).toEqual({ state: 'running', restart: 'always' });
+  expect(world.sim.deps.state.stack.clientStops.list()).toEqual([]);
+  expect(listInterruptedStacks(world.ctx)).toEqual([]);
+}
+
+const run = async (world: RestoreWorld, fields: object) => execute(world, await planWork(world, fields));
+const listRemarks = (world: RestoreWorld) => world.sim.deps.state.request.restores.get('r1')?.clientRemarks ?? [];
+const FAILING = { hooks: { post_restore: [{ job: 'fail' }] } };
+
+describe('the restore of a database', () => {
+  it.each([{}, { only: ['db'] }])(
+    'restarts only the services that use it, and runs their hooks: %j',
+    async (fields) => {
+      const { world, starts, archive } = await deployPair();
+      const states = new Set<string>();
+      world.process.onMutation = () => {
+        if (!world.data.get('shop_rows')) states.add(world.sim.world.container('blog-app-1').state);
+      };
+      await run(world, { archive, ...fields });
+      expect([...states]).toEqual(['exited']);
+      expect(starts).toEqual(['1 on old']);
+      expect(world.sim.deps.store.runs({ stack: 'blog', operations: ['hook'] })).toHaveLength(1);
+      await expectReleased(world);
+    },
+  );
+
+  it('starts the client on the previous rows if it is put back', async () => {
+    const { world, starts, archive } = await deployPair(FAILING);
+    expect((await faultOf(run(world, { archive }))).code).toBe('HOOK_FAILED');
+    expect(starts).toEqual(['1 on new']);
+    await expectReleased(world);
+  });
+
+  it('lets a migration end first, and leaves a stopped client stopped', async () => {
+    const { world, starts, archive } = await deployPair();
+    const work = await planWork(world, { archive });
+    world.sim.world.stop('blog-app-1');
+    const job = runJob(world.ctx, 'blog', 'migrate', { signal: never, trigger: 'test' });
+    const rowsAtEnd = job.then(() => world.data.get('shop_rows'));
+    await execute(world, work);
+    expect(await world.sim.run(rowsAtEnd)).toBe('new');
+    expect(starts).toEqual([]);
+  });
+
+  it('succeeds, and names a client that does not come back', async () => {
+    const { world, archive } = await deployPair();
+    world.sim.world.setBehaviour('windlass-test/web:1', { kind: 'exit', code: 1, afterMs: 100 });
+    expect(await run(world, { archive })).toContain('client blog');
+    expect(world.data.get('shop_rows')).toBe('old');
+  });
+
+  it('restarts a client on another node, and names it if that cannot be reached', async () => {
+    const world = new SwarmDataWorld();
+    worlds.push(world);
+    const far = world.node('w1').world;
+    world.sim.world.addImage('redis:7');
+    await deploy(world, {
+      'shop/stack.yaml': toDocument('Stack', { runtime: 'swarm' }),
+      'shop/compose.yaml': `services: { db: { image: "redis:7", volumes: [rows:/rows], deploy: ${pinTo('sim')} } }
+volumes: { rows: {} }`,
+      'sso/stack.yaml': toDocument('Stack', { node: 'w1', dependsOn: ['shop'] }),
+      'sso/compose.yaml': `services: { app: { ${IMAGE}, environment: { DB_HOST: db } } }
+networks: { default: { name: shop_default } }`,
+    });
+    world.fill('sim', 'shop_rows', 'old');
+    const archive = await world.backUp();
+    const work = await planWork(world, { archive });
+    far.setReachable(false);
+    await execute(world, work);
+    expect(listRemarks(world)).toEqual([expect.stringContaining('sso@w1')]);
+    far.setReachable(true);
+    const states = [far.container('sso-app-1').state];
+    world.process.onMutation = () => void states.push(far.container('sso-app-1').state);
+    await execute(world, await planWork(world, { archive }), 'r2');
+    expect(states).toContain('exited');
+    expect(states.at(-1)).toBe('running');
+  });
+
+  it('replaces the task of a Swarm client, unless that would delete data', async () => {
+    const { world, archive } = await deployPair();
+    const { swarm } = world.sim.world;
+    swarm.addNode('w1');
+    const placement = 'deploy: { placement: { constraints: ["node.hostname==w1"] } }';
+    await deploy(world, toPlugged({ runtime: 'swarm' }, `queue: { ${IMAGE}, volumes: [/spool], ${placement} }`));
+    const listTasks = (service: string) => swarm.liveTasks(service).map(({ ID }) => ID);
+    const [app, queue] = [listTasks('sso_app'), listTasks('sso_queue')];
+    await run(world, { archive });
+    expect(listTasks('sso_app')).toHaveLength(1);
+    expect(listTasks('sso_app')).not.toEqual(app);
+    expect(listTasks('sso_queue')).toEqual(queue);
+    expect(listRemarks(world)).toEqual([expect.stringContaining('queue')]);
+  });
+});
+
+it.each([
+  ['a proxy', { server: 'traefik:3' }, {}],
+  ['the files beside a database', {}, { only: ['uploads'] }],
+])('restarts no other stack for the restore of %s', async (_name, options, fields) => {
+  const { world, starts, archive } = await deployPair(options);
+  await deploy(world, toPlugged({}));
+  starts.length = 0;
+  await run(world, { archive, ...fields });
+  expect(starts).toEqual([]);
+  await expectReleased(world);
+});
+
+describe('the recovery of a client with its database', () => {
+  it('starts the client as it was if the database is put back', async () => {
+    const { world, starts, both } = await deployMigrated(FAILING);
+    expect((await faultOf(run(world, both))).code).toBe('RESTORE_FAILED');
+    expect(starts).toEqual(['2 on new']);
+    await expectReleased(world);
+  });
+
+  it('keeps the newer version down through a shutdown', async () => {
+    const { world, starts, both } = await deployMigrated();
+    const work = await planWork(world, both);
+    const shutdown = new AbortController();
+    world.process.onMutation = () => {
+      if (world.sim.deps.state.request.restores.get('r1-blog')?.phase === 'staged') shutdown.abort();
+    };
+    await faultOf(world.sim.run(executeRequestOperation(world.ctx, 'r1', work, { signal: shutdown.signal })));
+    world.restart();
+    await recoverFromCrash(world);
+    await execute(world, work);
+    expect(starts).toEqual(['1 on old']);
+    await expectReleased(world);
+  });
+});
+
+it.each([
+  ['restore', '2 on old'],
+  ['recovery', '1 on old'],
+])('leaves no client down if the controller is killed during a %s', { timeout: 600_000 }, async (kind, expected) => {
+  const reserved: number[] = [];
+  const runWith = async (process: CrashingProcess): Promise<void> => {
+    const { world, starts, archive, both } = await deployMigrated();
+    const work = await planWork(world, kind === 'restore' ? { archive } : both);
+    world.restart(process);
+    const { clientStops, quiesced } = world.sim.deps.state.stack;
+    process.onMutation = () => void ((clientStops.get('blog') ?? quiesced.get('blog')) && reserved.push(process.calls));
+    await execute(world, work).catch(() => {});
+    world.restart();
+    await recoverFromCrash(world);
+    await execute(world, work);
+    expect(starts, `after call ${process.calls}`).toEqual([expected]);
+    await expectReleased(world);
+  };
+  await runWith(new CrashingProcess());
+  const calls = [...reserved];
+  for (const index of [3, Math.floor(calls.length / 2), -3]) {
+    const process = new CrashingProcess(calls.at(index), 'after');
+    await runWith(process);
+    expect(process.hasCrashed).toBe(true);
+  }
+});
+
+it('tells the signer who is stopped, and how both stacks go back together', async () => {
+  const { world, archive, ofBlog, both } = await deployPair();
+  const review = async (fields: object) =>
+    (await world.sim.run(describeRequestClients(world.ctx, toRequest(fields), never))).join('\n');
+  const [shop, blog] = [archive, ofBlog].map((id) => id.slice(0, 12));
+  expect(await review({ archive })).toContain('blog (app)');
+  expect(await review({ archive })).not.toContain('request recover');
+
+  await deploy(world, toRelease(2));
+  for (const stack of ['shop', 'blog']) await world.sim.run(backup(world.ctx, stack, { signal: never }));
+  expect(await review({ archive })).toContain(`request recover --stacks shop,blog --archive ${shop},${blog}`);
+  expect(await review({ stack: 'blog', archive: ofBlog })).toContain(`--stacks blog,shop --archive ${blog},${shop}`);
+  expect(await review(both)).not.toContain('request recover');
+
+  await run(world, { stack: 'blog', archive: ofBlog });
+  expect(await review({ archive })).not.toContain('request recover');
+});
