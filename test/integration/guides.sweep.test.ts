@@ -14,6 +14,16 @@ const POLICY = ['guides/restore.md#Create a policy', 'guides/restore.md#Give the
 const TEAM = ['Give everyone a key and a clone', 'Create the policy', 'Give the controller the anchor'].map(
   (heading) => `guides/restore-as-a-team.md#${heading}`,
 );
+/** release/two-stacks-guide.test.ts follows the last section. */
+const BAD_RELEASE = [
+  'Set the scene',
+  'Read the alert',
+  'Roll back',
+  'Restore the data',
+  'Push the fix',
+  'Check the result',
+  'Roll back automatically next time',
+].map((heading) => `guides/when-a-release-goes-wrong.md#${heading}`);
 const BACKUP = 'guides/back-up.md#Take a backup';
 
 /** Each guide, after the pages or sections that it asks for. The longest come first. */
@@ -26,7 +36,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/back-up-a-database.md'],
   [TRIAL, 'guides/protect-all-stacks.md'],
   [TRIAL, NOTES, 'guides/handle-data-left-behind.md'],
-  [TRIAL, ...POLICY, 'guides/when-a-release-goes-wrong.md'],
+  [TRIAL, ...POLICY, ...BAD_RELEASE],
   [TRIAL, ...POLICY, 'guides/remove-a-stack.md'],
   [TRIAL, 'guides/update-without-downtime.md'],
   ['getting-started.md'],
@@ -47,7 +57,9 @@ describe('a reader can follow', () => {
 
   // The sample's guides mostly wait for their deploys to settle. Those with databases would starve each other of CPU.
   const options = { concurrent: bySuite({ ci: true, release: false }) };
-  const guides = PATHS.map((path) => [path.filter((page) => !page.includes('#')).join(', '), path] as const);
+  const guides = PATHS.map(
+    (path) => [path.filter((page) => !page.includes('#')).join(', ') || path.at(-1)!.split('#')[0], path] as const,
+  );
   const rows = sweep(guides, ([, path]) => SAMPLE.test(path.at(-1)!));
   it.for(rows)('%s', options, async ([, path], { onTestFinished }) => {
     const terminal = new Terminal(QUICK.test(path.at(-1)!) ? { settle: '2s' } : {});
