@@ -5,6 +5,7 @@ import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
+import { readSetting } from '../../core/state/service-fields.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { readSettingNames, type SettingNames } from '../../core/status/missed-hosts.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -134,7 +135,9 @@ async function findUsers(
   const isDeclared = link === 'plug' || client.declared?.dependsOn.includes(provider.stack);
   // Only the networks of a swarm span nodes. Elsewhere, the same name means another network.
   const isNear = getNodeName(client.stack) === getNodeName(provider.stack) || (isDeclared && provider.desired.swarm);
-  const reaching = isNear ? services.filter((service) => sharesNetwork(service, server)) : [];
+  const reaching = isNear
+    ? services.filter((service) => sharesNetwork(findNetworkOwner(services, service), server))
+    : [];
   const ownNames = services.flatMap((service) => listHostNames(client.desired, service));
   const hostNames = listHostNames(provider.desired, server).filter((name) => !ownNames.includes(name));
   const namesServer = async (service?: string): Promise<boolean> => {
@@ -148,6 +151,10 @@ async function findUsers(
   for (const service of candidates) if (await namesServer(service)) naming.push(service);
   return link === 'plug' && naming.length === 0 ? candidates : naming;
 }
+
+/** A service behind a sidecar, such as a VPN, is on the networks of that sidecar. */
+const findNetworkOwner = (services: readonly DesiredService[], service: DesiredService): DesiredService =>
+  services.find(({ name }) => readSetting(service, 'network_mode') === `service:${name}`) ?? service;
 
 export const sharesNetwork = (one: DesiredService, other: DesiredService): boolean =>
   one.networks.some(({ name }) => other.networks.some((network) => network.name === name));

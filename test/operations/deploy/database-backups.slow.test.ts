@@ -93,7 +93,7 @@ async function deployFleet(clients: Files, server = toServer()) {
 it('counts only the services that name a real server on a shared network', async () => {
   const services = {
     api: { image, environment: { URL: 'mongodb://store/shop' } },
-    cron: { image, command: ['run', '--host', 'store'] },
+    cron: { image, command: ['run', '--host', 'store'], network_mode: 'service:front' },
     front: { image, environment: { TITLE: 'store' } },
     nocodb: { image: 'nocodb:1' },
     apart: { image, environment: { DB_HOST: 'store' }, networks: ['own'] },
