@@ -1,12 +1,15 @@
 // Tests that a partial restore leaves alone what stays: which hook actions it skips, and which secrets it deploys.
-import { expect, it, vi } from 'vitest';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { describePartialRestore } from '../../../src/core/request/partial-restore.ts';
 import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
 import { reviewParts } from '../../../src/operations/restore/partial/review-parts.ts';
 import { withRunningSecrets } from '../../../src/operations/restore/partial/running-secrets.ts';
-import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
-import { COMPOSE, deployPrograms, execute, observe, planWork, readData, STACK } from './partial-fixture.ts';
+import { faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+import { COMPOSE, deployPrograms, execute, observe, plan, planWork, readData, STACK } from './partial-fixture.ts';
 
 const JOBS = {
   load: { service: 'db' },
@@ -119,4 +122,20 @@ it('gives the running secret to the first boot too', async () => {
   const { deps } = await world.sim.run(withRunningSecrets(world.ctx, 'shop', never));
   deps.state.stack.secretRedirects.put('shop-boot1', 'shop');
   expect(await deps.vault?.find('PASSWORD', ['stack/shop-boot1', 'fleet'])).toBe(running);
+});
+
+it('waits while a changed env file on the host has not been deployed', async () => {
+  const host = mkdtempSync(join(tmpdir(), 'windlass-env-'));
+  onTestFinished(() => rmSync(host, { recursive: true }));
+  const file = join(host, 'app.env');
+  writeFileSync(file, 'TOKEN=the-running-one\n');
+  const world = new RestoreWorld();
+  world.sim.useOverlay(null, [host]);
+  world.restart();
+  const compose = COMPOSE.replace('depends_on: [db]', `env_file: "${file}"`);
+  const { archive } = await deployPrograms({ 'compose.yaml': compose }, world);
+  writeFileSync(file, 'TOKEN=another-one\n');
+  expect(await plan(world, { archive, only: ['db'] })).toEqual({ kind: 'wait', why: expect.stringContaining(file) });
+  writeFileSync(file, 'TOKEN=the-running-one\n');
+  expect((await plan(world, { archive, only: ['db'] })).kind).toBe('plan');
 });
