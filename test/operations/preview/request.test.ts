@@ -52,6 +52,7 @@ it('finds a taken port, unless the request or the merge avoids it', async () => 
   expect(await check({ kind: 'Recover', stacks: ['shop'], rename: { shop: 'copy' } })).toEqual(blockedBy('shop.web='));
   expect(await check({ ports: { web: ['127.0.0.1:9090:80'] } })).toEqual(blockedBy('9090/tcp'));
   expect(await check({ vars: { PORT: 9090 } })).toEqual(blockedBy('9090/tcp'));
+  expect(await check({ target: undefined, ports: { wbe: ['8081:80'] } })).toEqual(blockedBy('wbe'));
   expect(await check({ vars: { PORT: 8081 } })).toEqual(CLEAR);
   expect(await check({ ports: { web: ['8081'] } })).toEqual(CLEAR);
   expect(await check({ target: undefined })).toEqual(CLEAR);
@@ -62,13 +63,15 @@ it('finds a taken port, unless the request or the merge avoids it', async () => 
 });
 
 it('only warns of a cause that may pass or that the request allows', async () => {
-  const { check } = await setUp('shop', publish('8080'));
+  const { check, ctx } = await setUp('shop', publish('8080'));
   expect(await check({ allowBlocked: true })).toEqual(warnsOf('8080/tcp'));
   expect(await check({ notBefore: '2099-01-01T00:00:00Z' })).toEqual(warnsOf('8080/tcp'));
   expect(await check({}, {}, ['shop'])).toEqual(warnsOf('8080/tcp'));
   expect(await check({ archive: '0'.repeat(64) })).toEqual(warnsOf('ARCHIVE_'));
   expect(await check({ kind: 'Purge', volumes: 'all' })).toEqual(warnsOf('shop_data'));
   expect(await check({ target: undefined, only: ['dta'] })).toEqual(blockedBy('dta'));
+  ctx.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+  expect(await check({ ports: { web: ['8081'] } }, publish('8081'))).toEqual(warnsOf('8081/tcp'));
 });
 
 it('finds wrong variables and plugs without reading a secret', async () => {

@@ -52,6 +52,11 @@ async function checkStack(
   const { ports = {} } = overrides;
   const { desired, isCertain } = await predictStack(merged, requested);
   if (!desired) return [{ kind: 'doubt', why: `the ports of ${target} could not be checked before the merge` }];
+  const unknown = Object.keys(ports).find((service) => !desired.services.some(({ name }) => name === service));
+  if (unknown !== undefined)
+    return [
+      { kind: isCertain ? 'mistake' : 'doubt', why: `\`ports\` names ${unknown}, which is no service of ${source}` },
+    ];
   if (isCertain && !desired.swarm)
     rejectAmbiguousPorts(ports, (service) => desired.services.find(({ name }) => name === service)?.ports.length === 1);
   const others = claims.filter(({ stack }) => stack !== target && !(kind === 'Move' && stack === source));
@@ -112,8 +117,10 @@ async function listMergedClaims(merged: MergedFleet, node: string): Promise<read
     const ports = desired ? listDeclaredPorts(desired).map(({ port }) => port) : [];
     if (!desired || ports.some(({ published }) => merged.placeholders.occursIn(String(published)))) continue;
     released.push(stack);
+    // A stack that is stopped or held does not take its new ports at the merge.
+    const isCertain = !real.deps.store.allHolds().get(stack)?.length;
     for (const port of ports)
-      claims.push({ key: formatPort(port), hostIp: port.hostIp, holder: `stack ${stack}`, stack, isCertain: true });
+      claims.push({ key: formatPort(port), hostIp: port.hostIp, holder: `stack ${stack}`, stack, isCertain });
   }
   const index = await real.forNode(node).observer.observe('known');
   for (const [key, holders] of indexPortClaims(index, (_, holder) => holder))
