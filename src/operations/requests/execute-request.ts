@@ -27,6 +27,7 @@ import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
 import { holdUnrestoredStacks } from './pending-restores.ts';
+import { recordMissedTurn } from './premise/check-premise.ts';
 import { recordTransfers } from './record-activity.ts';
 import { storeAccount } from './request-account.ts';
 import type { RequestHost } from './request-host.ts';
@@ -83,6 +84,7 @@ export async function claimAndExecute(
   if (!authorised) return null;
   const { trust, evaluated } = authorised;
   if (planned.kind === 'wait') {
+    recordMissedTurn(deps, evaluated.evaluation.subject ?? '');
     recordWaiting(ctx, trust, snapshot, report, planned.why, planned.code);
     return null;
   }

@@ -1,4 +1,4 @@
-// What was true when the controller first saw a signed request, and what its signers therefore relied on.
+// What was true when a request was signed, and what its signers therefore relied on.
 
 export interface RequestPremise {
   /** The date of the requester's signature. A new signature starts a new premise. */
@@ -9,4 +9,6 @@ export interface RequestPremise {
   readonly absent: readonly { readonly stack: string; readonly volumes: readonly string[] | null }[];
   /** The IDs of the requests that overtook this one, but changed other data. */
   readonly unrelated: readonly string[];
+  /** Set once an obstacle has kept the request from following the earlier request that created its target. */
+  readonly hasMissedTurn?: true;
 }

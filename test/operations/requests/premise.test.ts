@@ -158,6 +158,28 @@ it('ends a request once its absent target holds data, but not while that is empt
   expect(deps.state.request.open.get()).toEqual([]);
 });
 
+it('judges a request that it sees late by what was deployed at its signature', async () => {
+  const { sign, poll, ledger, deploy, world } = await setUp();
+  await sign('before', { target: 'copy' });
+  await world.sim.run(world.sim.clock.sleep(1_000));
+  await deploy('copy');
+  world.data.set('copy_rows', 'new work');
+  await sign('after', { target: 'copy' });
+  await poll('before');
+  expect(ledger.snapshot('before')).toMatchObject({ state: 'refused', reason: 'target-holds-data' });
+  expect(ledger.snapshot('after')?.state).toBe('awaitingApprovals');
+  expect(world.data.get('copy_rows')).toBe('new work');
+});
+
+it('ends a request that an obstacle keeps from following the one that created its target', async () => {
+  const { sign, poll, ledger } = await setUp();
+  await sign('first', { target: 'copy' });
+  await sign('blocked', { target: 'copy', archive: '0'.repeat(64) });
+  await poll('first', 'blocked');
+  expect(ledger.snapshot('first')?.state).toBe('succeeded');
+  expect(ledger.snapshot('blocked')).toMatchObject({ state: 'refused', reason: 'target-holds-data' });
+});
+
 it('lets a purge make way for a waiting clone', async () => {
   const { sign, poll, ledger, world, archive } = await setUp();
   world.sim.world.engine.addVolume('copy_rows', {

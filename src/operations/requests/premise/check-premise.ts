@@ -2,7 +2,13 @@
 import { Fault } from '../../../core/fault.ts';
 import { isReachable } from '../../../core/request/lifecycle.ts';
 import { formatRecoverCommand } from '../../../core/request/recover-command.ts';
-import { getRecoverTarget, listRequestTargets, parseInstant, type Request } from '../../../core/spec/kinds/request.ts';
+import {
+  getRecoverTarget,
+  listRequestSources,
+  listRequestTargets,
+  parseInstant,
+  type Request,
+} from '../../../core/spec/kinds/request.ts';
 import type { Ledger } from '../../../ports/ledger.ts';
 import type { RequestPremise } from '../../../state/records/request-premise.ts';
 import type { OperationContext } from '../../context.ts';
@@ -12,7 +18,7 @@ import { OPEN_STATES, recordOpenRequests } from '../record-activity.ts';
 import type { RequestHost } from '../request-host.ts';
 import { findRequestOutage } from '../request-nodes.ts';
 import { finishRequest, getRequestStack, type RequestLog, recordTransition } from '../request-status.ts';
-import { hasStarted, holdsData, listProjectVolumes } from './new-data.ts';
+import { hasStarted, holdsData, listProjectVolumes, wasAbsentAt } from './new-data.ts';
 import {
   type EndedRequest,
   hasOvertaken,
@@ -27,6 +33,8 @@ const TURN_MS = 10 * 60_000;
 
 export interface WaitingRequest extends SignedRequest {
   readonly subject: string;
+  /** The date of the newest signature that counts. */
+  readonly approvedAtMs: number;
   readonly premise: RequestPremise;
 }
 
@@ -41,18 +49,28 @@ export type PremiseCheck = { readonly kind: 'holds' | 'ended' } | { readonly kin
 /** Stores the premise at the first call, also before a merge. Returns null unless the request is signed and may still run. */
 export function recordPremise(deps: Dependencies, ledger: Ledger, evaluated: EvaluatedRequest): WaitingRequest | null {
   const signed = toSignedRequest(evaluated);
-  const { subject, state } = evaluated.evaluation;
+  const { subject, state, approvals } = evaluated.evaluation;
   if (!signed || subject === null || !OPEN_STATES.includes(state)) return null;
   if (!isReachable(ledger.snapshot(signed.id)?.state ?? 'observed', 'scheduled')) return null;
   const { request, signedAtMs } = signed;
+  const approvedAtMs = Math.max(signedAtMs, ...approvals.map(({ datedMs }) => datedMs));
   const stored = deps.state.request.premises.get(subject);
-  if (stored && stored.signedAtMs >= signedAtMs) return { ...signed, subject, premise: stored };
+  if (stored && stored.signedAtMs >= signedAtMs) return { ...signed, subject, approvedAtMs, premise: stored };
   // A partial restore needs a deployed stack, so its signers expect one.
   const targets = request.kind === 'Restore' && request.only ? [] : listRequestTargets(request);
-  const absent = targets.filter((stack) => !hasStarted(deps, stack)).map((stack) => ({ stack, volumes: null }));
+  const absent = targets
+    .filter((stack) => wasAbsentAt(deps, stack, signedAtMs, listRequestSources(request).includes(stack)))
+    .map((stack) => ({ stack, volumes: null }));
   const premise = { signedAtMs, expiresMs: parseInstant(request.expires) ?? 0, absent, unrelated: [] };
   deps.state.request.premises.put(subject, premise);
-  return { ...signed, subject, premise };
+  return { ...signed, subject, approvedAtMs, premise };
+}
+
+/** Call this when a request's plan meets an obstacle. If its target has started, people may now begin to work there. */
+export function recordMissedTurn(deps: Dependencies, subject: string): void {
+  const premise = deps.state.request.premises.get(subject);
+  if (premise && !premise.hasMissedTurn && premise.absent.some(({ stack }) => hasStarted(deps, stack)))
+    deps.state.request.premises.put(subject, { ...premise, hasMissedTurn: true });
 }
 
 /** A premise outlasts the end of its request, because the same signed file could return under another ID. */
@@ -93,10 +111,15 @@ export async function checkPremise(
 }
 
 /** Whether the request was approved and queued behind `earlier`, which has only just ended. */
-function isNextInTurn({ clock }: Dependencies, ledger: Ledger, waiting: SignedRequest, earlier: EndedRequest): boolean {
+function isNextInTurn(
+  { clock }: Dependencies,
+  ledger: Ledger,
+  waiting: WaitingRequest,
+  earlier: EndedRequest,
+): boolean {
+  if (waiting.premise.hasMissedTurn) return false;
   if (hasOvertaken(ledger, earlier, waiting) || clock.nowMs() - earlier.endedAtMs > TURN_MS) return false;
-  const last = ledger.snapshot(waiting.id)?.history.at(-1);
-  return last?.state === 'scheduled' && last.atMs <= earlier.endedAtMs;
+  return ledger.snapshot(waiting.id)?.state === 'scheduled' && waiting.approvedAtMs <= earlier.endedAtMs;
 }
 
 /** `expected` lists the targets whose new data is no surprise. */

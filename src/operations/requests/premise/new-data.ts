@@ -12,6 +12,22 @@ import type { Dependencies } from '../../dependencies.ts';
 export const hasStarted = ({ store }: Dependencies, stack: string): boolean =>
   store.applied(stack) !== null || Boolean(store.attempt(stack)?.touched);
 
+/** The store keeps this many runs of a stack, so a history of this length may have lost its beginning. */
+const FULL_HISTORY = 200;
+
+/**
+ * Whether the stack was not deployed at a signature's date, which has whole seconds. The controller may see a request
+ * long after that date. Set `hasArchive` if the request names an archive of this stack, which must then be older than
+ * the signature, whatever the signer's clock said.
+ */
+export function wasAbsentAt(deps: Dependencies, stack: string, signedAtMs: number, hasArchive: boolean): boolean {
+  if (!hasStarted(deps, stack)) return true;
+  const runs = deps.store.runs({ stack, exceptOperations: ['backup', 'drill', 'purge'] });
+  const last = runs.find(({ startedAtMs }) => startedAtMs < signedAtMs + 1000);
+  if (last) return last.operation === 'uninstall' && last.outcome === 'succeeded';
+  return !hasArchive && runs.length > 0 && runs.length < FULL_HISTORY;
+}
+
 /** Leaves out the volumes that keep the data of a failed restore, which no restore replaces. */
 export async function listProjectVolumes(ctx: OperationContext, stack: string): Promise<readonly string[]> {
   const { volumes } = (await ctx.forStack(stack).observer.observe('known')).observed;
