@@ -6,7 +6,7 @@ import { formatSigningCommand, getHelpForAnyClone } from '../request/commands.ts
 import { formatDiscard, formatDiscarded, formatUtcMinute } from '../request/discard.ts';
 import { formatItemName } from '../request/item-name.ts';
 import { WAITING_REASON } from '../request/lifecycle.ts';
-import type { RequestedArchive, RequestSummary } from '../request/summary.ts';
+import { type RequestedArchive, type RequestSummary, reachesData } from '../request/summary.ts';
 import { formatRequestTitle, getAccountTitle } from '../request/title.ts';
 import { formatSize } from '../size.ts';
 import { AUTHORISATION_CODES, type AuthorisationCode } from '../trust/authorisation-codes.ts';
@@ -148,7 +148,8 @@ function formatRoughAge(ms: number): string {
   return ms < DAY_MS ? 'less than a day' : plural(Math.floor(ms / DAY_MS), 'day');
 }
 
-function formatLosses({ account, discards, storage, state, isFinished, kind }: RequestSummary): string | null {
+function formatLosses(summary: RequestSummary): string | null {
+  const { discards, storage, state, isFinished, kind } = summary;
   if (kind === null || (isFinished && state !== 'succeeded')) return null;
   if (isFinished)
     return discards?.length
@@ -157,8 +158,7 @@ function formatLosses({ account, discards, storage, state, isFinished, kind }: R
   // A move may leave data behind, which its account says.
   if (kind === 'Move') return storage ? null : '**What happens to the data** is not reported.';
   if (discards === null) return '**What will be lost** is unknown.';
-  const reachesData = account?.stacks.some(({ replaced, providers }) => replaced.length + providers.length > 0);
-  if (discards.length === 0) return reachesData ? null : 'No existing data will be lost.';
+  if (discards.length === 0) return reachesData(summary) ? null : 'No existing data will be lost.';
   const roundUp = (bytes: number | null) => (bytes === null ? null : 2 ** Math.max(20, Math.ceil(Math.log2(bytes))));
   const lines = discards.map((lost) => formatDiscard({ ...lost, sizeBytesAtMost: roundUp(lost.sizeBytesAtMost) }));
   return `**What will be lost**\n\n${list(lines.map(text))}`;

@@ -65,3 +65,8 @@ export interface RequestSummary {
   /** The ledger's record, with the time of each state. Null until the request has reached the tracked branch. */
   readonly snapshot: RequestSnapshot | null;
 }
+
+/** Whether the account names existing data that the request can change, even if `discards` is empty. */
+export const reachesData = ({ account }: Pick<RequestSummary, 'account'>): boolean =>
+  account?.stacks.some(({ replaced, providers, notes }) => replaced.length + providers.length + notes.length > 0) ??
+  false;

@@ -7,6 +7,7 @@ import { knowsRequest } from '../../../src/cli/commands/requests/read-account.ts
 import { buildAccount } from '../../../src/core/request/account.ts';
 import { formatItemName } from '../../../src/core/request/item-name.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { accountForRequest, storeAccount } from '../../../src/operations/requests/request-account.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 import { execute, plan, planWork, toRequest } from './partial-fixture.ts';
@@ -18,14 +19,14 @@ const PLUGGED = [{ plug: 'rows', provider: 'store' }];
 const toDocument = (kind: string, fields: object): string =>
   JSON.stringify({ apiVersion: 'windlass/v1', kind, ...fields });
 
-async function deployPlugged() {
+async function deployPlugged(moreMounts = '') {
   const world = new RestoreWorld();
   worlds.push(world);
   world.sim.source.push({
     'apps/server/app.yaml': toDocument('App', { name: 'server', version: '1', provides: { sql: { host: 'db' } } }),
     'apps/server/compose.yaml': `services: { db: { ${IMAGE} } }`,
     'apps/site/app.yaml': toDocument('App', { name: 'site', version: '1', plugs: { rows: { interface: 'sql' } } }),
-    'apps/site/compose.yaml': `services: { web: { ${IMAGE}, ports: ["8080:80"], volumes: [data:/data] } }
+    'apps/site/compose.yaml': `services: { web: { ${IMAGE}, ports: ["8080:80"], volumes: [data:/data${moreMounts}] } }
 volumes: { data: {} }`,
     'stacks/store.yaml': toDocument('Stack', { app: 'server' }),
     'stacks/shop.yaml': toDocument('Stack', { app: 'site', integrate: { rows: 'store' } }),
@@ -84,6 +85,19 @@ it('foresees for a pull request the effects that the plan has', async () => {
     expect(planned.isPlanned).toBe(true);
     expect(foreseen.stacks).toEqual(planned.stacks);
   }
+});
+
+it('foresees that a restore reaches the data of a removed stack', async () => {
+  const { world, archive } = await deployPlugged();
+  await world.sim.run(uninstall(world.ctx, world.sim.deps.store.applied('shop')!, 'prune', never));
+  const { stacks } = await world.sim.run(accountForRequest(world.ctx, toRequest({ archive }), null, never));
+  expect(stacks[0]?.isNew).toBe(true);
+  expect(stacks[0]?.notes.join()).toContain('shop_data');
+});
+
+it('names a host folder that is not restored, but can be written', async () => {
+  const { readAccount } = await deployPlugged(', /srv/export:/export, "/srv/fonts:/fonts:ro", /dev/dri:/dev/dri');
+  expect((await readAccount({ safety: 'none' })).stacks[0]?.writable).toEqual(['/srv/export']);
 });
 
 it('names no commit that the repository lacks', async () => {

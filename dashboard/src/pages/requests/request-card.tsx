@@ -7,6 +7,7 @@ import { oneLine } from '../../../../src/core/escape-text.ts';
 import { formatItemName } from '../../../../src/core/request/item-name.ts';
 import { hasRun } from '../../../../src/core/request/lifecycle.ts';
 import type { RequestedArchive } from '../../../../src/core/request/summary.ts';
+import { reachesData } from '../../../../src/core/request/summary.ts';
 import { getAccountTitle } from '../../../../src/core/request/title.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { Banner } from '../../components/banner.tsx';
@@ -216,6 +217,7 @@ function Losses({ request }: Props) {
   const { discards, state } = request;
   // Nothing is recorded for a finished request that replaced no data, nor when measuring the data failed.
   if (discards === null) return <Text size="sm">{isOpen(request) ? 'Unknown.' : 'Nothing is recorded.'}</Text>;
+  if (discards.length === 0 && reachesData(request)) return <Text size="sm">See “{getAccountTitle(request)}”.</Text>;
   if (discards.length === 0)
     return <Text size="sm">No existing data{state === 'succeeded' ? '' : ' is replaced'}.</Text>;
   return (

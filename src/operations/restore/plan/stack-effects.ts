@@ -3,16 +3,19 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
 import { ignoreFault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import type { StackEffects } from '../../../core/request/account.ts';
 import type { ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { Desired } from '../../../core/state/desired.ts';
+import { formatLocation, getHostPath, isHostResource } from '../../../core/storage/location.ts';
 import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { RestoreOverrides, RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { getStacksDir } from '../../stack-paths.ts';
 import { formatPort } from '../restore-report.ts';
 import { listHostFiles, listSecretNames } from '../rotated-secrets.ts';
 import { isKeptWhole } from './other-owners.ts';
@@ -40,9 +43,13 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
   const leftover = locations
     .map((data): ReplacedData => ({ kind: data.kind === 'volume' ? 'volume' : 'folder', name: getLocationName(data) }))
     .filter(({ kind, name }) => (kind === 'volume' ? exists(name) : !isCopy));
+  const ownFolders = [getStacksDir(ctx.deps.settings.stateDir), ...locations.map(getLocationName)];
+  const isHostData = (path: string): boolean =>
+    path.startsWith('/') && !isHostResource(path) && !ownFolders.some((folder) => isWithin(path, folder));
   const writable = listMounts(model)
     .filter(({ source, read_only }) => !read_only && !plan.volumes.some(({ key }) => key === source))
-    .flatMap(({ named }) => (named && exists(named.name) ? named.name : []));
+    .filter(({ named, source }) => (named ? exists(named.name) : isHostData(source)))
+    .map(({ named, source }) => named?.name ?? source);
   return {
     stack: plan.target,
     isNew,
@@ -65,9 +72,7 @@ export async function readDeployedEffects(
 ): Promise<StackEffects> {
   const { integrate } = (await loadStackAtRevision(ctx, revision, stack)).stack;
   const { ports, vars, secrets } = overrides;
-  // Another provider has another network, whose name is known only once the stack is rendered.
-  const isRewired = overrides.integrate !== undefined || overrides.skipIntegration !== undefined;
-  const notes = target === stack || isRewired ? [] : [...describeNetworks(target, desired)];
+  const notes = target === stack || isRewired(overrides) ? [] : [...describeNetworks(target, desired)];
   if (vars) notes.push("The request's variables can change the ports and networks, which shows only after the backup.");
   return {
     stack: target,
@@ -106,8 +111,24 @@ export async function foreseeRestoreEffects(ctx: OperationContext, request: Rest
     ...(desired === undefined && { hasUnknownPorts: true }),
     secrets: request.currentSecrets && secrets === 'archived' ? 'current' : secrets,
     providers: listProviders(Object.fromEntries(archived), request),
-    notes: [],
+    notes: [
+      ...describeLeftData(ctx, stack),
+      ...(desired && stack !== manifest.stack && !isRewired(request) ? describeNetworks(stack, desired) : []),
+    ],
   };
+}
+
+/** Another provider has another network, whose name is known only once the stack is rendered. */
+const isRewired = ({ integrate, skipIntegration }: RestoreOverrides): boolean =>
+  integrate !== undefined || skipIntegration !== undefined;
+
+function describeLeftData({ deps }: OperationContext, stack: string): readonly string[] {
+  const uses = deps.store.applied(stack) ? [] : (deps.state.stack.storage.get(stack)?.uses ?? []);
+  const places = uses
+    .filter((use) => use.isWritable && !use.isEphemeral && !isHostResource(getHostPath(use.location) ?? ''))
+    .map(({ location }) => formatLocation(location));
+  if (places.length === 0) return [];
+  return [`What an earlier ${stack} has left can be replaced, without a backup: ${[...new Set(places)].join(', ')}.`];
 }
 
 function findSecretsOrigin(manifest: Manifest, { secrets }: RestoreOverrides): StackEffects['secrets'] {
