@@ -16,9 +16,6 @@ const FILLERS = [
 ];
 /** Matches a host name in a URL, before a port, or as the value of a setting such as `DB_HOST`. */
 const HOST = /(?:\/\/|@|(?:host(?:name)?|server|addr(?:ess)?|url)=)([\w.-]+)(?![\w.-]|:\/\/)|(?<![\w.-])([\w.-]+):\d/gi;
-/** Matches the host in `psql -h db`, and in the `host: db` or `'dbhost' => 'db'` of a settings file. */
-const HOST_OPTION =
-  /(?:\s(?:-h|--host)\s+|host(?:name)?["']?[ \t]*(?:=>?|:)[ \t]*)["']?([a-z][\w.-]*)(?![\w.-]|:\/\/)/gi;
 const URL_HOST = /:\/\/(?:[^\s/@]{1,200}@)?([\w.-]+)/g;
 const URL_LOGIN = /(?<=:\/\/)[^\s/"]{1,2000}@/g;
 const HOST_VARIABLE = /^\w*host(?:name)?=([\w.-]+)(?::\d+)?$/gim;
@@ -45,9 +42,7 @@ export function readSettingNames(texts: readonly string[], redact: (text: string
   const elsewhere = new Set(listWordsOutsideUrls(text));
   return {
     words: new Set(listWords(text)),
-    hosts: new Set(
-      [...text.matchAll(HOST), ...text.matchAll(HOST_OPTION)].map(([, first, second]) => (first ?? second)!),
-    ),
+    hosts: new Set(text.matchAll(HOST).map(([, first, second]) => (first ?? second)!)),
     urlHosts: new Set(text.matchAll(URL_HOST).flatMap(([, host = '']) => (elsewhere.has(host) ? [] : [host]))),
     publicWords: new Set([...listWords(redacted), ...certainHosts]),
   };

@@ -1,5 +1,7 @@
 // Says which services certainly use a database server of another stack: through a plug, or by its host name on a shared
 // network. Backups and restores act on the answer, so a shared network or `dependsOn` alone does not count.
+
+import { type Addresses, readAddresses } from '../../core/databases/addresses.ts';
 import { listDatabaseServers } from '../../core/databases/servers.ts';
 import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -7,13 +9,12 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import { readSetting } from '../../core/state/service-fields.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
-import { readSettingNames, type SettingNames } from '../../core/status/missed-hosts.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision.ts';
 import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { listHostNames, loadSettingNames, type Version } from './host-names.ts';
+import { listHostNames, loadSettingTexts, type Version } from './host-names.ts';
 
 export interface DatabaseUse {
   readonly client: string;
@@ -35,7 +36,7 @@ interface Provider extends Party {
 
 interface Client extends Party {
   /** Without a service, it reads the whole stack and its jobs. Returns null if the settings cannot be read. */
-  loadNames(service?: string): Promise<SettingNames | null>;
+  loadNames(service?: string): Promise<Addresses | null>;
 }
 
 /** Lists the databases that a stack uses, as it is deployed or in the version of an `update`. */
@@ -104,9 +105,9 @@ async function loadClient(
     declared: update?.stack ?? (await readDeployedStack(ctx, applied)) ?? (await readCurrentStacks(ctx))?.get(stack),
     async loadNames(service) {
       version ??= loadDeployedSubject(ctx, applied, signal);
-      const names = await version.then((loaded) => loadSettingNames(ctx, loaded, service)).catch(ignoreUnresolved);
+      const texts = await version.then((loaded) => loadSettingTexts(ctx, loaded, service)).catch(ignoreUnresolved);
       signal.throwIfAborted();
-      return names;
+      return texts && readAddresses(texts);
     },
   };
 }
@@ -139,7 +140,9 @@ async function findUsers(
     ? services.filter((service) => sharesNetwork(findNetworkOwner(services, service), server))
     : [];
   const ownNames = services.flatMap((service) => listHostNames(client.desired, service));
-  const hostNames = listHostNames(provider.desired, server).filter((name) => !ownNames.includes(name));
+  const hostNames = listHostNames(provider.desired, server)
+    .flatMap((name) => [name, `tasks.${name}`, ...server.networks.map((network) => `${name}.${network.name}`)])
+    .filter((name) => !ownNames.includes(name.replace(/^tasks\./, '')));
   const namesServer = async (service?: string): Promise<boolean> => {
     const names = await client.loadNames(service);
     // Servers have common words as names. Without a declared link, a word counts only where a host name would stand.
@@ -171,7 +174,7 @@ function listPluggedServers(client: Party, provider: Provider): readonly Desired
     const texts = Object.entries(provided).map(([key, value]) =>
       `${key}=${value}`.replace(/\{\{\s*stack\.name\s*\}\}/g, getProjectName(stack)),
     );
-    const { hosts } = readSettingNames(texts, (text) => text);
+    const { hosts } = readAddresses(texts);
     const named = servers.filter((server) => listHostNames(desired, server).some((name) => hosts.has(name)));
     if (named.length > 0) return named;
     // The plug may give the address of the node, or of a connection pool.

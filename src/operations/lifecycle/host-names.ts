@@ -25,11 +25,11 @@ export const listHostNames = (desired: Desired, service: DesiredService): readon
  * Reads the texts in which a stack can name a host: its variables, commands, jobs and mounted files from git. With
  * `service`, it reads only what that service's containers get.
  */
-export async function loadSettingNames(
+export async function loadSettingTexts(
   { deps }: OperationContext,
   { stack, resolved }: Version,
   service?: string,
-): Promise<SettingNames> {
+): Promise<readonly string[]> {
   const isRead = (name: string): boolean => service === undefined || name === service;
   const services = Object.entries((await resolved.project()).services).filter(([name]) => isRead(name));
   const tree = getTreeDir(deps.settings.stateDir, stack.name);
@@ -42,7 +42,7 @@ export async function loadSettingNames(
   const contents = await Promise.all(
     files.map(({ oid }) => deps.source.blob(oid, MAX_SCANNED_BYTES).catch(ignoreFault)),
   );
-  const texts = [
+  return [
     ...services.flatMap(([, { environment = {}, command, entrypoint, healthcheck }]) => [
       ...Object.entries(environment).map(([name, value]) => `${name}=${value}`),
       ...[command, entrypoint, healthcheck?.test].flatMap((words) => words ?? []),
@@ -50,5 +50,7 @@ export async function loadSettingNames(
     service === undefined ? JSON.stringify(stack.jobs) : '',
     ...contents.map((bytes) => Buffer.from(bytes ?? []).toString()),
   ];
-  return readSettingNames(texts, deps.redact);
 }
+
+export const loadSettingNames = async (ctx: OperationContext, version: Version): Promise<SettingNames> =>
+  readSettingNames(await loadSettingTexts(ctx, version), ctx.deps.redact);
