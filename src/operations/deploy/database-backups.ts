@@ -8,7 +8,7 @@ import { formatAge } from '../../core/status/format-condition.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
-import { isCancelledBy } from '../guards/with-activity.ts';
+import { isCancelledBy, withActivity } from '../guards/with-activity.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasBackups, optsOut } from '../hooks/stack-safeguards.ts';
 import { findDatabaseClients, findUsedDatabases, sharesNetwork } from '../lifecycle/database-uses.ts';
@@ -75,8 +75,15 @@ export async function backUpProviders(
 ): Promise<void> {
   const { store } = run.deps;
   const update = run.stacks.get(stack)!;
+  // The backup runs on the provider, where neither a rollback of this stack nor `stack cancel` would find it.
+  const start = { slot: 'database-step', stack, kind: 'backup', trigger: 'hook' } as const;
+  const flags = { isCancellable: true, isInTheWay: true, isPartOfDeploy: true };
   for (const provider of providers) {
-    const outcome = await run.scheduler.pause(stack, () => backUpProvider(run, update, provider, options));
+    const outcome = await run.scheduler.pause(stack, () =>
+      withActivity(run.deps, { ...start, ...flags }, options.signal, ({ signal }) =>
+        backUpProvider(run, update, provider, { ...options, signal }),
+      ),
+    );
     if ('obstacle' in outcome) warnOfMissingBackup(run, update, provider.name, outcome.obstacle, options);
     const archive = 'archive' in outcome && !hasBegunChanges(update) ? outcome.archive : null;
     const attempt = store.attempt(stack);

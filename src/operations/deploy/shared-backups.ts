@@ -2,6 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import { listOtherActivities } from '../../state/activities.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
+import { toActivityId } from '../../state/records/activity.ts';
 import type { State } from '../../state/state.ts';
 import { BLOCKING_STATES } from '../guards/blocking-states.ts';
 import { isCancelledBy } from '../guards/with-activity.ts';
@@ -10,7 +11,9 @@ import type { DeployRun } from './deploy-run.ts';
 
 const POLL_MS = 500;
 /** The waiting update holds its own lease, which the work in its way may need. So the wait must end. */
-const MAX_WAIT_MS = 2 * 60_000;
+const MAX_WAIT_MS = 30 * 60_000;
+/** Applies if the provider's own update waits for a database too, which may be that of the waiting stack. */
+const MAX_MUTUAL_WAIT_MS = 2 * 60_000;
 /** The controller starts the updates of one commit one by one. Those within this time count as started together. */
 const START_SPREAD_MS = 2 * 60_000;
 /** A restore loses the writes since the backup, so an update whose rehearsal took longer than this gets a new one. */
@@ -70,7 +73,7 @@ export async function shareBackup(
       return outcome;
     } catch (error) {
       backups.delete(provider);
-      if (options.isUrgent || !isBusy(error)) throw error;
+      if (options.isUrgent || options.signal.aborted || !isBusy(error)) throw error;
       if (refusedAtMs === undefined) options.note(`waiting, because ${error.message}`);
       refusedAtMs ??= clock.nowMs();
       if (!isWorthWaiting(run, provider, refusedAtMs)) throw error;
@@ -105,9 +108,11 @@ async function takeBackup({ ctx, stacks }: DeployRun, provider: string, options:
 const isBusy = (error: unknown): error is Fault =>
   error instanceof Fault && !isLeaseLost(error) && (error.code === 'LOCK_HELD' || isCancelledBy(error, 'remedy'));
 
-function isWorthWaiting({ deps }: DeployRun, stack: string, sinceMs: number): boolean {
+function isWorthWaiting({ deps, stop }: DeployRun, stack: string, sinceMs: number): boolean {
+  if (stop?.aborted) return false;
   // A restore of the server waits for the deploys of its clients.
   if (BLOCKING_STATES.restore(deps, { stack }) || BLOCKING_STATES.claim(deps, { stack })) return false;
-  const isBackingUp = listOtherActivities(deps, stack).some(({ kind }) => kind === 'backup');
-  return isBackingUp || deps.clock.nowMs() - sinceMs < MAX_WAIT_MS;
+  const backups = listOtherActivities(deps, stack).filter(({ kind }) => kind === 'backup');
+  if (backups.some(({ id }) => id !== toActivityId(stack, 'database-step'))) return true;
+  return deps.clock.nowMs() - sinceMs < (backups.length > 0 ? MAX_MUTUAL_WAIT_MS : MAX_WAIT_MS);
 }

@@ -2,8 +2,18 @@
 // end.
 import type { Activity } from '../../core/status/activity.ts';
 
-/** A stack runs one activity in each slot. A `backup-step` is a part of a deploy, restore or move. */
-export const ACTIVITY_SLOTS = ['backup', 'backup-step', 'drill', 'rehearsal', 'rehearsal-step'] as const;
+/**
+ * A stack runs one activity in each slot. A `backup-step` is a part of a deploy, restore or move. In a `database-step`,
+ * an update waits for the backup of a database in another stack.
+ */
+export const ACTIVITY_SLOTS = [
+  'backup',
+  'backup-step',
+  'drill',
+  'rehearsal',
+  'rehearsal-step',
+  'database-step',
+] as const;
 export type ActivitySlot = (typeof ACTIVITY_SLOTS)[number];
 
 /** Names the activity's record and its lease. The name of a job cannot start with `@`. */

@@ -7,6 +7,8 @@ import { Fault } from '../../../src/core/fault.ts';
 import { findArchivesInUse } from '../../../src/operations/archive/archives-in-use.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { makeWay } from '../../../src/operations/guards/make-way.ts';
+import { cancelRunningWork } from '../../../src/operations/jobs/running-work.ts';
 import { runHooksOfClients } from '../../../src/operations/lifecycle/client-hooks.ts';
 import { findDatabaseClients } from '../../../src/operations/lifecycle/database-uses.ts';
 import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
@@ -93,7 +95,7 @@ async function deployFleet(clients: Files, server = toServer()) {
 it('counts only the services that name a real server on a shared network', async () => {
   const services = {
     api: { image, environment: { URL: 'mongodb://store/shop' } },
-    cron: { image, command: ['run', '--host', 'store'], network_mode: 'service:front' },
+    cron: { image, command: ['run', '--host', 'store.db_default'], network_mode: 'service:front' },
     front: { image, environment: { TITLE: 'store' } },
     nocodb: { image: 'nocodb:1' },
     apart: { image, environment: { DB_HOST: 'store' }, networks: ['own'] },
@@ -219,6 +221,44 @@ it('gives the database up before a `backup` action times out', async () => {
   await fleet.apply(toClients(['a'], ACTION, '2'));
   expect(fleet.getDeploy('a').outcome).toBe('succeeded');
   expect(fleet.listWarnings()).toHaveLength(1);
+});
+
+it.each([
+  ['an operator', SAFE],
+  ['a rollback', SAFE],
+  ['a rollback', ACTION],
+])('lets %s of the client cancel the backup of its database: %j', async (name, settings) => {
+  const { sim, deps, ...fleet } = await deployFleet(toClients(['a']));
+  const reading = Promise.withResolvers<void>();
+  fleet.beforeRead.mockImplementation((signal) => {
+    reading.resolve();
+    return sim.clock.sleep(10_000, signal);
+  });
+  const options = { signal: never, note() {} };
+  const cancelling = reading.promise.then(async () => {
+    if (name === 'an operator') await cancelRunningWork(sim.ctx, 'a', name, options);
+    else await makeWay(deps, { stack: 'a', operation: 'revert', name, endsDeploys: true }, options);
+  });
+  const before = deps.store.applied('a');
+  await fleet.apply(toClients(['a'], settings, '2'));
+  await sim.run(cancelling);
+  expect(deps.store.applied('a')).toEqual(before);
+  expect(fleet.listArchives()).toEqual([]);
+});
+
+it('waits for a slow deploy of the server without failing', async () => {
+  const { sim, deps, listArchives } = await deployFleet(toClients(['a']));
+  const commit = sim.source.push({
+    ...toClients(['a'], SAFE, '2'),
+    ...toServer(LIVE, '2'),
+    'db/stack.yaml': declare('Stack', { backup: LIVE, hooks: { post_update: [{ sleep: '140s' }] } }),
+  });
+  const controller = new Controller({ deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+  await sim.run(controller.start());
+  while (deps.store.applied('a')?.revision !== commit) await sim.run(sim.clock.sleep(5_000));
+  await sim.run(controller.stop());
+  expect(deps.store.runs({ outcome: 'failed' })).toEqual([]);
+  expect(listArchives()).toHaveLength(1);
 });
 
 it('shows a failed restore hook of a client until the hook or a deploy succeeds', async () => {

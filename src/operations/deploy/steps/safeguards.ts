@@ -142,7 +142,9 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
       const hadBackup = store.attempt(stack)?.backup !== undefined;
       if (takesBackup && !hadBackup) await backUpOwnData(run, ctx, evaluated);
       const providers = await loadProviders(run, ctx, stack);
-      await backUpProviders(run, stack, providers, { signal: ctx.signal, note: (line) => ctx.note(line) });
+      await backUpProviders(run, stack, providers, { signal: ctx.signal, note: (line) => ctx.note(line) }).catch(
+        endUpdate,
+      );
       // The update may have waited long for the backup of a database, and the stack's files must match those rows.
       if (takesBackup && hadBackup && !hasBegunChanges(run.stacks.get(stack)!)) {
         const { backup: _outdated, ...attempt } = store.attempt(stack)!;
@@ -168,10 +170,15 @@ async function backUpOwnData(run: DeployRun, ctx: StepContext, evaluated: Evalua
     await run.ctx.createArchive(evaluated.name, ctx.signal);
   } catch (error) {
     const message = getErrorMessage(error);
-    if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
     if (isBackupImpossible(run, evaluated, evaluated.name, error))
       return ctx.note(`warning: updating without a backup, because the stack cannot be backed up: ${message}`);
-    // Without its backup, the update must not go on. It is retried like one whose backup has failed.
-    throw isCancelledBy(error, 'operator') ? new Fault('ARCHIVE_FAILED', `before the update, ${message}`) : error;
+    endUpdate(error);
   }
+}
+
+/** Without its backup, the update must not go on. After an operator's cancellation, it is retried as after a failure. */
+function endUpdate(error: unknown): never {
+  const message = getErrorMessage(error);
+  if (isCancelledBy(error, 'remedy')) throw createSupersededFault(message);
+  throw isCancelledBy(error, 'operator') ? new Fault('ARCHIVE_FAILED', `before the update, ${message}`) : error;
 }
