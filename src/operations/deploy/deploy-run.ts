@@ -30,6 +30,13 @@ export type UpgradeDatabases = (
   signal: AbortSignal,
 ) => Promise<void>;
 
+/** A restore's chance to start the clients that it has stopped, while its stack settles. Returns true if it has done so. */
+export type StartClients = (
+  evaluated: EvaluatedStack,
+  unready: readonly string[],
+  signal: AbortSignal,
+) => Promise<boolean>;
+
 export interface DeployRun {
   readonly id: string;
   readonly startedAtMs: number;
@@ -73,6 +80,7 @@ export interface DeployRun {
    * Only a signed upgrade and a rehearsal set this. Any other deploy is held if a database gets a new major version.
    */
   readonly upgradeDatabases?: UpgradeDatabases | undefined;
+  readonly startClients?: StartClients | undefined;
   /** Adds a finished hook phase, successful or not, to the run's record. */
   recordHook(stack: string, hook: HookRecord): void;
 }

@@ -156,9 +156,7 @@ export async function restartQuiesced(
   if (quiesced.length === 0) return null;
   const cause = getQuiesceCause(ctx, stack);
   options.note?.('starting the services again');
-  const isOnSwarm = quiesced.some(({ service, how }) => service || (how === 'pause' && isSwarmStack(ctx, stack)));
-  const restart = isOnSwarm ? restartOnSwarm : restartContainers;
-  const fault = await restart(ctx, stack, quiesced, options);
+  const fault = await restartListed(ctx, stack, quiesced, options);
   deps.state.stack.quiesced.delete(stack);
   if (fault) {
     const message = `after a ${cause}, ${deps.redact(fault.message)}`;
@@ -167,12 +165,15 @@ export async function restartQuiesced(
   return fault;
 }
 
-async function restartOnSwarm(
+/** Starts the containers or Swarm services, and changes no record. */
+export async function restartListed(
   ctx: OperationContext,
   stack: string,
   quiesced: readonly QuiescedContainer[],
   options: RestartOptions,
 ): Promise<Fault | null> {
+  const isOnSwarm = quiesced.some(({ service, how }) => service || (how === 'pause' && isSwarmStack(ctx, stack)));
+  if (!isOnSwarm) return restartContainers(ctx, stack, quiesced, options);
   const paused = quiesced.filter(({ how }) => how === 'pause').map(({ id }) => id);
   const [lost, fault] = await awaitAll([
     unpauseTasks(ctx, getProjectName(stack), paused, options.signal),

@@ -183,7 +183,11 @@ export async function executeRequestOperation(
   work: RequestOperation,
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
-  const result = await runOperation(ctx, id, work, options);
+  const result = await runOperation(ctx, id, work, options).catch(async (error: unknown) => {
+    if (error instanceof Fault && !options.signal.aborted)
+      await runHooksOfClients(ctx, listRestoreTargets(work), options);
+    throw error;
+  });
   const outcome = [result, ...(await runHooksOfClients(ctx, listRestoreTargets(work), options))].join('; ');
   // Safety archives are completed last, so that no stack of a recovery waits for that of another.
   const targets = listRestoreTargets(work);

@@ -12,6 +12,7 @@ import { listExcusableOneShots } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { deploy } from '../deploy/deploy.ts';
+import type { StartClients } from '../deploy/deploy-run.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -114,6 +115,7 @@ export async function deployForRestore(
   evaluated: EvaluatedStack,
   operation: 'restore' | 'heal',
   signal: AbortSignal,
+  startClients?: StartClients,
 ): Promise<EvaluatedStack> {
   const ctx = parent.forStack(evaluated.name);
   const { store } = ctx.deps;
@@ -126,6 +128,7 @@ export async function deployForRestore(
     trigger: 'restore',
     operation: 'restore',
     signal,
+    startClients,
   });
   const fault = outcome.failures.get(evaluated.name);
   if (fault) throw fault;

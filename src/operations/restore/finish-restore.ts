@@ -56,7 +56,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
 }
 
 /** The hooks become due only once the restore has ended, so a crash before that does not make them run twice. */
-async function recordClientHooks(
+export async function recordClientHooks(
   { ctx, record, plan: { target, only } }: RestoreJournal,
   sinceMs: number,
 ): Promise<void> {

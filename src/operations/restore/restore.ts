@@ -20,6 +20,7 @@ import { findInterruption } from '../runtime/node-outage.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
+import { createEarlyStart } from './clients/start-clients.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
 import { finishRestore } from './finish-restore.ts';
@@ -278,7 +279,7 @@ async function deployArchivedVersion(
     applied.atMs >= journal.record.startedAtMs &&
     store.attempt(target) === null;
   const { deploy = deployForRestore } = options;
-  return isDeployed ? evaluated : await deploy(journal.ctx, evaluated, 'restore', signal);
+  return isDeployed ? evaluated : await deploy(journal.ctx, evaluated, 'restore', signal, createEarlyStart(journal));
 }
 
 function prepare(journal: RestoreJournal): void {

@@ -18,9 +18,9 @@ import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
-import { leaveRecovery, startClients } from './clients/start-clients.ts';
+import { createEarlyStart, leaveRecovery, startClients } from './clients/start-clients.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
-import { deleteUnusedCommits } from './finish-restore.ts';
+import { deleteUnusedCommits, recordClientHooks } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
 import { describeLeftovers } from './partial/restart-deployed.ts';
 import { resetOverlayRecords } from './partial/tracked-files.ts';
@@ -94,6 +94,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     remarks.push(...retainUndoneData(journal), ...describeLeftovers(journal), ...(journal.record.clientRemarks ?? []));
     reinstateStack(journal.ctx.deps, journal.record);
     deleteUnusedCommits(journal);
+    if (journal.record.clients && journal.record.hasStarted) await recordClientHooks(journal, clock.nowMs());
   } catch (error) {
     const fault = asFault(error, 'RESTORE_FAILED');
     // Once the data is back, the other containers that use it need not wait for this stack. If they cannot be started,
@@ -164,7 +165,8 @@ async function redeployPrevious(journal: RestoreJournal, applied: Applied, signa
   const evaluated = await evaluateWithImages(ctx, target, revision);
   // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
   const excusableOneShots = [...(toDeployedVersion(applied).completed ?? []), ...listPreStartNames(applied.desired)];
-  if (needsWork(evaluated)) await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal);
+  if (needsWork(evaluated))
+    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, createEarlyStart(journal));
   journal.report(target, 'rolled back to its previous data');
 }
 

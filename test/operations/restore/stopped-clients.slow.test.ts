@@ -47,7 +47,7 @@ async function deployPair({ server = 'redis:7', hooks = {} } = {}) {
     'apps/server/fail.job.yaml': toDocument('Job', { service: 'web', script: 'exit 1' }),
     'apps/server/compose.yaml': `services:
   db: { image: "${server}", volumes: [rows:/rows] }
-  web: { ${IMAGE}, volumes: [uploads:/uploads] }
+  web: { ${IMAGE}, volumes: [uploads:/uploads], healthcheck: { test: [CMD, 'true'] } }
 volumes: { rows: {}, uploads: {} }`,
     'stacks/shop.yaml': toDocument('Stack', { app: 'server' }),
   });
@@ -124,7 +124,28 @@ describe('the restore of a database', () => {
   it('starts the client on the previous rows if it is put back', async () => {
     const { world, starts, archive } = await deployPair(FAILING);
     expect((await faultOf(run(world, { archive }))).code).toBe('HOOK_FAILED');
+    expect(starts).toEqual(['1 on old', '1 on new']);
+    expect(world.sim.deps.store.runs({ stack: 'blog', operations: ['hook'] })).toHaveLength(1);
+    await expectReleased(world);
+  });
+
+  it('keeps the client down while a hook of the server may load a dump', async () => {
+    const { world, starts, archive } = await deployPair({ hooks: { ...FAILING.hooks, pre_backup: [{ sleep: '1s' }] } });
+    await faultOf(run(world, { archive }));
     expect(starts).toEqual(['1 on new']);
+  });
+
+  it('starts a client that a service beside the server needs', async () => {
+    const { world, starts, archive } = await deployPair();
+    world.process.onMutation = () => {
+      if (!world.data.get('shop_rows')) world.sim.world.setBehaviour('shop/web', { kind: 'serve', readyMs: 1e9 });
+    };
+    const answering = world.sim.clock
+      .sleep(20_000)
+      .then(() => starts.length > 0 && world.sim.world.setHealth('shop-web-1', 'healthy'));
+    await run(world, { archive });
+    await world.sim.run(answering);
+    expect(starts).toEqual(['1 on old']);
     await expectReleased(world);
   });
 
@@ -206,6 +227,13 @@ describe('the recovery of a client with its database', () => {
     const { world, starts, both } = await deployMigrated(FAILING);
     expect((await faultOf(run(world, both))).code).toBe('RESTORE_FAILED');
     expect(starts).toEqual(['2 on new']);
+    await expectReleased(world);
+  });
+
+  it('says that the newer version meets the restored rows if only the client is put back', async () => {
+    const { world, both } = await deployMigrated();
+    world.sim.world.setBehaviour('windlass-test/web:1', { kind: 'exit', code: 1, afterMs: 100 });
+    expect((await faultOf(run(world, both))).message).toContain('client blog keeps the version');
     await expectReleased(world);
   });
 

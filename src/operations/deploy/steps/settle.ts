@@ -74,6 +74,11 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         confirmStorage(run.deps, evaluated);
         if (await runtime.continueRollout?.(evaluated, ctx)) continue;
         const health = ignoreServices(assessHealth(evaluated), brokenServices);
+        const unready = health.problems.map(({ service }) => service);
+        if (await run.startClients?.(evaluated, unready, ctx.signal)) {
+          deadline = clock.nowMs() + timeoutMs;
+          continue;
+        }
         const now = clock.nowMs();
         if (health.state === 'failed' && (await excuseFailedOneShots(run.ctx, evaluated, health.problems, ctx)))
           continue;

@@ -10,6 +10,7 @@ import { openPostPhase } from '../../hooks/open-phases.ts';
 import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { createEarlyStart } from '../clients/start-clients.ts';
 import { createAttempt, deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { putOverlayRecords } from './tracked-files.ts';
@@ -67,10 +68,11 @@ export async function prepareRestart(
 
 /** It can be repeated. Throws the deploy's Fault. */
 export async function restartDeployed(
-  { ctx, plan }: RestoreJournal,
+  journal: RestoreJournal,
   { oneShots, phases }: PartialRestore,
   signal: AbortSignal,
 ): Promise<EvaluatedStack> {
+  const { ctx, plan } = journal;
   const { deps } = ctx;
   const evaluate = () => evaluateWithImages(ctx, plan.target, plan.commit);
   const current = await evaluate();
@@ -91,7 +93,13 @@ export async function restartDeployed(
     ...(current.applied?.failedOneShots ?? []),
     ...(followsFailedRelease(deps, manifest) ? oneShots : []),
   ];
-  return deployForRestore(ctx, { ...(await evaluate()), excusableOneShots }, 'restore', signal);
+  return deployForRestore(
+    ctx,
+    { ...(await evaluate()), excusableOneShots },
+    'restore',
+    signal,
+    createEarlyStart(journal),
+  );
 }
 
 /** Says what the one-shots and hooks of a failed partial restore may have left outside the data that was put back. */

@@ -5,6 +5,7 @@ import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
+import type { RestoreRecord } from '../../../state/records/restore.ts';
 import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
@@ -117,9 +118,10 @@ export async function recover(
     .map(({ target }) => `${target}: ${getOutcome(target).state}${parenthesize(getOutcome(target).message)}`)
     .join('; ');
   if (steps.every(({ target }) => getOutcome(target).state === 'done')) return summary;
+  const unrestored = steps.map(({ target }) => target).filter((name) => getOutcome(name).state !== 'done');
   const remarks = state.request.restores
     .list(`${id}-`)
-    .flatMap(({ phase, clientRemarks = [] }) => (phase === 'done' ? clientRemarks : []));
+    .flatMap((restore) => (restore.phase === 'done' ? listClientRemarks(restore, unrestored) : []));
   throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${[summary, ...remarks].join('; ')}`, {
     data: { recover: id, done: steps.map((step) => step.target).filter((name) => getOutcome(name).state === 'done') },
   });
@@ -146,6 +148,19 @@ async function prepareClients(
     signal.throwIfAborted();
   }
 }
+
+const listClientRemarks = (
+  { plan, clients = [], clientRemarks = [] }: RestoreRecord,
+  unrestored: readonly string[],
+): readonly string[] => [
+  ...clientRemarks,
+  ...clients
+    .filter((stack) => unrestored.includes(stack))
+    .map(
+      (stack) =>
+        `client ${stack} keeps the version that it had, which may migrate the restored rows of ${plan.target} again: fix the cause, and recover both stacks once more`,
+    ),
+];
 
 const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);
 
