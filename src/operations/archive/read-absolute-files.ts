@@ -1,6 +1,6 @@
 // Reads the secrets and configs that a Compose stack mounts by an absolute path, on the stack's node. A commit can name
 // any path, so only a file whose real path lies in a folder that windlass.yaml allows is read.
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -34,6 +34,13 @@ async function findHolder(host: HostPaths, folders: readonly string[], realPath:
   return null;
 }
 
+/** These keys open every secret, so the other recipients of an archive must not get them. */
+async function listOwnKeys({ installation }: Dependencies): Promise<readonly string[]> {
+  if (!installation) return [];
+  const identity = (await installation.readSettings()).config?.vault?.identityFile;
+  return [...installation.keyFiles, ...(identity ? [resolve(installation.layout.workDir, identity)] : [])];
+}
+
 /** Returns the file's content, or why no archive may or can hold it. Throws if the node does not answer. */
 export async function readAbsoluteFile(deps: Dependencies, path: string): Promise<Content | Gap> {
   const { hostFiles, archives } = deps;
@@ -46,6 +53,8 @@ export async function readAbsoluteFile(deps: Dependencies, path: string): Promis
     if (kind !== 'file') return { message: 'it is not a regular file', help: KEEP_COPY };
     if (await findHolder(node, [stateDir, archives?.directory ?? stateDir], realPath))
       return { message: 'it lies in a folder that belongs to Windlass', help: 'move it to another folder' };
+    if (await findHolder(node, await listOwnKeys(deps), realPath))
+      return { message: 'it is a key of the controller', help: 'give the stack a key of its own' };
     const folder = await findHolder(node, [...hostFiles.allowedDirectories, ...hostRoots], realPath);
     if (folder === null)
       return {

@@ -123,6 +123,13 @@ it("puts the file into the controller's own backup", async () => {
   expect(roots).toEqual([{ path: onHost('allowed/key'), within: [onHost('allowed')] }]);
 });
 
+it("does not read the controller's age key in an allowed folder", async () => {
+  const readSettings = async () => ({ config: { vault: { identityFile: 'allowed-not/in' } } });
+  const installation = { layout: { workDir: host }, keyFiles: [] as readonly string[], readSettings };
+  const deps = { ...world.ctx.deps, installation } as BackupDependencies;
+  expect(await readAbsoluteBytes(deps, onHost('allowed/key'))).toBeNull();
+});
+
 it('reads below archives.hostRoots', async () => {
   const { deps } = world.ctx.withHostRoots([onHost('allowed-not')]);
   expect(await readAbsoluteBytes(deps, onHost('allowed-not/key'))).toHaveLength(13);
