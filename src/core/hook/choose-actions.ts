@@ -46,11 +46,26 @@ function judgeAction({ reach }: DueAction): 'run' | 'skip' | 'undecided' {
   return reach.writes.length === 0 || possible.some(goesBack) ? 'undecided' : 'skip';
 }
 
+/** The deployed version cannot start on a database without its migration. */
+const mayMigrate = ({ phase, reach }: DueAction): boolean =>
+  phase === 'pre_update' &&
+  [...(reach?.writes ?? []), ...(reach?.nearby ?? [])].some((data) => data.isDatabase && data.goesBack);
+
+/** A migration runs even without its post phase. Lists the actions of such a phase that may undo a part of it. */
+function listPossibleUndos(due: readonly DueAction[]): readonly DueAction[] {
+  const post = due.filter(({ phase, reach }) => phase === 'post_update' && reach !== null);
+  if (post.some((entry) => judgeAction(entry) !== 'skip')) return [];
+  const migrations = due.filter((entry) => mayMigrate(entry) && judgeAction(entry) !== 'skip');
+  const written = migrations.flatMap(({ reach }) => reach?.writes ?? []).map(({ name }) => name);
+  return post.filter(({ reach }) => reach?.writes.every((data) => !data.isDatabase && written.includes(data.name)));
+}
+
 /** `due` is in running order, with both branches of each `if`. */
 export function chooseActions(due: readonly DueAction[], skipsUndecided: boolean): ActionChoice {
-  const undecided = due.filter((entry) => judgeAction(entry) === 'undecided');
+  const undos = listPossibleUndos(due);
+  const undecided = due.filter((entry) => judgeAction(entry) === 'undecided' || undos.includes(entry));
   const skipped = new Set([
-    ...due.filter((entry) => judgeAction(entry) === 'skip'),
+    ...due.filter((entry) => judgeAction(entry) === 'skip' && !undos.includes(entry)),
     ...(skipsUndecided ? undecided : []),
   ]);
   for (let count = 0; count < skipped.size; ) {
@@ -86,11 +101,10 @@ const hasLastingEffect = ({ action, reach }: DueAction): boolean => reach !== nu
 /** Whether a pre action may turn something on, such as a maintenance mode, that only a skipped action turns off. */
 function lacksUndo(entry: DueAction, due: readonly DueAction[], skipped: ReadonlySet<DueAction>): boolean {
   const { phase, reach } = entry;
-  if (!phase.startsWith('pre_') || !hasLastingEffect(entry)) return false;
-  // The deployed version cannot start on a database without its migration.
-  const databases = [...(reach?.writes ?? []), ...(reach?.nearby ?? [])].filter(({ isDatabase }) => isDatabase);
-  if (phase === 'pre_update' && databases.some(goesBack)) return false;
-  const post = due.filter((other) => other.phase === phase.replace('pre_', 'post_') && hasLastingEffect(other));
+  if (!phase.startsWith('pre_') || !hasLastingEffect(entry) || mayMigrate(entry)) return false;
+  const listLasting = (name: string) => due.filter((other) => other.phase === name && hasLastingEffect(other));
+  const own = listLasting(phase.replace('pre_', 'post_'));
+  const post = own.length === 0 && reach ? listLasting('post_deployed') : own;
   const isSkipped = (other: DueAction): boolean => skipped.has(other);
   // The likeliest undo is in the same service, or for an HTTP call another one.
   const alike = post.filter((other) => other.reach?.service === reach?.service);

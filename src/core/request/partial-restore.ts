@@ -36,6 +36,10 @@ export interface PartialRestoreFacts {
   readonly undecidedActions: readonly string[];
 }
 
+/** Lists the parts that neither go back nor can be written by a one-shot or hook. */
+export const listUntouched = ({ staying, exposed, unarchived }: PartialRestoreFacts): readonly string[] =>
+  staying.filter((name) => !exposed.includes(name) && !unarchived.includes(name));
+
 export const MISMATCH_WARNING = 'The other volumes and folders do not go back, so rows and files may no longer match.';
 
 export const ROLL_BACK_FIRST =
@@ -45,7 +49,7 @@ export function describePartialRestore(facts: PartialRestoreFacts): readonly str
   const { madeAtMs, restored, staying, stopped, isSameVersion, oneShots, hooks, skippedHooks } = facts;
   const { exposed, stoppedForArchive, unarchived } = facts;
   const lines = [`Goes back to ${formatUtcMinute(madeAtMs)}: ${restored.join(', ')}`];
-  const untouched = staying.filter((name) => !exposed.includes(name) && !unarchived.includes(name));
+  const untouched = listUntouched(facts);
   if (untouched.length > 0) lines.push(`Stays as it is: ${untouched.join(', ')}`);
   if (staying.length > 0) lines.push(MISMATCH_WARNING);
   if (stopped.length > 0) lines.push(`Stopped and started again: ${stopped.join(', ')}`);

@@ -47,6 +47,7 @@ it('offers the parts, asks again after a wrong name, and says what goes back and
   const { err, signed } = await answer('bd', 'db, songs');
   expect(signed?.only, err).toEqual(['db', 'songs']);
   expect(signed.hooks).toBe('auto');
+  expect(signed.stays).toEqual(['radio', 'uploads']);
   expect(err).toContain('volume:radio (radio), rows (db), songs (radio), uploads (web)');
   expect(err).toMatch(/not held.*may no longer match.*Goes back to .*: rows, songs.*Stays as it is: radio, uploads/s);
 });

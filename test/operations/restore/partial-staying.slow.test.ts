@@ -9,7 +9,17 @@ import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
 import { reviewParts } from '../../../src/operations/restore/partial/review-parts.ts';
 import { withRunningSecrets } from '../../../src/operations/restore/partial/running-secrets.ts';
 import { faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
-import { COMPOSE, deployPrograms, execute, observe, plan, planWork, readData, STACK } from './partial-fixture.ts';
+import {
+  COMPOSE,
+  deploy,
+  deployPrograms,
+  execute,
+  observe,
+  plan,
+  planWork,
+  readData,
+  STACK,
+} from './partial-fixture.ts';
 
 const JOBS = {
   load: { service: 'db' },
@@ -22,16 +32,21 @@ const JOBS = {
 const TOOL = '  tool: { image: windlass-test/busybox:1, profiles: [tools], volumes: [rows:/db] }\n';
 const ALL = Object.keys(JOBS).map((job) => ({ job }));
 
-function deployHooks(hooks: object) {
+function deployHooks(hooks: object, edit = (compose: string) => compose) {
   const jobs = Object.entries(JOBS).map(([name, job]) => [
     `${name}.job.yaml`,
     JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Job', script: 'echo hi', ...job }),
   ]);
-  return deployPrograms({
+  const world = new RestoreWorld();
+  world.sim.world.addImage('windlass-test/redis:7');
+  const files = {
     ...Object.fromEntries(jobs),
-    'compose.yaml': COMPOSE.replace('rows:/rows', 'rows:/db').replace('  radio: {', `${TOOL}$& network_mode: none,`),
+    'compose.yaml': edit(COMPOSE)
+      .replace('rows:/rows', 'rows:/db')
+      .replace('  radio: {', `${TOOL}$& network_mode: none,`),
     'stack.yaml': `${STACK}hooks: ${JSON.stringify(hooks)}\n`,
-  });
+  };
+  return deployPrograms(files, world);
 }
 
 type Deployed = Awaited<ReturnType<typeof deployHooks>>;
@@ -80,6 +95,44 @@ it('skips the actions that a skipped one undoes or feeds', async () => {
     post_restore: [{ job: 'query' }, branch],
   });
   expect((await review(shop, 'songs')).running).toEqual(['sleep 1s']);
+});
+
+it('finds a SQLite file in a subfolder although the application also uses Redis', async () => {
+  const shop = await deployHooks({ post_restore: [{ job: 'migrate' }] }, (compose) =>
+    compose.replace('busybox:1', 'redis:7').replace('uploads:/uploads', 'radio:/data'),
+  );
+  vi.spyOn(shop.world.ctx.deps.payloads!, 'findFile').mockImplementation(async (_data, _names, depth) =>
+    depth > 1 ? 'gitea/gitea.db' : null,
+  );
+  expect((await review(shop, 'volume:radio')).running).toEqual(['job migrate']);
+});
+
+it('does not say that a database stays if a doubtful job may connect to it', async () => {
+  const shop = await deployHooks({ post_restore: [{ job: 'migrate' }] }, (compose) =>
+    compose.replace('[db]', '[radio]'),
+  );
+  expect((await review(shop, 'uploads')).exposed).toContain('rows');
+});
+
+it('keeps the post phase of a migration, and skips what only post_deployed undoes', async () => {
+  const shop = await deployHooks({ pre_restore: [{ job: 'index' }], post_deployed: [{ job: 'query' }] });
+  expect((await review(shop, 'songs')).running).toEqual([]);
+  await deploy(shop.world, {
+    'compose.yaml': COMPOSE.replace('radio:/radio', 'radio:/db').replace('  radio: {', `${TOOL}$& network_mode: none,`),
+    'stack.yaml': `${STACK}hooks: { pre_update: [{ job: tune }], post_update: [{ job: index }] }\n`,
+  });
+  expect((await review(shop, 'volume:radio')).running).toEqual(['job tune', 'job index']);
+});
+
+it('waits if a later deploy lets a hook write a part that was signed to stay', async () => {
+  const { world, archive } = await deployHooks({});
+  const request = { archive, only: ['songs'], hooks: 'auto', stays: ['radio', 'rows', 'uploads'] };
+  const deployJob = (job: string) =>
+    deploy(world, { 'stack.yaml': `${STACK}hooks: { post_restore: [{ job: ${job} }] }\n` });
+  await deployJob('tune');
+  expect(await plan(world, request)).toEqual({ kind: 'wait', why: expect.stringContaining('radio') });
+  await deployJob('index');
+  expect((await plan(world, request)).kind).toBe('plan');
 });
 
 it('runs the rest of a phase, and names the command for a skipped action', async () => {

@@ -3,6 +3,7 @@
 import type { ControllerInventory } from '../../../app/clone/known-archives.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
+import { listUntouched } from '../../../core/request/partial-restore.ts';
 import { type Restore, WHOLE_RESTORE_KEYS } from '../../../core/spec/kinds/request.ts';
 import type { CommandContext } from '../../command.ts';
 import { type RequestDocument, splitNames } from './build-document.ts';
@@ -52,9 +53,11 @@ async function reviewChoice(context: CommandContext, document: ReturnType<typeof
     const writable = [...facts.exposed, ...facts.unarchived].join(', ') || "another stack's database";
     io.log(oneLine(`these hook actions may also change ${writable}: ${facts.undecidedActions.join(', ')}`));
     const answer = await ask(context, 'Run them? A migration should run, but not the load of a dump. [y/N] ');
-    if (!/^y(?:es)?$/i.test(answer.trim())) return { ...document, hooks: 'cautious' };
+    if (!/^y(?:es)?$/i.test(answer.trim())) return reviewChoice(context, { ...document, hooks: 'cautious' });
   }
-  return document;
+  // A deploy before the request runs can add hooks and one-shots, so what the signers read is signed too.
+  const stays = listUntouched(facts);
+  return stays.length > 0 ? { ...document, stays } : document;
 }
 
 async function ask({ io, stop }: CommandContext, question: string): Promise<string> {

@@ -42,7 +42,12 @@ export async function reviewRequest(
   const lifetimeMs = file.expiresMs - service.nowMs();
   const content = flags['verbose']
     ? [`${requestPath(file.id)}  sha256:${file.sha256}`, quoteFileText(decodeUtf8(bytes) ?? '')]
-    : formatOtherSettings(request, ['reason', 'expires', ...(flags['archived-secret'] ? [] : ['archivedSecrets'])]);
+    : formatOtherSettings(request, [
+        'reason',
+        'expires',
+        'stays',
+        ...(flags['archived-secret'] ? [] : ['archivedSecrets']),
+      ]);
   const signing = flags['verbose']
     ? ['approval rules:', ...formatApprovalRules(authority, rules), formatDetailRow('you', formatSigner(signer))]
     : formatSigning(authority, rules, { signer: nameSigner(signer), isSufficient });

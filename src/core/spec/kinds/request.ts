@@ -110,7 +110,7 @@ const secrets = Type.Optional(
   oneOf(['copy', 'mint'], { description: '`copy` copies the secrets, `mint` generates new ones', default: 'mint' }),
 );
 
-const listOfSecrets = (description: string) =>
+const listOfNames = (description: string) =>
   Type.Optional(
     Type.Array(Type.String({ pattern: '^[^\\u0000-\\u001f]{1,4096}$' }), { maxItems: 10_000, description }),
   );
@@ -144,8 +144,11 @@ export const Restore = Type.Object(
         default: 'skip',
       }),
     ),
-    keepSecrets: listOfSecrets("the secrets and host files that keep today's value"),
-    archivedSecrets: listOfSecrets(
+    stays: listOfNames(
+      'with `only`: the parts that stay as they are; the request waits while it could change one of them',
+    ),
+    keepSecrets: listOfNames("the secrets and host files that keep today's value"),
+    archivedSecrets: listOfNames(
       'the secrets and files that may get their archived value back; if it is set, the request waits while any other would',
     ),
     ...overrides,

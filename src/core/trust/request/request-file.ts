@@ -176,6 +176,8 @@ function checkTargets(request: Request, addError: AddError): void {
     case 'Restore':
       if (request.hooks && !request.only)
         addError(['hooks'], '`hooks` needs `only`', 'a whole restore always runs its restore hooks; remove `hooks`');
+      if (request.stays && !request.only)
+        addError(['stays'], '`stays` needs `only`', 'a whole restore replaces every part; remove `stays`');
       for (const key of WHOLE_RESTORE_KEYS)
         if (request.only && request[key] !== undefined)
           addError(

@@ -8,7 +8,7 @@ import { listDueActions, type Survey } from './hook-reach.ts';
 
 export interface ChosenHooks {
   readonly hooks: readonly DueHook[];
-  /** The names of the data that the running actions are known to reach. */
+  /** The names of the data that the running actions can reach. */
   readonly reached: readonly string[];
   readonly skippedActions: readonly SkippedAction[];
   readonly undecidedActions: readonly string[];
@@ -40,7 +40,10 @@ export async function chooseHooks(
       phase,
       actions: entries.map(({ action }) => action),
     })),
-    reached: running.flatMap(({ reach }) => reach?.writes ?? []).map(({ name }) => name),
+    reached: [
+      ...running.flatMap(({ reach }) => reach?.writes ?? []),
+      ...undecided.flatMap(({ reach }) => reach?.nearby ?? []),
+    ].map(({ name }) => name),
     skippedActions: skipped.map(toSkippedAction),
     undecidedActions: undecided.map(describe),
   };

@@ -6,17 +6,19 @@ import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { ignoreCodes } from '../../../core/fault.ts';
 import type { HookAction } from '../../../core/hook/action.ts';
 import type { DueAction, Reach, WritableData } from '../../../core/hook/choose-actions.ts';
-import { classifyPlace, DATABASE_FILE_NAMES } from '../../../core/protect/classify.ts';
+import { classifyPlace, DATABASE_FILE_NAMES, getImageName } from '../../../core/protect/classify.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
 import { readSettingNames } from '../../../core/status/missed-hosts.ts';
 import type { NextBackup } from '../../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../context.ts';
-import { findUsedDatabases } from '../../lifecycle/database-uses.ts';
+import { type DatabaseUse, findUsedDatabases } from '../../lifecycle/database-uses.ts';
 import { type DeployedChoice, type DueHook, listMountedParts } from './due-work.ts';
 import type { StackPart } from './stack-parts.ts';
 
 /** How many levels of folders are searched for the database of an action that has no other. */
 const DEEP_SEARCH = 3;
+/** An application often uses one of these servers beside its SQLite file. */
+const CACHE_OR_INDEX = /redis|valkey|keydb|dragonfly|search/;
 
 export interface Survey extends DeployedChoice, Pick<NextBackup, 'payloads'> {
   readonly ctx: OperationContext;
@@ -41,8 +43,8 @@ export async function listDueActions(survey: Survey, hooks: readonly DueHook[]):
   const due = hooks.flatMap(({ phase, actions }) => actions.map((action) => ({ phase, action })));
   const accesses = await Promise.all(due.map(({ action }) => findAccess(survey, action)));
   const programs = accesses.filter((access) => access !== null);
-  const databases = await findDatabases(survey, programs);
   const uses = programs.length > 0 ? await findUsedDatabases(survey.ctx, survey.applied, survey.signal) : [];
+  const databases = await findDatabases(survey, programs, uses);
   const describePart = (part: StackPart): WritableData => ({
     name: part.name,
     goesBack: survey.chosen.includes(part),
@@ -118,22 +120,39 @@ function looksLikeDatabase({ model }: Survey, { name, data }: StackPart, files: 
   return classifyPlace({ name, uses, files }) === 'database';
 }
 
-/** Looks at the files only for the actions that can write both kinds of parts. */
-async function findDatabases(survey: Survey, programs: readonly Access[]): Promise<ReadonlySet<StackPart>> {
+/** Looks at the files only for the actions that can write both kinds of data. */
+async function findDatabases(
+  survey: Survey,
+  programs: readonly Access[],
+  uses: readonly DatabaseUse[],
+): Promise<ReadonlySet<StackPart>> {
   const databases = new Set(survey.parts.filter((part) => looksLikeDatabase(survey, part)));
   for (const server of listServers(survey)) {
     const own = survey.parts.filter(({ writers }) => writers.includes(server));
     if (!own.some((part) => databases.has(part))) for (const part of own) databases.add(part);
   }
-  const mixed = programs.filter(({ parts }) => new Set(parts.map((part) => survey.chosen.includes(part))).size > 1);
+  const isChosen = (part: StackPart): boolean => survey.chosen.includes(part);
+  const listUses = ({ services }: Access) => uses.filter((use) => use.services.some((name) => services.includes(name)));
+  const mixed = programs.filter(
+    (access) => access.parts.some(isChosen) && (!access.parts.every(isChosen) || listUses(access).length > 0),
+  );
   const search = async (some: readonly Access[], depth: number): Promise<void> => {
     for (const part of new Set(some.flatMap(({ parts }) => parts)))
       if (!databases.has(part) && (await holdsDatabaseFile(survey, part, depth))) databases.add(part);
   };
   await search(mixed, 1);
-  const withoutDatabase = mixed.filter(({ parts }) => !parts.some((part) => databases.has(part)));
-  await search(withoutDatabase, DEEP_SEARCH);
+  const lacksMainDatabase = (access: Access): boolean =>
+    listUses(access).every(({ provider, server }) => isCacheOrIndex(survey, provider, server)) &&
+    access.parts
+      .filter((part) => databases.has(part))
+      .every(({ writers }) => writers.some((writer) => isCacheOrIndex(survey, survey.applied.stack, writer)));
+  await search(mixed.filter(lacksMainDatabase), DEEP_SEARCH);
   return databases;
+}
+
+function isCacheOrIndex({ ctx }: Survey, stack: string, service: string): boolean {
+  const deployed = ctx.deps.store.applied(stack)?.desired.services.find(({ name }) => name === service);
+  return CACHE_OR_INDEX.test(getImageName(deployed?.image ?? ''));
 }
 
 /** A failed search throws, because the action would otherwise run although its signers read that it is skipped. */

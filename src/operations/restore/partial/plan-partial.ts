@@ -45,6 +45,7 @@ import { planFileRecords } from './tracked-files.ts';
 export type PartialRequest = StackArchive &
   Pick<RestoreRequest, 'replay'> & {
     readonly only: readonly string[];
+    readonly stays?: readonly string[];
   };
 
 export type PartialPlanResult =
@@ -70,6 +71,13 @@ export async function planPartialRestore(
     };
   const review = await reviewParts(nodeCtx, request, request.only, signal);
   const { archive, manifest, applied, facts } = review;
+  const writable = [...facts.exposed, ...facts.unarchived];
+  const unsigned = [...facts.restored, ...writable].filter((name) => request.stays?.includes(name));
+  if (unsigned.length > 0)
+    return {
+      kind: 'wait',
+      why: `the request was signed to leave ${unsigned.join(', ')} alone, which the restore, its hooks or its one-shots can change in the version of ${stack} that is deployed now: withdraw the request, and make a new one`,
+    };
   // This throws if the deployed version could not be started again.
   const evaluated = await evaluateWithImages(nodeCtx, stack, applied.revision);
   const waiting = await findWaitingValues(nodeCtx, evaluated);
@@ -103,7 +111,6 @@ export async function planPartialRestore(
     ...switching.lines,
     ...(backup?.warnings ?? []),
   ];
-  const writable = [...facts.exposed, ...facts.unarchived];
   const effects = { ...(await readDeployedEffects(nodeCtx, applied, stack)), replaced: plan.replaced, writable };
   return { kind: 'plan', plan: { ...plan, ...(caveats.length > 0 && { caveats }), lines, effects } };
 }
