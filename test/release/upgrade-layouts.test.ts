@@ -20,7 +20,8 @@ it('follows a moved tag without root, and keeps the settings and the files besid
   // Debian's Engine 28 cannot read files from a container that has this mount under its other name, below /var/run.
   const volumes = [`data:${HOME}/data`, 'other:/run/postgresql', './init.sql:/docker-entrypoint-initdb.d/init.sql'];
   stack.declare(
-    { image, user: '999:999', environment: { PGDATA: `${HOME}/data/pgdata` }, volumes },
+    // The containerd store gives a local tag a digest too, so an unknown image would otherwise be pulled.
+    { image, pull_policy: 'never', user: '999:999', environment: { PGDATA: `${HOME}/data/pgdata` }, volumes },
     {},
     { 'init.sql': 'create extension pg_trgm; create table seeds as select 1;' },
   );
