@@ -7,7 +7,7 @@ import { quoteWord } from './commands.ts';
 export function formatRecoverCommand(
   request: Recover,
   stacks: readonly string[],
-  { namesNodes }: { readonly namesNodes: boolean },
+  { namesNodes, nowMs }: { readonly namesNodes: boolean; readonly nowMs: number },
 ): string {
   const address = (stack: string): string => (namesNodes ? formatStackAddress(stack) : stack);
   const select = <T>(byStack: Readonly<Record<string, T>> = {}): (readonly [string, T])[] =>
@@ -32,7 +32,8 @@ export function formatRecoverCommand(
     safety: request.safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
     then: request.then,
-    'not-before': request.notBefore,
+    // The flag refuses a time that has passed.
+    'not-before': Date.parse(request.notBefore ?? '') > nowMs ? request.notBefore : undefined,
     reason: 'recover the remaining stacks',
   };
   const words = Object.entries(flags).flatMap(([name, values]) =>

@@ -207,7 +207,8 @@ it('gives an overtaken recovery the command for its other stacks', async () => {
 it('repeats only the settings of the remaining stacks', () => {
   const ports = { a: { web: ['1'] }, b: { web: ['2'] } };
   const request: Partial<Recover> = { archive: 'x', hold: ['a'], rename: { a: 'c', b: 'd' }, ports, safety: 'none' };
-  expect(formatRecoverCommand(request as Recover, ['b'], { namesNodes: false })).toBe(
+  const due = { ...request, notBefore: '2030-01-01T00:00:00Z' } as Recover;
+  expect(formatRecoverCommand(due, ['b'], { namesNodes: false, nowMs: Date.parse(EXPIRES) })).toBe(
     "windlass request recover --stacks b --archive x --rename b=d --port b.web=2 --safety none --reason 'recover the remaining stacks' --push",
   );
 });

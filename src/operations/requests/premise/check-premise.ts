@@ -168,13 +168,16 @@ async function findLosses(
 export const describeOvertaking = (id: string, stacks: readonly string[]): string =>
   `the later request ${id} has changed the data of ${stacks.join(', ')}`;
 
-function describeNextStep({ nodeNames }: OperationContext, request: Request, losses: readonly Loss[]): string {
+function describeNextStep({ deps, nodeNames }: OperationContext, request: Request, losses: readonly Loss[]): string {
   const ending = 'this request has changed nothing, and will not run';
   if (request.kind !== 'Recover') return ending;
   const lost = new Set(losses.flatMap(({ stacks }) => stacks));
   const others = request.stacks.filter((stack) => !lost.has(stack) && !lost.has(getRecoverTarget(request, stack)));
   if (others.length === 0) return ending;
-  const command = formatRecoverCommand(request, others, { namesNodes: nodeNames.length > 1 });
+  const command = formatRecoverCommand(request, others, {
+    namesNodes: nodeNames.length > 1,
+    nowMs: deps.clock.nowMs(),
+  });
   // A recovery connects a plug to a renamed provider only if it recovers that provider too.
   const cautions = Object.entries(request.rename ?? {})
     .filter(([stack]) => !others.includes(stack))
