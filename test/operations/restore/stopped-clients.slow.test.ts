@@ -296,4 +296,8 @@ it('tells the signer who is stopped, and how both stacks go back together', asyn
 
   await run(world, { stack: 'blog', archive: ofBlog });
   expect(await review({ archive })).not.toContain('request recover');
+
+  await deploy(world, toPlugged({}));
+  await deploy(world, toPlugged({}, `worker: { ${IMAGE} }`));
+  expect(await review({ archive })).toContain('windlass rollback sso');
 });

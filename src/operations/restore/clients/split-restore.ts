@@ -121,8 +121,14 @@ export async function warnOfNewerClients(
   }
   if (partners.size === 0) return [];
   const subject = `${[...partners.keys()].join(', ')} ${partners.size === 1 ? 'runs' : 'run'}`;
+  // A client that keeps all its data in the database has no backups, even after `protect`.
+  const rollbacks = [...partners].flatMap(([stack, archive]) =>
+    archive || !deps.state.stack.previous.get(stack)
+      ? []
+      : `; take ${stack} back first, by a revert in git or with \`windlass rollback ${stack}\``,
+  );
   return [
-    `${subject} a newer release than the archive knew, which may migrate the restored rows again; ${suggestRecovery(members, partners)}`,
+    `${subject} a newer release than the archive knew, which may migrate the restored rows again; ${suggestRecovery(members, partners)}${rollbacks.join('')}`,
   ];
 }
 

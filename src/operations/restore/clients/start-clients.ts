@@ -121,7 +121,8 @@ export async function startClient(ctx: OperationContext, stack: string, signal: 
   if (ctx.deps.state.stack.clientStops.get(stack) === null || !listQuiescedStacks(ctx).includes(stack)) return null;
   try {
     const entry = { operation: 'crash-recovery', stack } as const;
-    const fault = await withGate(ctx.deps, [entry], { signal, outermost: true }, (signal) =>
+    // With a lease that can be joined, the controller would try to heal the services that are just starting.
+    const fault = await withGate(ctx.deps, [entry], { signal, exclusive: true }, (signal) =>
       unquiesceStack(ctx, stack, signal),
     );
     return fault && `did not come back (${fault.message}): see \`windlass get ${stack}\``;
