@@ -132,7 +132,9 @@ it('reads a server once for each commit that updates five clients, and keeps its
   expect(fleet.listArchives()).toHaveLength(1);
 });
 
-it('takes a new backup for a later apply of the same commit, also for a client without backups', async () => {
+it('takes a new backup for a later apply of the same commit, also for a client without backups', {
+  tags: 'release-only',
+}, async () => {
   const fleet = await deployFleet({ ...toClients(['a', 'b']), 'fleet.yaml': declare('Fleet', { defaults: SAFE }) });
   await fleet.apply(toClients(['a', 'b'], {}, '2'), ['a']);
   await fleet.apply({}, ['b']);
@@ -151,7 +153,7 @@ it('changes a server and its clients in one apply', async () => {
   expect(fleet.listWarnings()).toEqual([]);
 });
 
-it('updates two stacks that use the databases of each other in one apply', async () => {
+it('updates two stacks that use the databases of each other in one apply', { tags: 'release-only' }, async () => {
   const toPeer = (name: string, other: string, release: string): Files => ({
     [`${name}/stack.yaml`]: declare('Stack', { ...ACTION, backup: { quiesce: { [name]: 'none' } } }),
     [`${name}/compose.yaml`]: JSON.stringify({
@@ -246,7 +248,7 @@ it.each([
   expect(fleet.listArchives()).toEqual([]);
 });
 
-it('waits for a slow deploy of the server without failing', async () => {
+it('waits for a slow deploy of the server without failing', { tags: 'release-only' }, async () => {
   const { sim, deps, listArchives } = await deployFleet(toClients(['a']));
   const commit = sim.source.push({
     ...toClients(['a'], SAFE, '2'),

@@ -129,7 +129,7 @@ describe('the restore of a database', () => {
     await expectReleased(world);
   });
 
-  it('keeps the client down while a hook of the server may load a dump', async () => {
+  it('keeps the client down while a hook of the server may load a dump', { tags: 'release-only' }, async () => {
     const { world, starts, archive } = await deployPair({ hooks: { ...FAILING.hooks, pre_backup: [{ sleep: '1s' }] } });
     await faultOf(run(world, { archive }));
     expect(starts).toEqual(['1 on new']);
@@ -230,14 +230,16 @@ describe('the recovery of a client with its database', () => {
     await expectReleased(world);
   });
 
-  it('says that the newer version meets the restored rows if only the client is put back', async () => {
+  it('says that the newer version meets the restored rows if only the client is put back', {
+    tags: 'release-only',
+  }, async () => {
     const { world, both } = await deployMigrated();
     world.sim.world.setBehaviour('windlass-test/web:1', { kind: 'exit', code: 1, afterMs: 100 });
     expect((await faultOf(run(world, both))).message).toContain('client blog keeps the version');
     await expectReleased(world);
   });
 
-  it('keeps the newer version down through a shutdown', async () => {
+  it('keeps the newer version down through a shutdown', { tags: 'release-only' }, async () => {
     const { world, starts, both } = await deployMigrated();
     const work = await planWork(world, both);
     const shutdown = new AbortController();
