@@ -9,6 +9,7 @@ import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
+import type { Resolved } from '../resolve/resolved.ts';
 
 const MAX_BYTES = 1024 * 1024;
 const KEEP_COPY = 'keep a copy of it elsewhere';
@@ -89,4 +90,29 @@ export async function listUnsealedFiles(
     if ('help' in read) gaps.push({ ...read, message: `backups leave out the ${kind} file ${path}: ${read.message}` });
   }
   return gaps;
+}
+
+/**
+ * Lists the files that have gone, each with a service that still mounts it and so cannot start again. Only the allowed
+ * folders count, because a controller in a container may not see the others.
+ */
+export async function listLostFiles(
+  { hostFiles, settings }: Dependencies,
+  resolved: Resolved,
+  signal: AbortSignal,
+): Promise<readonly { readonly service: string; readonly path: string }[]> {
+  const folders = [...hostFiles.allowedDirectories, ...(settings.hostRoots ?? [])];
+  const lost: { service: string; path: string }[] = [];
+  for (const { path } of resolved.absoluteFiles ?? []) {
+    if (!folders.some((folder) => isWithin(path, folder))) continue;
+    const node = (await hostFiles.getSides())?.node ?? hostFiles;
+    if ((await node.stat(path).catch(() => undefined)) !== null) continue;
+    const model = await resolved.project(signal);
+    for (const [service, declared] of Object.entries(model.services)) {
+      const isMountedAs = (section: 'secrets' | 'configs'): boolean =>
+        (declared[section] ?? []).some(({ source }) => model[section]?.[source]?.file === path);
+      if (isMountedAs('secrets') || isMountedAs('configs')) lost.push({ service, path });
+    }
+  }
+  return lost;
 }

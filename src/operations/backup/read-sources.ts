@@ -30,7 +30,7 @@ export interface ReadSourcesInput
   readonly modes: ReadonlyMap<string, QuiesceSetting>;
   /** Finds the services with `auto` that need a stop even if their data holds still. */
   readonly findServersToStop: (lacksNames: LacksNames) => Promise<ReadonlyMap<string, string>>;
-  /** Finds the Swarm services that must be paused instead of stopped, each with a warning. */
+  /** Finds the services that must be paused instead of stopped, each with a warning. */
   readonly findIrreplaceable: (services: readonly string[]) => Promise<ReadonlyMap<string, string>>;
   /** Names the running containers outside the stack that can write to each source. */
   readonly findOtherWriters: () => Promise<ReadonlyMap<PayloadSource, readonly string[]>>;
@@ -285,7 +285,8 @@ class SourceReader {
     const irreplaceable = names.filter((name) => this.#irreplaceable.has(name));
     for (const name of irreplaceable) note?.(`warning: ${this.#irreplaceable.get(name)}`);
     this.#setMode(irreplaceable, 'pause');
-    await quiesceStack(this.#ctx, stack, project, new Map(due), signal, move, { note, irreplaceable });
+    const modes = new Map(due.map(([name, mode]) => [name, irreplaceable.includes(name) ? 'pause' : mode]));
+    await quiesceStack(this.#ctx, stack, project, modes, signal, move, { note, irreplaceable });
     if (names.some((name) => this.#running.has(name))) this.#input.onDowntime?.();
     this.#killed = await this.#findKilledServices();
   }

@@ -2,7 +2,7 @@
 // backed up. A stray folder in the overlay, a deleted env file or a revoked grant stops deploys, while the services
 // keep writing.
 import { buffer } from 'node:stream/consumers';
-import { findRefOf, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
+import { archivedHostPath, findRefOf, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import type { ComposeMount, ComposeProject } from '../../core/compose/project.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
@@ -12,6 +12,7 @@ import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import { listBindSources, listContainerMounts, listServiceMounts } from '../../core/state/service-mounts.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import type { HostFile } from '../../state/records/resolve.ts';
+import { listLostFiles } from '../archive/read-absolute-files.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { type SealedFile, sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
@@ -110,12 +111,14 @@ export async function sealOrRecallHostFiles(
   signal: AbortSignal,
 ): Promise<readonly SealedFile[]> {
   const files = [...(await sealHostFiles(deps, subject, signal, running.files))];
-  if (subject.obstacle === undefined) return files;
+  const lost = (await listLostFiles(deps, subject.resolved, signal)).map(({ path }) => archivedHostPath(path));
+  if (subject.obstacle === undefined && lost.length === 0) return files;
   const { store } = requireArchiveTools(deps).archives;
   for (const { path: sealedPath, mode, blob } of (await readLastManifest(deps, subject.stack.name))?.files ?? []) {
     const path = sealedPath.slice(SEALED_PREFIX.length);
     const isKnown = [...files, ...subject.stack.files].some((file) => file.path === path);
     if (!sealedPath.startsWith(SEALED_PREFIX) || isKnown) continue;
+    if (subject.obstacle === undefined && !lost.includes(path)) continue;
     if (findRefOf(path) !== null || path.startsWith(WAITING_PREFIX)) continue;
     files.push({ path, mode, hostPath: null, realPath: null, ciphertext: await buffer(store.readBlob(blob.digest)) });
   }

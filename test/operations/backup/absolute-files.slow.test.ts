@@ -9,6 +9,7 @@ import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { readAbsoluteBytes } from '../../../src/operations/archive/read-absolute-files.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
+import { planPartialRestore } from '../../../src/operations/restore/partial/plan-partial.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { type BackupDependencies, listStackRoots } from '../../../src/operations/self-backup/collect-setup.ts';
@@ -94,6 +95,18 @@ it.each(['secrets', 'configs'])(
     expect(existsSync(onHost('allowed/key'))).toBe(false);
   },
 );
+
+it('stops no service whose file is lost, and keeps that file in its backups', async () => {
+  await deploy('allowed/key');
+  await backUp();
+  rmSync(onHost('allowed/key'));
+  const start = vi.spyOn(world.sim.world.engine, 'start');
+  const { archive } = await backUp();
+  expect(start).not.toHaveBeenCalled();
+  const partial = await world.sim.run(planPartialRestore(world.ctx, { stack: 'shop', archive, only: ['data'] }, never));
+  expect(partial).toEqual({ kind: 'wait', why: expect.stringContaining(onHost('allowed/key')) });
+  expect(readFileSync(await restoreKey(archive), 'utf8')).toBe('the-first-key');
+});
 
 it("does not overwrite the host's newer file", async () => {
   await deploy('allowed/key');

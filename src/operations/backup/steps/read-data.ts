@@ -1,6 +1,7 @@
 // Reads the volumes, folders and files into the store, and stops services for that as far as needed.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { listLostFiles } from '../../archive/read-absolute-files.ts';
 import { SERVER_FILE_NAMES } from '../../lifecycle/known-servers.ts';
 import { listUnreadPaths } from '../capture/rebuilt-folders.ts';
 import type { SourceToRead } from '../copies/format-copy.ts';
@@ -49,7 +50,12 @@ export async function readData(
     modes,
     soughtNames: [...SERVER_FILE_NAMES, ...hostnames.map(({ id }) => toHostnameGlob(id))],
     findServersToStop: (lacksNames) => servers.findServersToStop(lacksNames),
-    findIrreplaceable: (services) => findIrreplaceableServices(ctx, desired, locations, services, signal),
+    findIrreplaceable: async (services) => {
+      const warnings = new Map(await findIrreplaceableServices(ctx, desired, locations, services, signal));
+      for (const { service, path } of await listLostFiles(ctx.deps, subject.resolved, signal))
+        warnings.set(service, `backups pause ${service}, because it cannot start again without the missing ${path}`);
+      return warnings;
+    },
     findOtherWriters: () => findOtherWriters(ctx, { desired, locations, findSwarmNode: swarm?.findHostname }, signal),
     writer: store.writer,
     waits,

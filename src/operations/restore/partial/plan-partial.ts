@@ -13,6 +13,7 @@ import type {
   StagedFolder,
   StayingData,
 } from '../../../state/records/restore-plan.ts';
+import { listLostFiles } from '../../archive/read-absolute-files.ts';
 import type { OperationContext } from '../../context.ts';
 import { findUnrecordedUpgrade } from '../../databases/version-change.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -82,6 +83,13 @@ export async function planPartialRestore(
   const evaluated = await evaluateWithImages(nodeCtx, stack, applied.revision);
   const waiting = await findWaitingValues(nodeCtx, evaluated);
   if (waiting !== null) return { kind: 'wait', why: waiting };
+  const lostFiles = await listLostFiles(nodeCtx.deps, evaluated.resolved, signal);
+  const lost = lostFiles.find(({ service }) => facts.stopped.includes(service));
+  if (lost)
+    return {
+      kind: 'wait',
+      why: `${lost.service} cannot start again without the missing ${lost.path}: put that file back, or restore the whole stack`,
+    };
   const plan = await draftPlan(nodeCtx, request, review, signal);
   const ctx = openRestoreContext(nodeCtx, plan);
   await assertStageable(nodeCtx, manifest, plan, signal);
