@@ -103,7 +103,7 @@ function describeOperation(request: Request, stacks: readonly StackEffects[]): r
         `${request.stack} is copied to ${getRequestTarget(request)}; ${request.stack} itself loses nothing.`,
         request.secrets === 'copy'
           ? `Its secrets are copied, so ${getRequestTarget(request)} gets the same access as ${request.stack}.`
-          : `${getRequestTarget(request)} gets newly generated secrets.`,
+          : `${getRequestTarget(request)} gets newly generated secrets, but the same secret files.`,
       ];
     case 'Move':
       return describeMove(request);
