@@ -296,8 +296,8 @@ class GitSource implements Source {
         deadlineMs: 20_000,
       });
       const [, major = '0', minor = '0'] = /(\d+)\.(\d+)/.exec(stdout) ?? [];
-      // Versions before 2.29 lack some of the options that make a fetch safe.
-      return Number(major) * 1_000 + Number(minor) >= 2_029;
+      // Versions before 2.31 lack some of the options that make a fetch safe, such as --atomic.
+      return Number(major) * 1_000 + Number(minor) >= 2_031;
     } catch (error) {
       if (error instanceof ProcessError && (error.kind === 'missing' || error.kind === 'refused')) return false;
       throw toGitProcessFault(this.spec.name, error);
@@ -405,7 +405,7 @@ class GitSource implements Source {
     if (this.#address.kind !== 'http') {
       throw new Fault(
         'GIT_UNREACHABLE',
-        `${this.spec.name}: install git (2.29 or newer) to fetch over ${this.#address.kind}`,
+        `${this.spec.name}: install git (2.31 or newer) to fetch over ${this.#address.kind}`,
       );
     }
     return {

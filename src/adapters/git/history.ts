@@ -97,7 +97,7 @@ export class MirrorHistory {
     const { hasClient } = this.#options;
     // Any of these tags may hold the signed rejection of a request, so fail instead of returning an incomplete list.
     if (!hasClient)
-      throw new Fault('GIT_UNREACHABLE', `${this.#options.name}: install git (2.29 or newer) to fetch statement tags`);
+      throw new Fault('GIT_UNREACHABLE', `${this.#options.name}: install git (2.31 or newer) to fetch statement tags`);
     const listed = await this.#queryGit([
       'for-each-ref',
       `--count=${MAX_TAGS + 1}`,

@@ -31,6 +31,17 @@ function recordRuns(): { readonly programs: Programs; readonly runs: RunInput[] 
   return { runs, programs: { run: watchedRun, spawnStream } };
 }
 
+test('only a git that has fetch --atomic is used', async () => {
+  const openWithGit = (version: string) => {
+    const runAsVersion = (input: RunInput) =>
+      run(input.args[0] === '--version' ? { ...input, program: 'echo', args: [`git version ${version}`] } : input);
+    return openHere({ programs: { run: runAsVersion as Programs['run'], spawnStream } });
+  };
+  const commit = repository.commit('one');
+  expect((await catchFault(openWithGit('2.30.2').fetch())).message).toContain('install git (2.31 or newer)');
+  expect(await openWithGit('2.31.0').fetch()).toBe(commit);
+});
+
 describe('over http', () => {
   let server: GitServer;
   beforeEach(async () => {
