@@ -1,6 +1,6 @@
 // `npm run demo`: sets up what the tour needs, and runs it on the project's Node.js.
 import { ensureDependencies, ensureImages, log, main, projectNode, run } from '../setup/set-up.mjs';
-import { prepareMachine, requireSharedFolder } from './prerequisites.mjs';
+import { MIN_GIT, prepareMachine, requireUsableFolder } from './prerequisites.mjs';
 
 const args = process.argv.slice(2);
 
@@ -12,8 +12,8 @@ await main(async () => {
   // npm keeps a --verbose that no `--` precedes for itself.
   if (process.env.npm_config_loglevel === 'verbose') args.push('--verbose');
   // These come first, so that nothing is installed on a machine that cannot run the tour.
-  await prepareMachine();
-  requireSharedFolder('npm run demo');
+  await prepareMachine(MIN_GIT.sign);
+  requireUsableFolder('npm run demo');
   await ensureImages('web');
   await ensureDependencies();
   // A second Ctrl-C must not reach the docker commands that remove the stack.

@@ -4,10 +4,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import path from 'node:path';
-import { canRunNpmNode, ensureEngine, findAptDistribution, isOnPath, SetUpError } from '../setup/set-up.mjs';
+import { canRunNpmNode, ensureEngine, findAptDistribution, isOnPath, log, SetUpError } from '../setup/set-up.mjs';
 
-/** Git signs with SSH keys from this version on. */
-const MIN_GIT = '2.34';
+/** The first versions of git that can fetch atomically, and sign with SSH keys. */
+export const MIN_GIT = { fetch: '2.31', sign: '2.34' };
 const MIN_COMPOSE = '2.40';
 const NONEXISTENT_IMAGE = `sha256:${'0'.repeat(64)}`;
 
@@ -24,16 +24,13 @@ function isOlder(version, minimum) {
   return number !== undefined && number.localeCompare(minimum, 'en', { numeric: true }) < 0;
 }
 
-function requirePrograms() {
+function requirePrograms(minGit) {
   const minNode = canRunNpmNode ? '20' : '24';
   if (isOlder(process.version, minNode))
     throw describe(`Node.js ${process.version} is too old`, `install Node.js ${minNode} or newer`);
   const { answer } = ask('git', '--version');
-  if (answer === null || isOlder(answer, MIN_GIT))
-    throw describe(
-      answer === null ? 'git is not installed' : `${answer} is too old`,
-      `install git ${MIN_GIT} or newer`,
-    );
+  if (answer === null || isOlder(answer, minGit))
+    throw describe(answer === null ? 'git is not installed' : `${answer} is too old`, `install git ${minGit} or newer`);
 }
 
 function findEngineProblem() {
@@ -48,10 +45,15 @@ function findEngineProblem() {
       'this account may not use the Docker engine',
       'run `sudo usermod -aG docker "$USER"` and log in again; that group is as powerful as root',
     );
-  return describe(
-    `no Docker engine answers: ${complaint}`,
-    process.env.DOCKER_HOST ? 'set DOCKER_HOST to an engine that runs' : 'start Docker',
-  );
+  return describe(`no Docker engine answers: ${complaint}`, describeEngineCure());
+}
+
+function describeEngineCure() {
+  if (process.env.DOCKER_HOST) return 'set DOCKER_HOST to an engine that runs';
+  const context = ask('docker', 'context', 'show').answer || 'default';
+  if (context === 'default') return 'start Docker';
+  const leave = process.env.DOCKER_CONTEXT ? 'unset DOCKER_CONTEXT' : 'docker context use default';
+  return `start the engine of the docker context '${context}', or run \`${leave}\``;
 }
 
 function findComposeProblem() {
@@ -66,8 +68,8 @@ function findComposeProblem() {
 export const findDockerProblem = () => findEngineProblem() ?? findComposeProblem();
 
 /** As root on Debian or Ubuntu, a missing engine or Compose is installed instead of reported. */
-export async function prepareMachine() {
-  requirePrograms();
+export async function prepareMachine(minGit) {
+  requirePrograms(minGit);
   const problem = findDockerProblem();
   const canInstall = process.getuid?.() === 0 && ['debian', 'ubuntu'].includes(findAptDistribution());
   if (problem && !canInstall) throw problem;
@@ -75,28 +77,31 @@ export async function prepareMachine() {
 }
 
 /** The engine checks a mount's source before it looks for the image, so this pulls and creates nothing. */
-function findSharingProblem(parent) {
+function checkFolder(parent) {
   let folder;
   try {
     folder = mkdtempSync(path.resolve(parent, 'windlass-demo-'));
   } catch (error) {
-    return `cannot create the demo's folder in ${parent}: ${error.code}`;
+    return { problem: `cannot create the demo's folder in ${parent}: ${error.code}`, isWritable: false };
   }
   const mount = `type=bind,"source=${folder.replaceAll('"', '""')}",target=/demo`;
   const { complaint } = ask('docker', 'create', '--pull=never', '--mount', mount, NONEXISTENT_IMAGE);
   rmSync(folder, { recursive: true });
-  return /bind source path does not exist|mounts denied/i.test(complaint)
-    ? `the Docker engine cannot see the demo's folder in ${parent}`
-    : null;
+  const isHidden = /bind source path does not exist|mounts denied/i.test(complaint);
+  return { problem: isHidden ? `the Docker engine cannot see the demo's folder in ${parent}` : null, isWritable: true };
 }
 
 /** With its helper image, which it makes from GNU programs, Windlass copies the files that the engine cannot see. */
 export const canCopyToEngine = () => process.platform === 'linux' && /GNU/.test(ask('tar', '--version').answer);
 
 /** An engine in a virtual machine or a snap often sees the home folder, but not the temporary one. */
-export function requireSharedFolder(command) {
-  const problem = findSharingProblem(tmpdir());
+export function requireUsableFolder(command) {
+  const { problem, isWritable } = checkFolder(tmpdir());
   if (problem === null) return;
-  if (findSharingProblem(homedir()) === null) throw describe(problem, `run \`TMPDIR="$HOME" ${command}\``);
-  throw describe(problem, "set TMPDIR to a folder that the engine's machine shares with this one, under the same path");
+  const cure =
+    checkFolder(homedir()).problem === null
+      ? `run \`TMPDIR="$HOME" ${command}\``
+      : "set TMPDIR to a folder that the engine's machine shares with this one, under the same path";
+  if (!isWritable || !canCopyToEngine()) throw describe(problem, cure);
+  log(`${problem}, so Windlass copies a few files to the engine's machine, where they stay\n  to avoid that: ${cure}`);
 }

@@ -17,7 +17,7 @@ import {
   SetUpError,
   userFolder,
 } from '../setup/set-up.mjs';
-import { canCopyToEngine, prepareMachine, requireSharedFolder } from './prerequisites.mjs';
+import { canCopyToEngine, MIN_GIT, prepareMachine, requireUsableFolder } from './prerequisites.mjs';
 import { prepareDashboard } from './start-dashboard.mjs';
 
 const sample = path.join('fixtures', 'compose-fleet');
@@ -25,8 +25,8 @@ const cliArgs = process.argv.slice(2);
 const hasFlag = (...flags) => cliArgs.some((arg) => flags.some((flag) => arg === flag || arg.startsWith(`${flag}=`)));
 
 await main(async () => {
-  if (!hasFlag('--help', '-h')) await prepareMachine();
-  if (!hasFlag('--help', '-h', '--source', '--config') && !canCopyToEngine()) requireSharedFolder('npm start');
+  if (!hasFlag('--help', '-h')) await prepareMachine(MIN_GIT.fetch);
+  if (!hasFlag('--help', '-h', '--source', '--config') && !canCopyToEngine()) requireUsableFolder('npm start');
   await ensureDependencies();
   const command = [path.join(root, 'src', 'main.ts'), 'run'];
   if (hasFlag('--help', '-h')) return await runController([...command, ...cliArgs]);

@@ -48,9 +48,10 @@ it.each([`${REGISTRY}/empty`, `http://${REGISTRY}`])('names the setting if it ca
   expect(exitCode).toBe(3);
 });
 
-it('runs the whole demo with only BusyBox in the registry', async () => {
-  const { exitCode, all } = await withGnu(DEMO, env);
+it.each([DEMO, 'npm run demo'])('runs %s to its end with only BusyBox in the registry', async (command) => {
+  const { exitCode, all } = await withGnu(command, env);
   expect(exitCode, all).toBe(0);
+  expect(all?.includes('cannot see')).toBe(command !== DEMO);
   expect(all).toMatch(/^orders +Restore +succeeded/m);
 });
 

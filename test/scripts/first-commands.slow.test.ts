@@ -51,25 +51,36 @@ it('the demo stops without an engine, before it looks at the dependencies', asyn
 
 const GIT = 'echo git version 2.39.5 "(Apple Git-154)"';
 const withCompose = (version: string) => `[ "$1" != compose ] || echo ${version}`;
+const HIDDEN_FOLDER = 'echo bind source path does not exist >&2';
+const DEAD_CONTEXT = '[ "$1" = context ] && echo desktop-linux';
+const GNU_TAR = 'echo tar "(GNU tar)" 1.34';
 
 /** The only programs on the machine are the given scripts. */
-function runOnMachine(script: string, programs: Record<string, string>) {
+function runOnMachine(script: string, programs: Record<string, string>, variables: Record<string, string> = {}) {
   for (const [name, text] of Object.entries(programs)) write(`bin/${name}`, `#!/bin/sh\n${text}\n`);
-  const env = { PATH: join(project, 'bin'), HOME: project };
+  const env = { PATH: join(project, 'bin'), HOME: project, ...variables };
   return execa(process.execPath, [`scripts/try/${script}.mjs`], { cwd: project, env, extendEnv: false, reject: false });
 }
 
 it.each([
   ['demo', 'no git', {}, 'install git'],
   ['demo', 'an old git', { git: 'echo git version 2.9.5' }, 'install git'],
+  ['demo', 'a git that cannot sign', { git: 'echo git version 2.33.0' }, 'install git 2.34'],
+  ['start', 'a git that cannot fetch', { git: 'echo git version 2.30.2' }, 'install git 2.31'],
   ['demo', 'no Docker', { git: GIT }, 'install and start Docker'],
   ['demo', 'a stopped engine', { git: GIT, docker: 'exit 1' }, 'start Docker'],
+  [
+    'demo',
+    'a dead context',
+    { git: GIT, docker: DEAD_CONTEXT },
+    "'desktop-linux', or run `docker context use default`",
+  ],
   ['demo', 'a closed socket', { git: GIT, docker: 'echo dial unix: permission denied >&2; exit 1' }, 'usermod'],
   ['demo', 'Podman', { git: GIT, docker: 'echo Client: Podman Engine' }, 'install Docker'],
   ['demo', 'no Compose', { git: GIT, docker: '[ "$1" != compose ]' }, 'install Compose 2.40'],
   ['demo', 'Compose 2.9', { git: GIT, docker: withCompose('v2.9.0') }, 'install Compose 2.40'],
   ['start', 'Compose 2.39', { git: GIT, docker: withCompose('2.39.4-desktop.1') }, 'install Compose 2.40'],
-  ['demo', 'no shared folder', { git: GIT, docker: 'echo bind source path does not exist >&2' }, 'set TMPDIR'],
+  ['demo', 'no shared folder', { git: GIT, docker: HIDDEN_FOLDER }, 'set TMPDIR'],
   ['start', 'no shared folder', { git: GIT, docker: 'echo Mounts denied >&2' }, 'set TMPDIR'],
 ])('%s names one cure for %s, and installs nothing', async (script, _, programs, cure) => {
   const { exitCode, stderr } = await runOnMachine(script, programs);
@@ -82,6 +93,27 @@ it.each(['2.40.0', 'v2.100.1', '5.0.0', 'dev'])('the demo accepts Compose %s', a
   write('node_modules/node/bin/node', '#!/bin/sh\necho "$1"\n');
   const { stdout, stderr } = await runOnMachine('demo', { git: GIT, docker: withCompose(version) });
   expect(stdout, stderr).toContain('demo-tour');
+});
+
+it('the demo goes on if Windlass can copy to an engine that cannot see its folder', async () => {
+  write('node_modules/node/bin/node', '#!/bin/sh\necho "$1"\n');
+  const { stdout, stderr } = await runOnMachine('demo', { git: GIT, docker: HIDDEN_FOLDER, tar: GNU_TAR });
+  expect(stdout, stderr).toContain('demo-tour');
+  expect(stderr).toContain('set TMPDIR');
+});
+
+it('the demo stops if it cannot create its folder, although it could copy', async () => {
+  const variables = { TMPDIR: join(project, 'missing') };
+  const { exitCode, stderr } = await runOnMachine('demo', { git: GIT, docker: '', tar: GNU_TAR }, variables);
+  expect(stderr).toContain('cure: run `TMPDIR="$HOME"');
+  expect(exitCode).toBe(3);
+});
+
+it('npm start accepts a git that cannot sign', async () => {
+  write('node_modules/node/bin/node', '#!/bin/sh\n');
+  const { stderr } = await runOnMachine('start', { git: 'echo git version 2.31.0', docker: '' });
+  // The sample fleet is the first thing that it looks for after the checks.
+  expect(stderr).toContain('sample fleet');
 });
 
 it.each([
