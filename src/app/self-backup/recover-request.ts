@@ -1,6 +1,7 @@
 // Builds the one request that returns every lost stack to its last state, and warns of what it cannot bring back.
 
 import type { Manifest } from '../../core/archive/manifest.ts';
+import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
@@ -21,14 +22,17 @@ export async function buildRecoverRequest(
     state === 'waits' && requestId === undefined ? stack : [],
   );
   if (waiting.length === 0) return null;
-  const unpullable = waiting.filter((stack) => archives.get(stack)?.manifest.images.some(({ digest }) => !digest));
-  if (unpullable.length > 0)
-    warn(`an image of ${unpullable.join(', ')} came from no registry, so the request has --images current`);
+  const unpullable: string[] = [];
   const present: string[] = [];
   for (const [node, onNode] of Map.groupBy(waiting, getNodeName)) {
+    unpullable.push(...(await listStacksWithLostImages(ctx, node, onNode, archives)));
     const projects = await deps.nodeConnections?.get(node)?.listProjects().catch(ignoreFault);
     present.push(...onNode.filter((stack) => projects?.has(getProjectName(stack))));
   }
+  if (unpullable.length > 0)
+    warn(
+      `an image of ${unpullable.join(', ')} is lost and came from no registry, so the request has --images current; every service of ${waiting.join(', ')} then gets a new build or what its tag points to now, which may be a newer version than its data`,
+    );
   for (const stack of present)
     warn(
       `the node of ${stack} has parts of it, which the recovery replaces; if its data is complete, leave it out of the request and run \`windlass resume ${stack}\``,
@@ -59,6 +63,25 @@ export async function buildRecoverRequest(
     ...(present.length > 0 ? ['--safety', 'none'] : []),
     ...['--then', 'follow-git', '--reason', 'the host was lost', '--push'],
   ];
+}
+
+/** Lists the stacks that need an archived image which their node lacks and a recovery cannot pull. */
+async function listStacksWithLostImages(
+  ctx: OperationContext,
+  node: string,
+  stacks: readonly string[],
+  archives: ReadonlyMap<string, LatestArchive>,
+): Promise<readonly string[]> {
+  // A node that does not answer may still have the images. If it lacks one, the request waits and names the cure.
+  const index = ctx.nodeNames.includes(node) && (await ctx.forNode(node).observer.observe('known').catch(ignoreFault));
+  if (!index) return [];
+  const built = new Set(ctx.deps.state.controller.bootstrap.get()?.builtServices);
+  return stacks.filter((stack) =>
+    archives.get(stack)?.manifest.images.some(({ service, digest, imageId }) => {
+      const isPullable = digest !== null && !built.has(`${stack}/${service}`);
+      return !isPullable && imageId !== null && !findObservedImage(index, imageId);
+    }),
+  );
 }
 
 function describeGaps(stack: string, { id, manifest, origin }: LatestArchive): readonly string[] {

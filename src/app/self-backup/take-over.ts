@@ -13,6 +13,7 @@ import {
   checkNode,
   groupByNode,
   guardUncheckedNode,
+  listBuiltServices,
   listHeldStacks,
 } from '../../operations/self-backup/check-nodes.ts';
 import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
@@ -68,6 +69,7 @@ export async function takeOver(
       ...record,
       uncheckedNodes: [...byNode.keys()],
       heldStacks,
+      builtServices: listBuiltServices(deps, record.builtServices ?? []),
       outcomes: [],
       requestStacks: [...record.requestStacks, ...created],
     };

@@ -15,7 +15,7 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { archivedRefPath, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
-import { createPin, observeImages, readAppliedImages } from '../../core/images/pins.ts';
+import { observeImages, readAppliedImages } from '../../core/images/pins.ts';
 import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { Backup, Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -127,7 +127,7 @@ export async function prepareManifest(
       return {
         service: service.name,
         reference: service.image,
-        digest: pin?.digest ?? (image ? createPin(desired, service, image.id, index).digest : null),
+        digest: pin?.digest ?? image?.digests[0] ?? null,
         imageId: image?.id ?? (pin?.digest ? pin.id : null),
       };
     }),

@@ -3,12 +3,13 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
+import { findBuildDigest } from '../../core/images/pins.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import { listDefinedUses } from '../../core/storage/stack-uses.ts';
-import { findInInventory } from '../../state/inventory.ts';
+import { findInInventory, isInInventory, listInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listChangedStacks } from '../../state/request-subjects.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
@@ -150,6 +151,18 @@ export const listHeldStacks = ({ store }: Dependencies, earlier: readonly string
   [...store.allHolds()].flatMap(([stack, holds]) =>
     holds.some(isRestoredHold) || (earlier.includes(stack) && holds.some(isUnrestoredHold)) ? stack : [],
   );
+
+/**
+ * Lists the services that run a built image, as `STACK/SERVICE`. An archive does not tell, because the containerd store
+ * gives a built image a digest too. Call it before the nodes are checked. `earlier` is this function's result on a host
+ * that was lost in turn.
+ */
+export const listBuiltServices = (deps: Dependencies, earlier: readonly string[]): readonly string[] => [
+  ...earlier.filter((name) => !isInInventory(deps, name.slice(0, name.indexOf('/')))),
+  ...listInventory(deps).flatMap(({ stack, desired }) =>
+    desired.services.filter((service) => findBuildDigest(desired, service)).map(({ name }) => `${stack}/${name}`),
+  ),
+];
 
 function holdForData({ store, clock }: Dependencies, stack: string, archive: LatestArchive | undefined): void {
   const source = archive && { id: archive.id, stack: archive.manifest.stack };

@@ -51,21 +51,6 @@ async function updateImage(): Promise<string> {
 
 const removeImage = (id: string) => world.sim.world.engine.images.delete(id);
 
-// `bootstrap` and a move take a digest to mean that the image can be pulled.
-describe.each(['classic', 'containerd'])('an archive from the %s image store', (store) => {
-  it('has no registry digest for an image that the stack builds', async () => {
-    world.sim.world.hasContainerdStore = store === 'containerd';
-    const { archive, image } = await deployAndBackUp({
-      ...declare('build: .'),
-      'shop/compose.yaml': 'services: { web: { build: ., image: own }, worker: { image: own } }\n',
-    });
-    const { images } = (await readArchive(world.sim.deps.archives!, archive)).manifest;
-    expect(images).toEqual(
-      ['web', 'worker'].map((service) => ({ service, reference: 'own', digest: null, imageId: image })),
-    );
-  });
-});
-
 describe('a restore', () => {
   it.each(['shop', 'copy'])('runs the archived image as %s after the tag has moved', async (target) => {
     world.sim.world.addImage(TAG);

@@ -1,6 +1,6 @@
 // A recovery of lost stacks respects what happened after their backups, and waits for what it knows to be missing.
 import { parseArgs } from 'node:util';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { buildRecoverRequest } from '../../../src/app/self-backup/recover-request.ts';
 import { reportStacks } from '../../../src/app/self-backup/report.ts';
 import type { Flags } from '../../../src/cli/command.ts';
@@ -13,7 +13,7 @@ import { backup } from '../../../src/operations/backup/backup.ts';
 import { createLostHold } from '../../../src/operations/reconcile/request-holds.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
-import { listHeldStacks } from '../../../src/operations/self-backup/check-nodes.ts';
+import { listBuiltServices, listHeldStacks } from '../../../src/operations/self-backup/check-nodes.ts';
 import { findLatestArchives } from '../../../src/operations/self-backup/latest-archives.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -70,6 +70,7 @@ async function deployShop(scope = 'stack/shop') {
         uncheckedNodes: [],
         requestStacks: stacks,
         heldStacks,
+        builtServices: listBuiltServices(deps, deps.state.controller.bootstrap.get()?.builtServices ?? []),
       });
       for (const stack of stacks) {
         await sim.run(deps.engine.down(stack, never));
@@ -181,6 +182,73 @@ it('takes the network and the rotated secret to the node that replaces a dead on
   await execute({ kind: 'Recover', stacks: ['shop'], archive, node: 'attic', images: 'current' });
   expect(attic.world.engine.findNetwork('edge')).toMatchObject({ internal: true });
   expect(world.secrets.get('stack/shop@attic KEY')).toBe('rotated-value');
+});
+
+describe.each(['classic', 'containerd'])('with a built image in the %s store', (store) => {
+  const SIDECAR = 'registry.test/sidecar:stable';
+
+  async function deployBuiltShop() {
+    const shop = await deployShop();
+    const { sim } = shop.world;
+    sim.world.hasContainerdStore = store === 'containerd';
+    sim.world.publish(SIDECAR);
+    sim.source.push({
+      ...FILES,
+      'shop/Dockerfile': 'FROM windlass-test/busybox:1\n',
+      'shop/compose.yaml': `services:
+  app: { build: ., image: own, volumes: ["data:/data"] }
+  worker: { image: own }
+  sidecar: { image: "${SIDECAR}" }
+volumes: { data: {} }
+`,
+    });
+    expect((await windlass(sim, ['apply', '--yes'])).code).toBe(0);
+    await shop.backUp('rows');
+    const readImage = (service: string) => sim.world.container(`shop-${service}-1`).spec.imageId;
+    const [built, pulled] = [readImage('app'), readImage('sidecar')];
+    const removeImage = (id: string) => {
+      const { images, tags } = sim.world.engine;
+      images.delete(id);
+      for (const [tag, tagged] of tags) if (tagged === id) tags.delete(tag);
+    };
+    return { ...shop, sim, built, pulled, readImage, removeImage };
+  }
+
+  it('asks for the current images if that image is lost, also on a host that is lost in turn', async () => {
+    const { world, built, removeImage, lose, execute } = await deployBuiltShop();
+    removeImage(built);
+    expect((await lose()).request).toMatchObject({ images: 'current' });
+    const { request, warnings } = await lose();
+    expect(request).toMatchObject({ images: 'current' });
+    expect(warnings.join()).toContain('--images current');
+    await execute(request);
+    expect(world.readMount('shop-app-1', '/data')).toBe('rows');
+  });
+
+  it('keeps the archived images if that image survives, although another tag has moved', async () => {
+    const { sim, built, pulled, readImage, removeImage, lose, execute } = await deployBuiltShop();
+    removeImage(pulled);
+    sim.world.moveTag(SIDECAR, '2');
+    const { request, warnings } = await lose();
+    expect(warnings).toEqual([]);
+    await execute(request);
+    expect(readImage('app')).toBe(built);
+    expect(readImage('sidecar')).toBe(pulled);
+  });
+
+  it('verifies no archive on another image while the registry lacks a pulled one', async () => {
+    const { world, sim, pulled, removeImage, lose } = await deployBuiltShop();
+    await lose();
+    const generation = sim.clock.nowMs();
+    sim.deps.state.controller.selfBackup.put({ id: 'controller', generation, settingsPath: '', workDir: '' });
+    removeImage(pulled);
+    sim.world.published.delete(pulled);
+    sim.world.moveTag(SIDECAR, '2');
+    const runDrill = () => sim.run(drill(world.ctx, 'shop', { signal: never }));
+    await expect(runDrill()).rejects.toMatchObject({ code: 'IMAGE_MISSING' });
+    sim.world.published.add(pulled);
+    expect(await runDrill()).toMatchObject({ outcome: 'verified' });
+  });
 });
 
 it('waits for a missing network', async () => {

@@ -216,11 +216,12 @@ const listShared = (running: readonly EvaluatedStack[], section: 'networks' | 'v
   );
 
 /**
- * Whether the archive predates the controller's recovery on a new host, and needs an image that no registry has. The
- * `generation` of a recovered controller is the time of its bootstrap.
+ * Whether the archive predates the controller's recovery on a new host, and the image of `service` came from no
+ * registry. The `generation` of a recovered controller is the time of its bootstrap.
  */
-const hasLostImages = ({ state }: Dependencies, { madeAtMs, images }: Manifest): boolean =>
-  madeAtMs < (state.controller.selfBackup.get()?.generation ?? 0) && images.some(({ digest }) => !digest);
+const isImageLostWithHost = ({ state }: Dependencies, { madeAtMs, images }: Manifest, service: unknown): boolean =>
+  madeAtMs < (state.controller.selfBackup.get()?.generation ?? 0) &&
+  images.some((image) => image.service === service && !image.digest);
 
 export const toCopyRestoreId = (id: string, memberIndex: number): string =>
   `${DRILL_RESTORE_PREFIX}${id}-${memberIndex}`;
@@ -251,7 +252,7 @@ async function restoreCopy(
   const request = { stack: manifest.stack, target, archive, safety: 'none', parts, ...sandbox } as const;
   const planned = await planRestore(ctx, request, signal).catch((error: unknown) => {
     if (!(error instanceof Fault && error.code === 'IMAGE_MISSING')) throw error;
-    if (hasLostImages(ctx.deps, manifest))
+    if (isImageLostWithHost(ctx.deps, manifest, error.data['service']))
       note(`an image of ${stack} was lost with its host, so the copy runs the current ones, as a recovery does`);
     // An opened backup is no test of the archive. Its data is what matters, so the current images will do.
     else if (opened) note(`an archived image of ${stack} is no longer available, so the copy runs the current ones`);
