@@ -4,6 +4,7 @@ import { digestParts } from '../render/content-digests.ts';
 import { formatImage } from '../state/image-pin.ts';
 import { LABELS } from '../state/labels.ts';
 import type { ObservedImage } from '../state/observed.ts';
+import { getRepository } from './pins.ts';
 
 const REPOSITORY = 'windlass-kept';
 
@@ -15,16 +16,19 @@ export const toKeepTag = (salt: string, id: string): string =>
 
 export const isKeepTag = (name: string): boolean => name.startsWith(`${REPOSITORY}:`);
 
-/** Sets the keep tags apart from an image's names. The containerd store also lists a digest for them, which no registry has. */
+/**
+ * Sets the keep tags apart from an image's names. The containerd store lists the digest under only one of those names,
+ * which may be the keep tag's. Unless the image was built here, its digest then goes back to the names of its own tags.
+ */
 export function separateKeepTags(image: ObservedImage): ObservedImage {
   const keepTags = image.tags.filter(isKeepTag);
   if (keepTags.length === 0) return image;
-  return {
-    ...image,
-    tags: image.tags.filter((tag) => !isKeepTag(tag)),
-    digests: image.digests.filter((digest) => !digest.startsWith(`${REPOSITORY}@`)),
-    keepTags,
-  };
+  const tags = image.tags.filter((tag) => !isKeepTag(tag));
+  const repositories = LABELS.build in image.labels ? [] : tags.filter((tag) => !tag.includes('@')).map(getRepository);
+  const digests = image.digests.flatMap((digest) =>
+    digest.startsWith(`${REPOSITORY}@`) ? repositories.map((repository) => `${repository}@${image.id}`) : digest,
+  );
+  return { ...image, tags, digests: [...new Set(digests)], keepTags };
 }
 
 /**
