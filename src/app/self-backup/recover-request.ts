@@ -3,6 +3,7 @@
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
+import { isSameReference } from '../../core/images/pins.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -25,7 +26,7 @@ export async function buildRecoverRequest(
   const unpullable: string[] = [];
   const present: string[] = [];
   for (const [node, onNode] of Map.groupBy(waiting, getNodeName)) {
-    unpullable.push(...(await listStacksWithLostImages(ctx, node, onNode, archives)));
+    unpullable.push(...(await listStacksWithLostImages(ctx, node, onNode, archives, warn)));
     const projects = await deps.nodeConnections?.get(node)?.listProjects().catch(ignoreFault);
     present.push(...onNode.filter((stack) => projects?.has(getProjectName(stack))));
   }
@@ -71,17 +72,23 @@ async function listStacksWithLostImages(
   node: string,
   stacks: readonly string[],
   archives: ReadonlyMap<string, LatestArchive>,
+  warn: (line: string) => void,
 ): Promise<readonly string[]> {
-  // A node that does not answer may still have the images. If it lacks one, the request waits and names the cure.
-  const index = ctx.nodeNames.includes(node) && (await ctx.forNode(node).observer.observe('known').catch(ignoreFault));
-  if (!index) return [];
-  const built = new Set(ctx.deps.state.controller.bootstrap.get()?.builtServices);
-  return stacks.filter((stack) =>
-    archives.get(stack)?.manifest.images.some(({ service, digest, imageId }) => {
-      const isPullable = digest !== null && !built.has(`${stack}/${service}`);
-      return !isPullable && imageId !== null && !findObservedImage(index, imageId);
+  const built = ctx.deps.state.controller.bootstrap.get()?.builtImages ?? [];
+  const unpullable = stacks.flatMap((stack) =>
+    archives.get(stack)!.manifest.images.flatMap(({ reference, digest, imageId }) => {
+      const isPullable = digest !== null && !built.some((name) => isSameReference(name, reference));
+      return isPullable || !imageId ? [] : { stack, imageId };
     }),
   );
+  if (unpullable.length === 0) return [];
+  const index = ctx.nodeNames.includes(node) && (await ctx.forNode(node).observer.observe('known').catch(ignoreFault));
+  if (index)
+    return [...new Set(unpullable.flatMap(({ stack, imageId }) => (findObservedImage(index, imageId) ? [] : stack)))];
+  warn(
+    `cannot tell whether node ${node} has the archived images that came from no registry; before you sign the request, run \`windlass bootstrap\` again when that node answers`,
+  );
+  return [];
 }
 
 function describeGaps(stack: string, { id, manifest, origin }: LatestArchive): readonly string[] {

@@ -13,7 +13,7 @@ import {
   checkNode,
   groupByNode,
   guardUncheckedNode,
-  listBuiltServices,
+  listBuiltImages,
   listHeldStacks,
 } from '../../operations/self-backup/check-nodes.ts';
 import { type BackupDependencies, canBackUp, recordVariables } from '../../operations/self-backup/collect-setup.ts';
@@ -69,7 +69,7 @@ export async function takeOver(
       ...record,
       uncheckedNodes: [...byNode.keys()],
       heldStacks,
-      builtServices: listBuiltServices(deps, record.builtServices ?? []),
+      builtImages: listBuiltImages(deps, record.builtImages ?? []),
       outcomes: [],
       requestStacks: [...record.requestStacks, ...created],
     };

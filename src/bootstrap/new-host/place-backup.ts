@@ -147,14 +147,14 @@ function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: 
     // that if one backup is restored twice, the later controller stops the earlier.
     const generation = Math.max(found.generation + 1, kit.generation + 1, Math.floor(nowMs));
     selfBackup.put({ id: kit.controller, generation, settingsPath: layout.settingsPath, workDir: layout.workDir });
-    const { requestStacks = [], heldStacks = [], builtServices = [] } = bootstrap.get() ?? {};
+    const { requestStacks = [], heldStacks = [], builtImages = [] } = bootstrap.get() ?? {};
     bootstrap.put({
       backupAtMs: entry.madeAtMs,
       formerStateDir: backup.stateDir,
       uncheckedNodes: null,
       requestStacks,
       heldStacks,
-      builtServices,
+      builtImages,
       outcomes: backup.outcomes ?? [],
     });
     if (layout.overlay !== null) overlay.put({ location: layout.overlay, inode: '' });

@@ -3,13 +3,12 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
-import { findBuildDigest } from '../../core/images/pins.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import { listDefinedUses } from '../../core/storage/stack-uses.ts';
-import { findInInventory, isInInventory, listInventory } from '../../state/inventory.ts';
+import { findInInventory, listInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listChangedStacks } from '../../state/request-subjects.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
@@ -153,16 +152,15 @@ export const listHeldStacks = ({ store }: Dependencies, earlier: readonly string
   );
 
 /**
- * Lists the services that run a built image, as `STACK/SERVICE`. An archive does not tell, because the containerd store
- * gives a built image a digest too. Call it before the nodes are checked. `earlier` is this function's result on a host
- * that was lost in turn.
+ * Lists the names of the images that the stacks build. An archive does not tell, because the containerd store gives a
+ * built image a digest too. Call it before the nodes are checked. `earlier` is this function's result on a host that
+ * was lost in turn, and still counts for the images that no recovered stack runs.
  */
-export const listBuiltServices = (deps: Dependencies, earlier: readonly string[]): readonly string[] => [
-  ...earlier.filter((name) => !isInInventory(deps, name.slice(0, name.indexOf('/')))),
-  ...listInventory(deps).flatMap(({ stack, desired }) =>
-    desired.services.filter((service) => findBuildDigest(desired, service)).map(({ name }) => `${stack}/${name}`),
-  ),
-];
+export function listBuiltImages(deps: Dependencies, earlier: readonly string[]): readonly string[] {
+  const services = listInventory(deps).flatMap(({ desired }) => desired.services);
+  const unrecovered = earlier.filter((name) => !services.some(({ image }) => image === name));
+  return [...unrecovered, ...services.flatMap(({ build, image }) => (build ? image : []))];
+}
 
 function holdForData({ store, clock }: Dependencies, stack: string, archive: LatestArchive | undefined): void {
   const source = archive && { id: archive.id, stack: archive.manifest.stack };

@@ -51,6 +51,6 @@ export interface BootstrapRecord {
   readonly outcomes?: readonly RequestSnapshot[];
   /** The stacks that were held after a restore, and that their recovery holds again. */
   readonly heldStacks?: readonly string[];
-  /** The services that ran an image which their stack builds, each as `STACK/SERVICE`. */
-  readonly builtServices?: readonly string[];
+  /** The names of the images that the lost controller's stacks build. */
+  readonly builtImages?: readonly string[];
 }

@@ -13,7 +13,7 @@ import { backup } from '../../../src/operations/backup/backup.ts';
 import { createLostHold } from '../../../src/operations/reconcile/request-holds.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
-import { listBuiltServices, listHeldStacks } from '../../../src/operations/self-backup/check-nodes.ts';
+import { listBuiltImages, listHeldStacks } from '../../../src/operations/self-backup/check-nodes.ts';
 import { findLatestArchives } from '../../../src/operations/self-backup/latest-archives.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -70,7 +70,7 @@ async function deployShop(scope = 'stack/shop') {
         uncheckedNodes: [],
         requestStacks: stacks,
         heldStacks,
-        builtServices: listBuiltServices(deps, deps.state.controller.bootstrap.get()?.builtServices ?? []),
+        builtImages: listBuiltImages(deps, deps.state.controller.bootstrap.get()?.builtImages ?? []),
       });
       for (const stack of stacks) {
         await sim.run(deps.engine.down(stack, never));
@@ -234,6 +234,32 @@ volumes: { data: {} }
     await execute(request);
     expect(readImage('app')).toBe(built);
     expect(readImage('sidecar')).toBe(pulled);
+  });
+
+  it('pulls the archived image of a service that has been built only since its backup', async () => {
+    const { sim, pulled, readImage, removeImage, lose, execute } = await deployBuiltShop();
+    const compose = 'services: { app: { build: ., image: own, volumes: ["data:/data"] }, sidecar: { build: . } }';
+    sim.source.push({
+      ...FILES,
+      'shop/Dockerfile': 'FROM windlass-test/busybox:1\n',
+      'shop/compose.yaml': `${compose}\nvolumes: { data: {} }\n`,
+    });
+    expect((await windlass(sim, ['apply', '--yes'])).code).toBe(0);
+    removeImage(pulled);
+    const { request, warnings } = await lose();
+    expect(warnings).toEqual([]);
+    await execute(request);
+    expect(readImage('sidecar')).toBe(pulled);
+  });
+
+  it('warns, and takes no image for lost, while the node does not answer', async () => {
+    const { world, built, removeImage, lose } = await deployBuiltShop();
+    removeImage(built);
+    vi.spyOn(world.ctx.observer, 'observe').mockRejectedValueOnce(new Fault('ENGINE_UNREACHABLE', 'no answer'));
+    const { request, warnings } = await lose();
+    expect(request).not.toHaveProperty('images');
+    expect(warnings.join()).toContain('windlass bootstrap');
+    expect((await lose()).request).toMatchObject({ images: 'current' });
   });
 
   it('verifies no archive on another image while the registry lacks a pulled one', async () => {
