@@ -86,7 +86,7 @@ async function listStacksWithLostImages(
   if (index)
     return [...new Set(unpullable.flatMap(({ stack, imageId }) => (findObservedImage(index, imageId) ? [] : stack)))];
   warn(
-    `cannot tell whether node ${node} has the archived images that came from no registry; before you sign the request, run \`windlass bootstrap\` again when that node answers`,
+    `cannot tell whether node ${node} has the archived images that came from no registry; before you sign the request, run this command again when that node answers`,
   );
   return [];
 }

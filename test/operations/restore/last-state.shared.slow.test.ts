@@ -258,7 +258,7 @@ volumes: { data: {} }
     vi.spyOn(world.ctx.observer, 'observe').mockRejectedValueOnce(new Fault('ENGINE_UNREACHABLE', 'no answer'));
     const { request, warnings } = await lose();
     expect(request).not.toHaveProperty('images');
-    expect(warnings.join()).toContain('windlass bootstrap');
+    expect(warnings.join()).toContain('node local');
     expect((await lose()).request).toMatchObject({ images: 'current' });
   });
 
