@@ -103,6 +103,12 @@ function retain(
   putRetainedData(ctx.deps.state, { kind: stored, ...place, restore: record.id, sinceMs, untilMs });
 }
 
+/** Leaves a copy that nothing needs to the garbage collection. */
+export function retainForRemoval(journal: RestoreJournal, copy: DataLocation): void {
+  const nowMs = journal.ctx.deps.clock.nowMs();
+  retain(journal, copy.kind, getLocationName(copy), nowMs, nowMs);
+}
+
 function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   const { deps } = journal.ctx;
   const { retained, orphaned } = deps.state.volume;
@@ -147,7 +153,7 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
  */
 async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
-  const { state, clock, settings } = ctx.deps;
+  const { state, settings } = ctx.deps;
   if (!record.switch) return;
   const copies = [...record.switch.targets, ...(record.switch.spared ?? [])].map(({ staged }) => ({
     copy: staged,
@@ -166,7 +172,7 @@ async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal
       await (copy.kind === 'volume' ? payloads.removeVolume(copy.name, signal) : payloads.removePath(copy, signal));
       if (copy.kind === 'volume') state.volume.owners.delete(toVolumeKey(plan.target, copy.name));
     } catch (error) {
-      retain(journal, copy.kind, getLocationName(copy), clock.nowMs(), clock.nowMs());
+      retainForRemoval(journal, copy);
       journal.report(
         describeLocation(copy),
         `not removed yet: ${ctx.deps.redact(asFault(error, 'PAYLOAD_FAILED').message)}`,

@@ -25,10 +25,8 @@ export const createRestoreRecord = (
     generation: state.stack.generations.get(plan.target),
     hold: store.holds(plan.target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null,
     volumes,
-    ...(plan.only && {
-      attempt: store.attempt(plan.target),
-      overlayFiles: state.stack.overlayFiles.get(plan.target)?.written ?? {},
-    }),
+    attempt: store.attempt(plan.target),
+    ...(plan.only && { overlayFiles: state.stack.overlayFiles.get(plan.target)?.written ?? {} }),
   },
   safetyArchive: null,
   vaultBefore: null,

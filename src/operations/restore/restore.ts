@@ -199,6 +199,8 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   if (journal.record.phase === 'begun') {
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
     await unquiesceStack(journal.ctx, target, signal);
+    // The resumed hooks may have completed a phase of the unfinished deploy, which must not run again after a rollback.
+    journal.save({ before: { ...journal.record.before, attempt: store.attempt(target) } });
     if (only) await recordBrokenServices(journal, only);
     else openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
     if (only?.exposed) journal.save({ phase: 'archived' });

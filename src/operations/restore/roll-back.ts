@@ -1,7 +1,7 @@
-// Returns a stack to the data, secrets and revision that it had before a failed restore.
+// Returns a stack to the data, secrets and revision that it had before a failed restore. The rollback blocks other work
+// only until the data is back. What fails after that is reported, and left to the controller.
 
 import { isStoredOutsideDocker } from '../../core/archive/archived-volumes.ts';
-import { listPreStartNames } from '../../core/diff/compose-hooks.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -11,26 +11,24 @@ import { getLocationName } from '../../ports/data-mover.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
-import { toDeployedVersion } from '../deploy/version-history.ts';
 import { endPostPhase } from '../hooks/end-open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { unquiesceStack } from '../lifecycle/quiesce.ts';
-import { needsWork } from '../reconcile/needs-work.ts';
+import { findInterruption, findNodeOutage } from '../runtime/node-outage.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
-import { createEarlyStart, leaveRecovery, startClients } from './clients/start-clients.ts';
-import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
-import { deleteUnusedCommits, recordClientHooks } from './finish-restore.ts';
+import { startClients } from './clients/start-clients.ts';
+import { deleteUnusedCommits, recordClientHooks, retainForRemoval } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
 import { describeLeftovers } from './partial/restart-deployed.ts';
 import { resetOverlayRecords } from './partial/tracked-files.ts';
 import { unpinOverlayPaths } from './plan/overlay-data.ts';
 import type { RestoreJournal } from './restore-journal.ts';
-import { isTransientRestoreError, listProjectVolumes, reinstateStack } from './restore-record.ts';
+import { listProjectVolumes, reinstateStack } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
+import { removeArchivedVersion, startPreviousVersion } from './start-previous.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
-import { releaseProviders, releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
+import { releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
 import {
   holdsUndoneData,
   keepUsedData,
@@ -40,18 +38,22 @@ import {
 } from './switch/undone-data.ts';
 import { removeLogTool } from './write-ahead-logs.ts';
 
+/** A rollback cannot be cancelled, because the stack has no usable data until it ends. */
+const { signal } = new AbortController();
+
 /**
- * Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. The result
- * says what became of `post_restore`, and where the data is on which the stack had started.
+ * Returns the stack to its previous data, and tries to start its previous revision. It is idempotent, and is resumed
+ * later if it throws. The result says what became of that start and of `post_restore`, and where the data is on which
+ * the stack had started.
  */
 export async function rollBack(journal: RestoreJournal): Promise<readonly string[]> {
-  const { store, state, clock, files, settings } = journal.ctx.deps;
-  const { signal } = new AbortController();
-  const { plan, before } = journal.record;
+  const { store, state, clock } = journal.ctx.deps;
+  const { plan } = journal;
   const { target } = plan;
   const remarks: string[] = [];
   const endHooks = () => endPostPhase(journal.ctx, { stack: target, operation: 'restore' }, { note: journal.note });
   try {
+    if (journal.record.switch?.isUndone) await spareUsedVolumes(journal);
     await removeFirstBoot(journal.ctx, plan, signal);
     await removeLogTool(journal, signal);
     // Hooks may start services, so they must end before the data moves. If they fail, the deploy sets the replica counts.
@@ -60,53 +62,22 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     // A stack that this restore created is about to be removed, so its `always` actions must run now.
     if (plan.live === null && !journal.record.switch?.undo) remarks.push(...(await endHooks()));
     await undoSwitch(journal, signal);
-    unpinOverlayPaths(journal.ctx.deps, plan);
-    resetOverlayRecords(journal.ctx.deps, journal.record);
-    putGeneration(state, target, before.generation);
-    await rollBackSecrets(journal);
-    if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);
+    await resetRecords(journal);
     const applied = store.applied(target);
-    if (applied && plan.live !== null) {
-      await redeployPrevious(journal, applied, signal);
-    } else if (plan.live === null) {
-      await journal.ctx.node.runtime(getPlannedRuntime(plan)).remove({ project: getProjectName(target) }, signal);
-      await removePlaintext(journal.ctx.deps, target);
-      await keepMountedStaging(journal, signal);
-      await removeNewVolumes(journal, signal);
-      await files.materialize({
-        directory: getTreeDir(settings.stateDir, target),
-        files: [],
-        before: store.written(target),
-        read: () => Promise.reject(new Error("unexpected read while removing the stack's files")),
-      });
-      state.clearStack(target, 'reset');
-      state.stack.installing.delete(target);
-      journal.report(target, 'removed by the rollback');
-    }
+    if (plan.live === null) await removeNewStack(journal);
+    else if (applied) remarks.push(...(await tryPreviousVersion(journal, applied)));
     await releaseUsers(journal, signal);
     state.request.switchLocks.delete(journal.record.id);
     await startClients(journal, signal);
-    await removeJobContainers(journal, signal);
-    await keepMountedStaging(journal, signal);
-    await removeSwitchLeftovers(journal, signal);
-    await removeStagedData(journal, signal);
-    for (const { name } of plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
+    await removeJobContainers(journal);
+    await keepMountedStaging(journal);
+    remarks.push(...(await removeLeftovers(journal)));
     remarks.push(...retainUndoneData(journal), ...describeLeftovers(journal), ...(journal.record.clientRemarks ?? []));
     reinstateStack(journal.ctx.deps, journal.record);
     deleteUnusedCommits(journal);
     if (journal.record.clients && journal.record.hasStarted) await recordClientHooks(journal, clock.nowMs());
   } catch (error) {
-    const fault = asFault(error, 'RESTORE_FAILED');
-    // Once the data is back, the other containers that use it need not wait for this stack. If they cannot be started,
-    // the next attempt at the rollback reports that.
-    if (journal.record.switch?.isUndone)
-      for (const release of [releaseUsers, startClients]) await release(journal, signal).catch(() => {});
-    journal.report('going back', `the rollback is incomplete: ${journal.ctx.deps.redact(fault.message)}`);
-    const message = `the restore of ${target} failed (${journal.record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`;
-    throw new Fault('RESTORE_FAILED', [message, ...retainUndoneData(journal)].join('; '), {
-      data: { restore: journal.record.id },
-      cause: error,
-    });
+    throw await reportIncomplete(journal, asFault(error, 'RESTORE_FAILED'));
   }
   remarks.push(...(await endHooks()));
   const { fault } = journal.record;
@@ -119,27 +90,135 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     message: `${journal.record.fault?.message ?? ''}; ${plan.live === null ? 'the new stack was removed' : 'rolled back to the previous data'}`,
     revision: plan.commit,
   });
+  if (Object.hasOwn(journal.record.items, 'going back')) journal.report('going back', 'completed');
   journal.save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
   return remarks;
 }
 
-/** Sets aside the restored data that could not get its declared name, and that the stack mounted where it was staged. */
-async function keepMountedStaging(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+/** Gives the stack its previous secrets back, and the records that say where its data is. */
+async function resetRecords(journal: RestoreJournal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  const { store, state } = ctx.deps;
+  unpinOverlayPaths(ctx.deps, plan);
+  resetOverlayRecords(ctx.deps, record);
+  putGeneration(state, plan.target, record.before.generation);
+  if (store.attempt(plan.target)?.operation === 'restore') store.deleteAttempt(plan.target);
+  await rollBackSecrets(journal);
+}
+
+/** Runs a step that puts no data at risk if it fails, and returns the error. Only an interruption is thrown. */
+async function tryStep({ ctx, plan }: RestoreJournal, step: () => Promise<void>): Promise<string | null> {
+  try {
+    await step();
+    return null;
+  } catch (error) {
+    const fault = asFault(error, 'RESTORE_FAILED');
+    const interruption = await findInterruption(ctx, [plan.target], fault, signal);
+    // An engine that answers may time out on one container for ever, as on one whose network share is gone.
+    if (interruption && fault.code !== 'ENGINE_TIMEOUT') throw interruption;
+    const outage = interruption && (await findNodeOutage(ctx, [plan.target]));
+    if (outage) throw outage;
+    return ctx.deps.redact(fault.message);
+  }
+}
+
+async function tryPreviousVersion(journal: RestoreJournal, applied: Applied): Promise<readonly string[]> {
+  const { target } = journal.plan;
+  const problem = await tryStep(journal, () => startPreviousVersion(journal, applied, signal));
+  if (problem === null) return [];
+  await removeArchivedVersion(journal, applied, signal);
+  journal.report(target, `has its previous data, but did not start on it: ${problem}`);
+  return [
+    `${target} has its previous data again, but did not start on it either (${problem})`,
+    `push a fix, or restore another archive from \`windlass backups list ${target}\``,
+  ];
+}
+
+/** Returns a remark if something has to be left to the garbage collection. */
+async function removeLeftovers(journal: RestoreJournal): Promise<readonly string[]> {
+  const problem = await tryStep(journal, async () => {
+    await removeSwitchLeftovers(journal, signal);
+    await removeStagedData(journal, signal);
+  });
+  if (problem === null) {
+    for (const { name } of journal.plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
+    return [];
+  }
+  const retained = journal.record.switch?.targets.map(({ retained }) => retained) ?? [];
+  const staged = listStagedData(journal).filter(({ from }) => journal.record.staged.includes(getLocationName(from)));
+  for (const copy of [...retained, ...staged.map(({ from }) => from)])
+    if (!holdsUndoneData(journal, getLocationName(copy))) retainForRemoval(journal, copy);
+  return [`its temporary copies are not removed yet (${problem})`];
+}
+
+async function reportIncomplete(journal: RestoreJournal, fault: Fault): Promise<Fault> {
+  const { ctx, plan, record } = journal;
+  // Once the data is back, the other containers that use it need not wait for this stack. If they cannot be started,
+  // the next attempt at the rollback reports that.
+  if (record.switch?.isUndone)
+    for (const release of [releaseUsers, startClients]) await release(journal, signal).catch(() => {});
+  journal.report('going back', `the rollback is incomplete: ${ctx.deps.redact(fault.message)}`);
+  const message = `the restore of ${plan.target} failed (${record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`;
+  return new Fault('RESTORE_FAILED', [message, ...retainUndoneData(journal)].join('; '), {
+    data: { restore: record.id },
+    cause: fault,
+  });
+}
+
+/**
+ * A rollback removes the volumes that the switch had to create. But since an earlier attempt at the rollback, the
+ * previous version may have been writing to those that it declares.
+ */
+async function spareUsedVolumes(journal: RestoreJournal): Promise<void> {
+  const { ctx, plan } = journal;
+  const { payloads } = requireArchiveTools(ctx.deps);
+  for (const { name } of (plan.live !== null && ctx.deps.store.applied(plan.target)?.desired.volumes) || []) {
+    const current = journal.record.switch;
+    if (!current?.created.includes(name) || (await payloads.inspectVolume(name, signal)) === null) continue;
+    if (['missing', 'empty'].includes(await payloads.findContents({ kind: 'volume', name }, signal))) continue;
+    journal.save({ switch: { ...current, created: current.created.filter((other) => other !== name) } });
+  }
+}
+
+async function removeNewStack(journal: RestoreJournal): Promise<void> {
+  const { ctx, plan } = journal;
+  const { store, state, files, settings } = ctx.deps;
+  const { target } = plan;
+  await ctx.node.runtime(getPlannedRuntime(plan)).remove({ project: getProjectName(target) }, signal);
+  await removePlaintext(ctx.deps, target);
+  await keepMountedStaging(journal);
+  await removeNewVolumes(journal);
+  await files.materialize({
+    directory: getTreeDir(settings.stateDir, target),
+    files: [],
+    before: store.written(target),
+    read: () => Promise.reject(new Error("unexpected read while removing the stack's files")),
+  });
+  state.clearStack(target, 'reset');
+  state.stack.installing.delete(target);
+  journal.report(target, 'removed by the rollback');
+}
+
+function listStagedData(journal: RestoreJournal): readonly UsedData[] {
   const { volumes, folders } = journal.plan;
-  const { targets = [], spared = [] } = journal.record.switch ?? {};
-  const unmounted = [...targets, ...spared].map(({ staged }) => getLocationName(staged));
   const outermost = folders.filter(({ to }) => !folders.some((outer) => isStrictlyWithin(to, outer.to)));
-  const staged: readonly UsedData[] = [
+  return [
     ...volumes.map(({ name, key }): UsedData => ({ from: { kind: 'volume', name }, key })),
     ...outermost.map(({ to, isFile }) => ({ from: toStagedFolder(journal, to, isFile) })),
   ];
-  for (const data of staged)
+}
+
+/** Sets aside the restored data that could not get its declared name, and that the stack mounted where it was staged. */
+async function keepMountedStaging(journal: RestoreJournal): Promise<void> {
+  const { targets = [], spared = [] } = journal.record.switch ?? {};
+  const unmounted = [...targets, ...spared].map(({ staged }) => getLocationName(staged));
+  for (const data of listStagedData(journal))
     if (!unmounted.includes(getLocationName(data.from)))
       await keepUsedData(journal, { ...data, mayStay: true }, signal);
 }
 
 /** Removes the volumes of a stack that this restore created. It may have written to some that the archive lacks. */
-async function removeNewVolumes(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+async function removeNewVolumes(journal: RestoreJournal): Promise<void> {
   const { payloads } = requireArchiveTools(journal.ctx.deps);
   for (const name of await listProjectVolumes(journal.ctx, journal.plan)) {
     if (journal.record.before.volumes.includes(name) || holdsUndoneData(journal, name)) continue;
@@ -151,27 +230,14 @@ async function removeNewVolumes(journal: RestoreJournal, signal: AbortSignal): P
       const key = volume.labels['com.docker.compose.volume'];
       await keepUsedData(journal, { from: { kind: 'volume', name }, key, mayStay: true }, signal);
     }
-    if (!holdsUndoneData(journal, name)) await payloads.removeVolume(name, signal);
+    if (holdsUndoneData(journal, name)) continue;
+    const problem = await tryStep(journal, () => payloads.removeVolume(name, signal));
+    if (problem !== null) journal.report(`leftover volume ${name}`, `not removed: ${problem}`);
   }
 }
 
-async function redeployPrevious(journal: RestoreJournal, applied: Applied, signal: AbortSignal): Promise<void> {
-  const { ctx } = journal;
-  const { revision } = applied;
-  const { target } = journal.plan;
-  if (!leaveRecovery(ctx.deps, target, isTransientRestoreError(journal.record.fault?.code ?? ''))) return;
-  await unquiesceStack(ctx, target, signal);
-  await releaseProviders(journal, revision, signal);
-  const evaluated = await evaluateWithImages(ctx, target, revision);
-  // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
-  const excusableOneShots = [...(toDeployedVersion(applied).completed ?? []), ...listPreStartNames(applied.desired)];
-  if (needsWork(evaluated))
-    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, createEarlyStart(journal));
-  journal.report(target, 'rolled back to its previous data');
-}
-
 /** Finished hook jobs still mount the staged and new volumes and would block their removal. */
-async function removeJobContainers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+async function removeJobContainers(journal: RestoreJournal): Promise<void> {
   if (journal.plan.volumeNodes) return;
   const names = new Set([
     ...journal.plan.volumes.map((volume) => volume.name),

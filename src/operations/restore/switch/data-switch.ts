@@ -322,14 +322,15 @@ export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal
   }
 }
 
+/** Such a container must not be removed, because Compose finds its volume only through it. */
+export const hasAnonymousVolume = ({ mounts }: ObservedContainer): boolean =>
+  mounts.some(({ name }) => /^[0-9a-f]{64}$/.test(name));
+
 /**
  * Removes the restored stack's own containers that use the data, so that the deploy creates fresh ones and runs
- * one-shot services again. A container with an anonymous volume stays, because Compose finds that volume only through
- * it.
+ * one-shot services again.
  */
 async function removeOwnUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const hasAnonymousVolume = ({ mounts }: ObservedContainer): boolean =>
-    mounts.some(({ name }) => /^[0-9a-f]{64}$/.test(name));
   for (const user of await listUsers(journal, signal))
     if (
       user.project === getProjectName(journal.plan.target) &&
@@ -419,7 +420,7 @@ export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): 
       if (getSwitch(journal).undo?.every(({ state }) => state === 'pending'))
         for (const { from, target } of added) {
           await keepLiveData(journal, target, signal);
-          if (from.kind !== 'volume') await payloads.removePath(from, signal);
+          await (from.kind === 'volume' ? payloads.clearData(from, signal) : payloads.removePath(from, signal));
         }
       await runMoves(journal, 'undo', signal);
       if (moves.every(isMoveComplete)) await removeOwnUsers(journal, signal);

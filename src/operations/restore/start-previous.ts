@@ -1,0 +1,89 @@
+// Starts the version that a stack had before a failed restore, once its data is back. People restore a stack because it
+// is broken, so this may well fail. The stack is then an ordinary unhealthy one, and the controller takes over.
+
+import type { Cause } from '../../core/diff/change.ts';
+import { listPreStartNames } from '../../core/diff/compose-hooks.ts';
+import { isWithin } from '../../core/paths.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import { toStoppedSpec } from '../../core/swarm/stopped.ts';
+import { toDeployedVersion } from '../deploy/version-history.ts';
+import { unquiesceStack } from '../lifecycle/quiesce.ts';
+import { needsWork } from '../reconcile/needs-work.ts';
+import { stopServices } from '../runtime/swarm/data/stop-services.ts';
+import { getTreeDir } from '../stack-paths.ts';
+import { createEarlyStart, leaveRecovery } from './clients/start-clients.ts';
+import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+import { isTransientRestoreError } from './restore-record.ts';
+import { getPlannedRuntime } from './swarm/restore-context.ts';
+import { hasAnonymousVolume, releaseProviders } from './switch/data-switch.ts';
+import { stopUsers } from './switch/data-users.ts';
+
+/** Throws the deploy's Fault. */
+export async function startPreviousVersion(
+  journal: RestoreJournal,
+  applied: Applied,
+  signal: AbortSignal,
+): Promise<void> {
+  const { ctx } = journal;
+  const { revision } = applied;
+  const { target } = journal.plan;
+  if (!leaveRecovery(ctx.deps, target, isTransientRestoreError(journal.record.fault?.code ?? ''))) return;
+  await unquiesceStack(ctx, target, signal);
+  await releaseProviders(journal, revision, signal);
+  const evaluated = await evaluateWithImages(ctx, target, revision);
+  // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
+  const excusableOneShots = [...(toDeployedVersion(applied).completed ?? []), ...listPreStartNames(applied.desired)];
+  if (needsWork(evaluated))
+    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, createEarlyStart(journal));
+  journal.report(target, 'rolled back to its previous data');
+}
+
+/** The causes which say that a container or Swarm service belongs to another version. */
+const OTHER_VERSION: ReadonlySet<Cause> = new Set([
+  'service-removed',
+  'definition-changed',
+  'definition-foreign',
+  'build-changed',
+  'content-changed',
+  'image-moved',
+  'image-differs',
+  'mode-changed',
+]);
+
+/**
+ * Removes the containers of the archived version that a failed start has not replaced, and stops its Swarm services.
+ * They are compared with the stored record, because the previous version may no longer render.
+ */
+export async function removeArchivedVersion(
+  { ctx, plan, record }: RestoreJournal,
+  applied: Applied,
+  signal: AbortSignal,
+): Promise<void> {
+  // Without a finished switch, the archived version was never deployed. A partial restore does not deploy it at all.
+  if (plan.only || !Object.hasOwn(record.items, 'reference')) return;
+  const { engine, settings, state } = ctx.deps;
+  const { desired } = applied;
+  const index = await ctx.observer.observe([desired.project]);
+  const { diff } = ctx.node.runtime(getPlannedRuntime(plan)).compare({
+    desired,
+    index,
+    applied,
+    created: state.stack.createdContainers.get(plan.target) ?? undefined,
+    images: { pins: applied.images ?? {}, updates: {}, isRollback: false, skipped: [] },
+    adopt: false,
+    attempted: true,
+    isReverting: true,
+    edited: [],
+  });
+  const ids = diff.changes
+    .filter(({ cause, repair }) => OTHER_VERSION.has(cause) && repair !== 'restart' && repair !== 'signal')
+    .flatMap(({ id }) => id ?? []);
+  if (plan.volumeNodes) return stopServices(ctx, ids, toStoppedSpec, signal);
+  const tree = getTreeDir(settings.stateDir, plan.target);
+  const containers = index.observed.containers.filter(
+    ({ id, workingDir }) => ids.includes(id) && isWithin(workingDir, tree),
+  );
+  await stopUsers(ctx, containers, signal);
+  for (const container of containers) if (!hasAnonymousVolume(container)) await engine.remove(container.id, signal);
+}
