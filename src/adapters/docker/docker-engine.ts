@@ -107,6 +107,9 @@ const DEFAULT_LIMITS: DockerEngineLimits = {
 /** All nodes share this limit, because `docker compose config` runs on this host. Each run takes tens of megabytes. */
 const resolveSlots = new Semaphore(Math.max(8, availableParallelism()));
 
+/** How long to wait before each repeat of a container update that has failed. */
+const UPDATE_RETRY_DELAYS_MS = [50, 100, 200, 400, 800, 1600];
+
 function toRestartPolicy(restart: string) {
   const [policy = 'no', maxRetries = '0'] = restart.split(':');
   return { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(maxRetries) : 0 };
@@ -143,6 +146,23 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     } finally {
       cache.invalidate(id);
     }
+  }
+
+  /**
+   * The engine fails an update, and takes it back, if the container's process has just exited, as it often has in a
+   * crash loop. The wording depends on the runtime and on the moment, so the update is repeated after any server error.
+   */
+  async function sendUpdate(id: string, body: object, signal: AbortSignal): Promise<void> {
+    const send = () => mutateContainer(id, { method: 'POST', path: containerPath(id, '/update'), body, signal });
+    for (const delayMs of UPDATE_RETRY_DELAYS_MS) {
+      try {
+        return await send();
+      } catch (error) {
+        if (!(error instanceof Fault) || error.data['status'] !== 500) throw error;
+      }
+      await clock.sleep(delayMs, signal);
+    }
+    await send();
   }
 
   async function mutateProject(
@@ -280,24 +300,20 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         },
       );
     }
-    await mutateContainer(id, {
-      method: 'POST',
-      path: containerPath(id, '/update'),
-      body: {
-        Memory: resources.memoryBytes,
-        MemoryReservation: resources.memoryReservationBytes,
-        // The memory limit must not exceed the swap limit, which is twice the memory by default.
-        ...(resources.memoryBytes > 0
-          ? { MemorySwap: swapBytes ?? (before.HostConfig?.MemorySwap === -1 ? -1 : 2 * resources.memoryBytes) }
-          : {}),
-        NanoCpus: resources.nanoCpus,
-        CpuShares: resources.cpuShares,
-        CpusetCpus: resources.cpuset,
-        PidsLimit: resources.pidsLimit > 0 ? resources.pidsLimit : current.pidsLimit > 0 ? -1 : undefined,
-        RestartPolicy: toRestartPolicy(resources.restart),
-      },
-      signal,
-    });
+    const body = {
+      Memory: resources.memoryBytes,
+      MemoryReservation: resources.memoryReservationBytes,
+      // The memory limit must not exceed the swap limit, which is twice the memory by default.
+      ...(resources.memoryBytes > 0
+        ? { MemorySwap: swapBytes ?? (before.HostConfig?.MemorySwap === -1 ? -1 : 2 * resources.memoryBytes) }
+        : {}),
+      NanoCpus: resources.nanoCpus,
+      CpuShares: resources.cpuShares,
+      CpusetCpus: resources.cpuset,
+      PidsLimit: resources.pidsLimit > 0 ? resources.pidsLimit : current.pidsLimit > 0 ? -1 : undefined,
+      RestartPolicy: toRestartPolicy(resources.restart),
+    };
+    await sendUpdate(id, body, signal);
   }
 
   async function* logs(id: string, input: LogOptions): AsyncGenerator<LogLine> {
@@ -363,13 +379,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       mutateContainer(id, { method: 'POST', path: containerPath(id, '/rename'), query: { name }, signal }),
     remove: removeContainer,
     update,
-    setRestartPolicy: (id, policy, signal) =>
-      mutateContainer(id, {
-        method: 'POST',
-        path: containerPath(id, '/update'),
-        body: { RestartPolicy: toRestartPolicy(policy) },
-        signal,
-      }),
+    setRestartPolicy: (id, policy, signal) => sendUpdate(id, { RestartPolicy: toRestartPolicy(policy) }, signal),
     async connect(id, network, endpoint, signal) {
       const body = { Container: id, EndpointConfig: toEndpointConfig(endpoint) };
       await mutateContainer(id, {

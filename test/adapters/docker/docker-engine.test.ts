@@ -254,3 +254,25 @@ describe('killing a marked command', () => {
     await expect(end()).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
   });
 });
+
+describe('changing a restart policy', () => {
+  const failFirst = (count: number, status: number) =>
+    engine.on('POST /containers/a/update', (_request: unknown, response: ServerResponse) => {
+      if (count-- > 0) response.writeHead(status).end('{"message": "cannot update a stopped container"}');
+      else response.end('{}');
+    });
+  const countUpdates = (): number => engine.requests.filter((request) => request.endsWith('/update')).length;
+  const turnOff = () => runtime.setRestartPolicy('a', 'no', AbortSignal.timeout(10_000));
+
+  test('is repeated if the container exits at that moment', async () => {
+    failFirst(2, 500);
+    await turnOff();
+    expect(countUpdates()).toBe(3);
+  });
+
+  test('fails at once if the container is gone', async () => {
+    failFirst(1, 404);
+    await expect(turnOff()).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
+    expect(countUpdates()).toBe(1);
+  });
+});
