@@ -50,6 +50,8 @@ export interface DeployReview {
 export const isRestoring = (deps: Dependencies, { name, applied, attempt, snapshot }: EvaluatedStack): boolean =>
   attempt?.operation === 'restore' ||
   (applied?.revision !== snapshot.revision.commit && snapshot.origin === 'archive') ||
+  // A restore of the archive that the stack already runs from plans the same commit. Only a plan gives it a generation.
+  deps.source.variant(snapshot.revision.commit)?.generation !== undefined ||
   findUnfinishedRestore(deps, name) !== null;
 
 /** Swarm keeps the running tasks if only these fields of their service change. */
