@@ -13,6 +13,7 @@ import { getNodeName } from '../../core/state/stack-id.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { validateHookReferences } from '../../operations/hooks/validate-references.ts';
+import { validateRestoreCalls } from '../../operations/hooks/validate-restore-calls.ts';
 import { hasNodeOverlay } from '../../operations/overlay/setting.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import { findClaimConflicts, findInternalPortConflict } from '../../operations/reconcile/port-and-name-conflicts.ts';
@@ -110,6 +111,7 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
         if (!isDormant(stack.name)) claimants.push({ name: stack.name, resolved });
         found.push(...resolved.diagnostics, ...checkUpdateConfigs(stack, desired));
         found.push(...(await validateBackupGlobs(ctx.deps, stack, snapshot, resolved)));
+        found.push(...(await validateRestoreCalls(ctx.deps, stack, snapshot, resolved)));
         // The loader has already checked a plain project's service names against its Compose file, so skip
         // duplicates.
         const reported = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));

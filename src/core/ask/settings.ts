@@ -82,7 +82,7 @@ export const findPublicHosts = ({ services }: ComposeProject): Readonly<Record<s
     }),
   );
 
-function listProxyAddresses({ labels, deploy, environment }: ComposeService): readonly string[] {
+export function listProxyAddresses({ labels, deploy, environment }: ComposeService): readonly string[] {
   const addresses = Object.entries({ ...labels, ...deploy?.labels }).flatMap(([key, value]) => {
     if (/^traefik\.http\.routers\..+\.rule$/i.test(key))
       return /(?<![!\w])Host\(\s*[`"]([^`"]+)/i.exec(value)?.[1] ?? [];

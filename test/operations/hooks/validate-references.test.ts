@@ -266,3 +266,54 @@ it('`validate` warns once about an undeclared service in a pre phase, since it m
     expect([code, err.trim()]).toEqual([0, '1 stack: 0 errors, 1 warning']);
   }
 });
+
+describe('`validate` and an HTTP action', () => {
+  const compose = `services:
+  web:
+    image: ${IMAGE}
+    ports: ["8080:80", "127.0.0.1:8081:80", "192.0.2.1:8082:80", "8083:80/udp"]
+    labels: { traefik.http.routers.web.rule: "Host(\`shop.example.com\`)" }
+`;
+  const call = (url: string, more = {}): object => ({ http: { url }, ...more });
+  const listWarnedLines = async (phase: string, actions: readonly object[]): Promise<number[]> => {
+    const sim = new SimEnvironment();
+    sims.push(sim);
+    const lines = actions.map((action) => `    - ${JSON.stringify(action)}\n`).join('');
+    sim.source.push({
+      'stacks/shop/compose.yaml': compose,
+      'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nhooks:\n  ${phase}:\n${lines}`,
+      'stacks/shop/ping.job.yaml': job('context: http\nhttp: { url: "http://localhost:8080/" }'),
+    });
+    const { code, out } = await sim.run(windlass(sim, ['validate']));
+    expect(code).toBe(0);
+    const warnings = out.matchAll(/^warning\[HOOK_CALLS_STOPPED_STACK\].*\n {2}at +\S+?:(\d+):/gm);
+    return [...warnings].map(([, line]) => Number(line));
+  };
+
+  it('warns if it calls its own stack in pre_restore', async () => {
+    const actions = [
+      call('http://127.0.0.1:8080/down'),
+      call('http://[::1]:8080/'),
+      call('http://localhost:8081/'),
+      call('http://192.0.2.1:8082/'),
+      call('https://shop.example.com/down'),
+      call('http://web/'),
+      { job: 'ping' },
+    ];
+    expect(await listWarnedLines('pre_restore', actions)).toEqual(actions.map((_, index) => index + 5));
+  });
+
+  it('accepts it if it calls something else, may fail, or is in another phase', async () => {
+    const actions = [
+      call('http://127.0.0.1:9090/silence'),
+      call('http://monitor.example.com:8080/'),
+      call('https://status.example.com/?host=shop.example.com'),
+      call('https://shop.example.com:9443/'),
+      call('http://127.0.0.1:8082/'),
+      call('http://127.0.0.1:8083/'),
+      call('http://127.0.0.1:8080/', { on_failure: 'continue' }),
+    ];
+    expect(await listWarnedLines('pre_restore', actions)).toEqual([]);
+    expect(await listWarnedLines('post_restore', [call('http://127.0.0.1:8080/')])).toEqual([]);
+  });
+});
