@@ -32,6 +32,8 @@ export async function restoreReplicaCounts(session: HookSession, afterCrash: boo
 }
 
 const MAX_REMOVE_ATTEMPTS = 3;
+/** With the delays between them, these attempts take about half a minute. */
+const MAX_REFUSALS = 7;
 
 /** Removes the stopped containers that the hook added. A refused removal is only logged, as the count is correct. */
 async function removeAddedContainers(
@@ -69,6 +71,7 @@ async function restoreService(
   const count = isKept ? captured.aim : captured.count;
   let found: number | null = null;
   let failure: unknown = null;
+  let refusals = 0;
 
   /** Returns true if the service needs no further scaling. */
   const reconcileCount = async (signal: AbortSignal): Promise<boolean> => {
@@ -111,11 +114,15 @@ async function restoreService(
           if (signal.aborted) throw error;
           failure = error;
         }
+        if (!isEngineOutage(failure) && ++refusals === MAX_REFUSALS) throw failure;
         await clock.sleep(computeRetryDelayMs(tries), signal);
       }
     });
     return null;
   } catch (error) {
-    return { service, captured: count, found, message: session.deps.redact(getErrorMessage(failure ?? error)) };
+    const message = session.deps.redact(getErrorMessage(failure ?? error));
+    // Slow refusals reach the deadline before their limit.
+    const isRefused = failure !== null && !isEngineOutage(failure);
+    return { service, captured: count, found, message, ...(isRefused && { isRefused }) };
   }
 }

@@ -1,7 +1,7 @@
 // Converts the stored state of a finished hook run to a result and, if it failed, a Fault.
 import { Fault } from '../core/fault.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
-import { type HookState, runKey } from '../core/hook/run-state.ts';
+import { type HookState, isCleanupDue, runKey } from '../core/hook/run-state.ts';
 
 export interface HookResult {
   readonly outcome: HookOutcome;
@@ -21,7 +21,8 @@ export function toHookResult(state: HookState): HookResult {
 /** How many log lines of the failed action the error includes. The stored log has the rest. */
 const ERROR_LOG_LINES = 10;
 
-function toFault({ ended, run, unrestored, records }: HookState): Fault | null {
+function toFault(state: HookState): Fault | null {
+  const { ended, run, unrestored, records } = state;
   if (!ended) return null;
   const { outcome, message } = ended;
   const data = { stack: run.stack, phase: run.phase, outcome };
@@ -43,9 +44,12 @@ function toFault({ ended, run, unrestored, records }: HookState): Fault | null {
       return new Fault('CANCELLED', `${label} was ${outcome}`, {
         data: message === '' ? data : { ...data, why: message },
       });
-    case 'restoreFailed':
-      return new Fault('RESTORE_FAILED', `${label}: ${message}`, {
-        data: { ...data, services: unrestored.map((failure) => `${failure.service}=${failure.captured}`) },
-      });
+    case 'restoreFailed': {
+      const services = unrestored.map((failure) => `${failure.service}=${failure.captured}`);
+      if (isCleanupDue(state))
+        return new Fault('RESTORE_FAILED', `${label}: ${message}`, { data: { ...data, services } });
+      const cure = 'remove the cause, on the host or with a commit, and run `windlass apply`';
+      return new Fault('HOOK_FAILED', `${label}: ${message}`, { data: { ...data, services, cure } });
+    }
   }
 }

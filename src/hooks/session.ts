@@ -3,7 +3,7 @@
 import { getErrorMessage } from '../core/fault.ts';
 import { type ActionOf, flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
-import { type HookState, runKey } from '../core/hook/run-state.ts';
+import { type HookState, jobContainerName, type LeftoverAttempt, runKey } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookJournal, HookPorts } from '../ports/hooks.ts';
 import type { Refs } from '../refs/registry.ts';
@@ -117,6 +117,18 @@ export class HookSession {
     return this.#state;
   }
 
+  #describeLeftover({ actionId, attempt }: LeftoverAttempt): string {
+    const action = this.actions.get(actionId);
+    const problem = `${action?.name ?? actionId} could not be stopped and may still be running`;
+    if (!action) return problem;
+    const work = action.kind === 'job' ? action.job : action;
+    const place =
+      'entrypoint' in work || !('service' in work)
+        ? `remove ${jobContainerName(this.#state.run, action, attempt)}`
+        : `stop the containers of service ${work.service}`;
+    return `${problem}; other work on the stack waits until it has ended, or until you ${place} with Docker`;
+  }
+
   #describeOutcome(outcome: HookOutcome): string {
     if (outcome === 'restoreFailed')
       return [
@@ -124,10 +136,7 @@ export class HookSession {
           (failure) =>
             `cannot scale ${failure.service} back to ${failure.captured} (current count: ${failure.found ?? 'unknown'}): ${failure.message}`,
         ),
-        ...this.#state.leftovers.map(
-          ({ actionId }) =>
-            `${this.actions.get(actionId)?.name ?? actionId} could not be stopped and may still be running`,
-        ),
+        ...this.#state.leftovers.map((leftover) => this.#describeLeftover(leftover)),
       ].join('; ');
     if (outcome === 'succeeded')
       return this.#state.records

@@ -87,6 +87,8 @@ export interface UnrestoredService {
   /** The current count, or null if it could not be read. */
   readonly found: number | null;
   readonly message: string;
+  /** The engine answered, but the service cannot get that count, for example because it cannot start. */
+  readonly isRefused?: true;
 }
 
 /** What the pre phase of a deploy knows about the stack's services. */
@@ -135,6 +137,14 @@ export interface HookState {
   readonly unrestored: readonly UnrestoredService[];
   readonly ended: { readonly outcome: HookOutcome; readonly message: string; readonly atMs: number } | null;
 }
+
+/**
+ * Whether a finished run must stay in the journal, which keeps other work off its stack: a job may still be running, or
+ * the engine has not answered. A service that cannot start is left to heals, because a commit may be its only cure.
+ */
+export const isCleanupDue = ({ ended, leftovers, unrestored }: HookState): boolean =>
+  ended?.outcome === 'restoreFailed' &&
+  (leftovers.length > 0 || unrestored.length === 0 || unrestored.some(({ isRefused }) => !isRefused));
 
 export function runKey(run: ActionRun): string {
   return [run.stack, run.operation, run.phase, run.digest, run.attempt].join('/');

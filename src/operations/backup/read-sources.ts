@@ -264,7 +264,7 @@ class SourceReader {
     } finally {
       // Use a fresh signal: the services must be restarted even if the backup was cancelled.
       const options = { signal: new AbortController().signal, note, onStarted: started.resolve, cancelWait: signal };
-      if (move === undefined) this.restarting = restartQuiesced(this.#ctx, stack, options);
+      if (move === undefined) this.restarting = restartQuiesced(this.#ctx, stack, { ...options, mayRetry: true });
       await Promise.race([started.promise, this.restarting]);
     }
   }

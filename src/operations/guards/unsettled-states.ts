@@ -1,5 +1,6 @@
 // Detects the states in which unfinished work makes it unsafe to run an unattended job on a stack.
 import type { OpenPhase } from '../../core/hook/open-phase.ts';
+import { isCleanupDue } from '../../core/hook/run-state.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /**
@@ -28,9 +29,11 @@ export const isPhaseDue = ({ state, clock }: Dependencies, { request, retryAtMs 
 export function hasUnfinishedWork(deps: Dependencies, stack: string): boolean {
   const { hookJournal, stack: records } = deps.state;
   return (
-    records.quiesced.get(stack) !== null ||
+    (records.quiesced.get(stack) ?? []).some(({ refusal }) => refusal === undefined) ||
     Boolean(records.clientStops.get(stack)?.containers.length) ||
     records.openPhases.list(`${stack}/`).some((phase) => isPhaseDue(deps, phase)) ||
-    hookJournal.all().some(({ run }) => run.stack === stack)
+    hookJournal
+      .all()
+      .some((state) => state.run.stack === stack && (state.ended?.outcome !== 'restoreFailed' || isCleanupDue(state)))
   );
 }

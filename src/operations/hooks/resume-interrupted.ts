@@ -49,14 +49,16 @@ export const getUnreportedFault = (
 
 /**
  * Resumes and finishes the interrupted hook runs of `stacks`, or of all stacks if null. Call it with the leases held,
- * before any other change. Throws RESTORE_FAILED if replica counts cannot be restored; that stack must then not be
- * changed.
+ * before any other change. Throws RESTORE_FAILED if a job may still be running, or if the engine does not answer while
+ * replica counts are restored; that stack must then not be changed.
  */
 export async function resumeInterruptedHooks(
   ctx: OperationContext,
   stacks: readonly string[] | null,
   options: PhaseOptions & {
     readonly stop?: ResumeOptions['stop'];
+    /** Set if no other work on the stack follows, so that a service that cannot start may be tried again later. */
+    readonly mayRetry?: boolean;
     readonly ended?: (stack: string, hook: HookRecord) => void;
     /** Returns the current fleet. It defaults to the last accepted commit. */
     readonly newest?: () => FleetSnapshot | null | Promise<FleetSnapshot | null>;
@@ -126,21 +128,22 @@ export async function resumeInterruptedHooks(
     unfinished.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)),
   );
   const resumed = results.map((result): ResumedHookRun => {
-    const isUnreportedFailure = result.outcome === 'failed' && !alreadyReported.has(runKey(result.state.run));
+    const isUnreportedFailure = result.fault?.code === 'HOOK_FAILED' && !alreadyReported.has(runKey(result.state.run));
     return { ...result, isUnreportedFailure };
   });
+  const kept: HookResult[] = [];
   for (const result of resumed) {
+    const subject = declared.get(runKey(result.state.run));
     recordKeptStopped(ctx, result.state);
-    recordResumedRun(ctx, result, declared.get(runKey(result.state.run)));
+    recordResumedRun(ctx, result, subject);
     const { stack } = result.state.run;
     if (!isInHistory(ctx, result.state)) {
       emitCountChanges(ctx, result.state);
       (options.ended ?? appendToLatestRun(ctx))(stack, toHookRecord(result.state));
     }
-    clearHookRun(ctx, result);
+    if (clearHookRun(ctx, result, options.mayRetry ? subject?.stack : undefined)) kept.push(result);
   }
-  const failedRestore = results.find((result) => result.outcome === 'restoreFailed');
-  if (failedRestore?.fault) throw failedRestore.fault;
+  if (kept[0]?.fault) throw kept[0].fault;
   return resumed;
 }
 

@@ -3,7 +3,8 @@
 import { flattenActions } from '../../core/hook/action.ts';
 import { outlineActions } from '../../core/hook/outline.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
-import { describeChangedCount, type HookState, runKey } from '../../core/hook/run-state.ts';
+import { describeChangedCount, type HookState, isCleanupDue, runKey } from '../../core/hook/run-state.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
@@ -12,6 +13,7 @@ import { listLiveRuns } from '../../state/live-runs.ts';
 import type { OperationContext } from '../context.ts';
 import { keepOutputs } from './kept-outputs.ts';
 import { recordPhaseProgress, settleClientHooks } from './open-phases.ts';
+import { isHealed } from './supersede.ts';
 
 /** Summarizes a run, listing only the actions that started. */
 export function summarizeRun({ run, ended, records, actions }: HookState): string {
@@ -26,14 +28,18 @@ export function summarizeRun({ run, ended, records, actions }: HookState): strin
 }
 
 /**
- * Deletes a hook run from the journal, unless it failed to restore the replica counts: the next try needs the stored
- * counts.
+ * Deletes a hook run from the journal, unless its cleanup must be tried again, which needs the stored counts. Pass
+ * `stack` if no other work on it follows: without heals, crash recovery is then left to scale its services back.
+ * Returns true if the run stays.
  */
-export function clearHookRun(ctx: OperationContext, result: HookResult): void {
+export function clearHookRun(ctx: OperationContext, result: HookResult, stack?: LoadedStack): boolean {
   keepOutputs(ctx.deps, result.state);
   recordPhaseProgress(ctx.deps, result);
   settleClientHooks(ctx.deps, result);
-  if (result.outcome !== 'restoreFailed') ctx.deps.state.hookJournal.clear(runKey(result.state.run));
+  const isRetried = result.outcome === 'restoreFailed' && stack !== undefined && !isHealed(ctx, stack);
+  if (isRetried || isCleanupDue(result.state)) return true;
+  ctx.deps.state.hookJournal.clear(runKey(result.state.run));
+  return false;
 }
 
 /** Detects a crash that happened after the result was added to the history but before the journal was cleared. */

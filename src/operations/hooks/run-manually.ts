@@ -66,7 +66,7 @@ export async function runHookManually(
     const record = toHookRecord(result.state);
     // The history must hold the phase's result before its journal is deleted.
     run.addHook(record);
-    clearHookRun(ctx, result);
+    clearHookRun(ctx, result, subject.stack);
     if (result.fault) throw result.fault;
     return record;
   });

@@ -111,7 +111,7 @@ export async function withHooks<T>(
       if (!result) continue;
       options.ended?.(toHookRecord(result.state));
       if (!result.fault) options.completed?.add(phase);
-      clearHookRun(ctx, result);
+      clearHookRun(ctx, result, operation === 'backup' ? subject.stack : undefined);
       if (result.fault) throw result.fault;
     }
   };

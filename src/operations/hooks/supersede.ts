@@ -18,6 +18,9 @@ export const SUSPENDED_MESSAGE = 'the stack was suspended';
 export const isSuspended = ({ deps: { store, clock } }: OperationContext, stack: LoadedStack): boolean =>
   selectActiveHold(stack, store.holds(stack.name), clock.nowMs())?.kind === 'suspended';
 
+export const isHealed = (ctx: OperationContext, stack: LoadedStack): boolean =>
+  stack.drift === 'heal' && !isSuspended(ctx, stack);
+
 /** A newer revision can supersede these operations until they start to change the stack. */
 const SUPERSEDABLE_OPERATIONS: ReadonlySet<string> = new Set(['deploy', 'install', 'update', 'scale', 'rollback']);
 export const canBeSuperseded = ({ phase, operation }: HookRun): boolean =>

@@ -5,7 +5,7 @@ import { toHookResult } from '../../hooks/result.ts';
 import { findActivityInTheWay } from '../../state/activities.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { OperationContext } from '../context.ts';
-import { getQuiesceCause, listQuiescedStacks } from '../guards/quiesce-records.ts';
+import { getQuiesceCause, listQuiescedContainers, listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { listAbandonedPhases } from './open-phases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
@@ -35,7 +35,10 @@ export function findUnrestoredReplicas(
     if (isLocked(deps, stack)) continue;
     const quiescedBy = getQuiesceCause(ctx, stack);
     const [run] = deps.store.runs({ stack, operations: [quiescedBy], limit: 1 });
-    const message = `a ${quiescedBy} was interrupted, and the services that it quiesced have not been resumed`;
+    const refusal = listQuiescedContainers(ctx, stack)[0]?.refusal;
+    const message = refusal
+      ? `after a ${quiescedBy}, ${refusal}; the controller keeps trying, and a deploy or restore can go ahead`
+      : `a ${quiescedBy} was interrupted, and the services that it quiesced have not been resumed; the controller starts them again, and so does \`windlass stack start ${stack}\``;
     unrestored.set(stack, {
       fault: new Fault('RESTORE_FAILED', message),
       atMs: run?.startedAtMs ?? deps.clock.nowMs(),
@@ -44,7 +47,8 @@ export function findUnrestoredReplicas(
   for (const state of deps.state.hookJournal.all()) {
     if (state.ended?.outcome !== 'restoreFailed') continue;
     const { fault } = toHookResult(state);
-    if (fault) unrestored.set(state.run.stack, { fault, atMs: state.ended.atMs });
+    if (fault)
+      unrestored.set(state.run.stack, { fault: new Fault('RESTORE_FAILED', fault.message), atMs: state.ended.atMs });
   }
   return unrestored;
 }

@@ -3,6 +3,7 @@
 // A backup does this for a service with data under its host name. Refusing that backup would leave the stack without
 // archives, and a `backup` hook would block the very deploy that sets `hostname`.
 import { awaitAll } from '../../core/async/concurrency.ts';
+import { catchRefusal } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { OperationContext } from '../context.ts';
@@ -30,7 +31,7 @@ export async function planTaskPause(
   return planned;
 }
 
-/** It is idempotent. Returns an error if Swarm has given up one of the tasks since. */
+/** It is idempotent. Returns an error if Swarm has given up one of the tasks since, or if one stays paused. */
 export async function unpauseTasks(
   ctx: OperationContext,
   project: string,
@@ -38,6 +39,7 @@ export async function unpauseTasks(
   signal: AbortSignal,
 ): Promise<Fault | null> {
   const pending = new Set(ids);
+  const refusals = new Map<string, Fault>();
   // Swarm reports a paused task as running, so nobody would notice one that a single listing has missed.
   for (let listing = 0; listing < 2 && pending.size > 0; listing++) {
     const containers = (await listRunningContainers(ctx, project, true, signal)).filter(({ id }) => pending.has(id));
@@ -45,16 +47,20 @@ export async function unpauseTasks(
       containers.map(async (container) => {
         const task = requireReachable(container, 'unpause');
         const state = await readState(task, signal);
-        if (state === 'paused') await task.engine.unpause(task.id, signal);
-        if (state === 'paused' || state === 'running') pending.delete(task.id);
+        const refusal = state === 'paused' && (await catchRefusal(task.engine.unpause(task.id, signal)));
+        if (refusal) refusals.set(task.id, refusal);
+        else if (state === 'paused' || state === 'running') pending.delete(task.id);
       }),
     );
   }
   const [lost] = pending;
   if (lost === undefined) return null;
-  return new Fault(
-    'SERVICE_UNHEALTHY',
-    `the paused container ${lost.slice(0, 12)} no longer runs, and its successor may not see the data under its host name`,
+  return (
+    refusals.get(lost) ??
+    new Fault(
+      'SERVICE_UNHEALTHY',
+      `the paused container ${lost.slice(0, 12)} no longer runs, and its successor may not see the data under its host name`,
+    )
   );
 }
 

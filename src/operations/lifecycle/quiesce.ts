@@ -3,6 +3,7 @@
 
 import { awaitAll } from '../../core/async/concurrency.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
+import { catchRefusal } from '../../core/engine-availability.ts';
 import { type Fault, ignoreFault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -11,6 +12,8 @@ import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { findClientStopCause } from '../guards/client-stops.ts';
 import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers } from '../guards/quiesce-records.ts';
+import { loadStackAtRevision } from '../hooks/load-revision.ts';
+import { isHealed } from '../hooks/supersede.ts';
 import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { planServiceQuiesce, quiesceServices, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
@@ -107,14 +110,15 @@ async function endServersInTasks(
 
 /**
  * Restarts the quiesced containers, unless a move other than `move` stopped them. It is idempotent and skips removed
- * containers. A service that does not come back causes only a warning, because the caller may be about to repair it.
- * Its failure is returned.
+ * containers. A service that cannot start or does not come back causes only a warning, because the caller may be about
+ * to repair it. Its failure is returned.
  */
 export async function unquiesceStack(
   parent: OperationContext,
   stack: string,
   signal: AbortSignal,
   move?: string,
+  { mayRetry = false }: Pick<ResumeOptions, 'mayRetry'> = {},
 ): Promise<Fault | null> {
   const ctx = parent.forStack(stack);
   const moving = getActiveMove(ctx, stack);
@@ -122,7 +126,7 @@ export async function unquiesceStack(
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
   if (moving !== null) ctx.deps.state.stack.moveMarkers.delete(stack);
   await endClientStop(ctx, stack, signal);
-  return restartQuiesced(ctx, stack, { signal });
+  return restartQuiesced(ctx, stack, { signal, mayRetry });
 }
 
 /** Turns the containers that were stopped for the restore of their database into quiesced ones, once they may start. */
@@ -135,34 +139,63 @@ async function endClientStop(ctx: OperationContext, stack: string, signal: Abort
     ? await engine.observeProject(getProjectName(stack), signal)
     : [];
   for (const { restart, ...entry } of stop.containers) {
-    if (restart && existing.some(({ id }) => id === entry.id)) await engine.setRestartPolicy(entry.id, restart, signal);
+    if (restart && existing.some(({ id }) => id === entry.id)) {
+      const refusal = await catchRefusal(engine.setRestartPolicy(entry.id, restart, signal));
+      if (refusal?.code === 'ENGINE_TIMEOUT') throw refusal;
+      if (refusal)
+        warn(ctx, stack, `cannot give container ${entry.id.slice(0, 12)} its restart policy back: ${refusal.message}`);
+    }
     quiesced.set(entry.id, { ...entry, by: 'restore' });
   }
   if (quiesced.size > 0) state.stack.quiesced.put(stack, [...quiesced.values()]);
   state.stack.clientStops.delete(stack);
 }
 
+function warn({ deps }: OperationContext, stack: string, message: string): void {
+  publishEvent(deps, { stack, level: 'warning', reason: 'Unhealthy', message: deps.redact(message), revision: '' });
+}
+
+interface ResumeOptions extends RestartOptions {
+  /** Set if no other work on the stack follows, so that the record may stay for another try. */
+  readonly mayRetry?: boolean;
+}
+
 /**
  * Starts the quiesced services again. Returns the failure of a service that did not come back, which is also published
- * as an event.
+ * as an event. The record ends even then, and heals take over, because the next commit or restore may be the only cure.
  */
 export async function restartQuiesced(
   ctx: OperationContext,
   stack: string,
-  options: RestartOptions,
+  options: ResumeOptions,
 ): Promise<Fault | null> {
   const { deps } = ctx;
   const quiesced = listQuiescedContainers(ctx, stack);
   if (quiesced.length === 0) return null;
   const cause = getQuiesceCause(ctx, stack);
   options.note?.('starting the services again');
-  const fault = await restartListed(ctx, stack, quiesced, options);
-  deps.state.stack.quiesced.delete(stack);
-  if (fault) {
-    const message = `after a ${cause}, ${deps.redact(fault.message)}`;
-    publishEvent(deps, { stack, level: 'warning', reason: 'Unhealthy', message, revision: '' });
-  }
+  let isRefused = false;
+  const onRefused = (): void => {
+    isRefused = true;
+  };
+  const fault = await restartListed(ctx, stack, quiesced, { ...options, onRefused });
+  // Without heals, crash recovery keeps trying until another operation needs the stack.
+  const refusal =
+    fault && isRefused && options.mayRetry && !(await isLeftToHeals(ctx, stack)) && deps.redact(fault.message);
+  if (refusal)
+    deps.state.stack.quiesced.put(
+      stack,
+      quiesced.map((entry) => ({ ...entry, refusal })),
+    );
+  else deps.state.stack.quiesced.delete(stack);
+  if (fault && quiesced[0]?.refusal === undefined) warn(ctx, stack, `after a ${cause}, ${fault.message}`);
   return fault;
+}
+
+async function isLeftToHeals(ctx: OperationContext, name: string): Promise<boolean> {
+  const applied = ctx.deps.store.applied(name);
+  const loaded = applied && (await loadStackAtRevision(ctx, applied.revision, name).catch(ignoreFault));
+  return !loaded || isHealed(ctx, loaded.stack);
 }
 
 /** Starts the containers or Swarm services, and changes no record. */

@@ -47,12 +47,17 @@ export async function resumeInterruptedWork(
   const entry = { operation: 'crash-recovery', stack } as const;
   await withGate(ctx.deps, [entry], { signal: options.signal, outermost: true }, async (held) => {
     const resume = async (note: (line: string) => void): Promise<void> => {
-      for (const phase of await resumeInterruptedHooks(ctx, [stack], { ...options, note, signal: held }))
+      for (const phase of await resumeInterruptedHooks(ctx, [stack], {
+        ...options,
+        note,
+        signal: held,
+        mayRetry: true,
+      }))
         onResumed(phase);
     };
     await around(() => withSteps(ctx.deps, { stack, work: 'hook', note: options.note }, resume), held);
     const signal = AbortSignal.any([held, options.stop ?? held]);
-    await unquiesceStack(ctx, stack, signal);
+    await unquiesceStack(ctx, stack, signal, undefined, { mayRetry: true });
     await endAbandonedPhases(ctx, stack, { signal, note: options.note });
     const remark = await runClientHooks(ctx, stack, { ...options, signal });
     if (remark !== null) options.note?.(remark);

@@ -4,7 +4,7 @@
 import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isLater } from '../../core/diff/namespaces.ts';
-import { isEngineUnavailable } from '../../core/engine-availability.ts';
+import { catchRefusal, createStartFault } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
@@ -31,6 +31,8 @@ export interface RestartOptions extends StopOptions {
   readonly onStarted?: () => void;
   /** Ends only the wait for the containers' health. The containers start in order all the same. */
   readonly cancelWait?: AbortSignal;
+  /** Called if the engine has refused to start a service. */
+  readonly onRefused?: () => void;
 }
 
 const observeProject = async (ctx: OperationContext, project: string): Promise<readonly ObservedContainer[]> =>
@@ -107,19 +109,10 @@ export async function stopContainers(
   });
 }
 
-const catchRefusal = (call: Promise<void>): Promise<Fault | null> =>
-  call.then(
-    () => null,
-    (error: unknown) => {
-      if (error instanceof Fault && !isEngineUnavailable(error.code) && error.code !== 'CANCELLED') return error;
-      throw error;
-    },
-  );
-
 /**
  * Starts the containers again and waits until they are healthy. Returns the reason if a service that worked before does
  * not come back. It is idempotent and skips removed containers. If the engine refuses a start, it starts the others and
- * then throws.
+ * returns that refusal. It throws if the engine does not answer.
  */
 export async function restartContainers(
   ctx: OperationContext,
@@ -129,10 +122,13 @@ export async function restartContainers(
 ): Promise<Fault | null> {
   if (quiesced.length === 0) return null;
   const run = new RestartRun(ctx, stack, quiesced, options);
-  await run.startAll();
+  const refusal = await run.startAll();
+  // A start that hangs counts as refused only if the engine still answers other calls.
+  if (refusal?.code === 'ENGINE_TIMEOUT') await ctx.forStack(stack).deps.engine.info(options.signal);
+  if (refusal) options.onRefused?.();
   await rejoinOtherStacks(ctx, stack, quiesced, options);
   options.onStarted?.();
-  return run.confirm(options.cancelWait);
+  return refusal ?? run.confirm(options.cancelWait);
 }
 
 class RestartRun {
@@ -153,7 +149,8 @@ class RestartRun {
     this.#scope = createScope(ctx, stack, options);
   }
 
-  async startAll(): Promise<void> {
+  /** Returns the first refusal of the engine, after it has tried every service. */
+  async startAll(): Promise<Fault | null> {
     const containers = await observeProject(this.#ctx, this.#scope.project);
     const recorded = selectQuiesced(containers, this.#quiesced);
     const waits = new Map<string, Promise<void>>();
@@ -166,9 +163,9 @@ class RestartRun {
         await waits.get(service);
       }
       const refusal = await catchRefusal(this.#startService(name, replicas, containers));
-      if (refusal) refusals.push(refusal);
+      if (refusal) refusals.push(createStartFault(name, refusal));
     });
-    if (refusals[0]) throw refusals[0];
+    return refusals[0] ?? null;
   }
 
   async confirm(cancel?: AbortSignal): Promise<Fault | null> {
@@ -259,7 +256,9 @@ async function rejoinOtherStacks(
         if (previous) return;
         deps.state.stack.quiesced.put(other, planned);
         await stopContainers(ctx, other, planned, { signal, note });
-        await new RestartRun(ctx, other, planned, { signal, note }).startAll();
+        const refusal = await new RestartRun(ctx, other, planned, { signal, note }).startAll();
+        // The record stays, so that the next operation on that stack tries once more.
+        if (refusal) throw refusal;
         deps.state.stack.quiesced.delete(other);
       }),
     );

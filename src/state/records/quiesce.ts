@@ -8,6 +8,8 @@ export interface QuiescedContainer {
   readonly wasFailing?: true;
   /** Absent if a backup quiesced the container. */
   readonly by?: 'restart' | 'restore';
+  /** Why the last restart failed. Such a record only asks for another try, and nothing waits for it. */
+  readonly refusal?: string;
   /**
    * Set if `id` is that of a Swarm service. `pin` is a placement constraint that keeps the service on the node of its
    * data until its tasks are back.

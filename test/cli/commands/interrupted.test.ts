@@ -140,7 +140,7 @@ it('`apply` finishes interrupted hooks of a stack that has no changes', async ()
   expect((await run('apply --yes')).out).toContain('Plan: nothing to do');
 });
 
-it('a stack is not Ready while a hook cannot restore its replicas, even when suspended', async () => {
+it('a suspended stack is not Ready while a hook cannot restore its replicas', async () => {
   const sim = new SimEnvironment();
   sims.push(sim);
   const run = (commandLine: string) => sim.run(windlass(sim, commandLine.split(' ')));
@@ -155,18 +155,16 @@ it('a stack is not Ready while a hook cannot restore its replicas, even when sus
   const { start, up } = sim.deps.engine;
   const refuse = () => Promise.reject(new Fault('ENGINE_REFUSED', 'no'));
   Object.assign(sim.deps.engine, { start: refuse, up: refuse });
+  await run('suspend shop');
   const { code, err } = await run('hooks run shop post_backup');
-  expect(err).toContain('error[RESTORE_FAILED]');
-  expect(err).toMatch(/help .*`windlass apply`/);
+  expect(err).toContain('error[HOOK_FAILED]');
+  expect(err).toMatch(/cure .*`windlass apply`/);
   expect(code).toBe(1);
   const down = [
     ['False', 'RestoreFailed'],
     ['True', 'RestoreFailed'],
   ];
   expect(await conditions()).toEqual(down);
-  expect((await run('apply --yes')).code).toBe(1);
-  expect(await conditions()).toEqual(down);
-  await run('suspend shop');
   expect((await run('apply --yes')).code).toBe(1);
   expect(await conditions()).toEqual(down);
   Object.assign(sim.deps.engine, { start, up });

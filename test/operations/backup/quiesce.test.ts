@@ -9,7 +9,9 @@ import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
 import { listMountCoverage } from '../../../src/operations/backup/capture/plan-capture.ts';
 import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
+import { hasUnfinishedWork } from '../../../src/operations/guards/unsettled-states.ts';
 import { quiesceStack, unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
+import { resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -160,6 +162,7 @@ describe('the restart after a backup', () => {
   it.each([
     [{ kind: 'exit', code: 3, afterMs: 300 }, 'SERVICE_CRASHED'],
     [{ kind: 'unhealthy' }, 'SERVICE_UNHEALTHY'],
+    [{ kind: 'refuse', message: 'no such device' }, 'ENGINE_REFUSED'],
   ] as const)('fails the backup but keeps its archive if a service does not come back: %o', async (behaviour, code) => {
     await deploy(ORDERED);
     sim.world.setBehaviour('shop/db', behaviour);
@@ -170,6 +173,43 @@ describe('the restart after a backup', () => {
       { operation: 'backup', outcome: 'failed' },
     ]);
     expect(sim.world.container('shop-app-1').state).toBe('running');
+    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+  });
+
+  it.each(['heal', 'warn'])('lets a fix through after a refused start, with `drift: %s`', async (drift) => {
+    await deploy(`\n  db: { ${WRITER} }`, withSettings(`{}\ndrift: ${drift}`));
+    sim.world.setBehaviour('shop/db', { kind: 'refuse', message: 'no such device' });
+    await expect(backUp()).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
+    expect(hasUnfinishedWork(sim.deps, 'shop')).toBe(false);
+    sim.source.push({ 'stacks/shop/compose.yaml': `services: { fixed: { ${WRITER} } }\nvolumes: { data: {} }\n` });
+    expect((await sim.apply())?.failures.size).toBe(0);
+    expect(sim.world.container('shop-fixed-1').state).toBe('running');
+    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+  });
+
+  it('tries a refused start again in a stack that nothing heals', async () => {
+    await deploy(`\n  db: { ${WRITER} }`, withSettings('{}\ndrift: warn'));
+    const recover = () => sim.run(resumeInterruptedWork(sim.ctx, 'shop', { signal, onResumed() {} }));
+    sim.world.setBehaviour('shop/db', { kind: 'refuse', message: 'no such device' });
+    await expect(backUp()).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
+    await recover();
+    sim.world.setBehaviour('shop/db', null);
+    await recover();
+    expect(sim.world.container('shop-db-1').state).toBe('running');
+    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+  });
+
+  it('lets a fix through after a hook has stopped a service that cannot start again', async () => {
+    await deploy(`\n  db: { ${WRITER} }`, withSettings('{}\nhooks: { pre_backup: [{ scale: { db: 0 } }] }'));
+    sim.world.setBehaviour('shop/db', { kind: 'refuse', message: 'no such device' });
+    await expect(backUp()).rejects.toMatchObject({ code: 'HOOK_FAILED', data: { services: ['db=1'] } });
+    expect(sim.deps.state.hookJournal.all()).toEqual([]);
+    sim.source.push({
+      'stacks/shop/compose.yaml': `services: { fixed: { ${WRITER} } }\nvolumes: { data: {} }\n`,
+      ...withSettings('{}'),
+    });
+    expect((await sim.apply())?.failures.size).toBe(0);
+    expect(sim.world.container('shop-fixed-1').state).toBe('running');
   });
 
   it('starts the services of a cancelled backup without waiting for their health', async () => {

@@ -1,4 +1,6 @@
 // Stops the services of a Swarm stack for a backup, and starts them again on the nodes that hold their volumes.
+import { awaitAll } from '../../../../core/async/concurrency.ts';
+import { catchRefusal, createStartFault } from '../../../../core/engine-availability.ts';
 import { Fault } from '../../../../core/fault.ts';
 import type { Quiesce } from '../../../../core/spec/kinds/backup.ts';
 import { getProjectName } from '../../../../core/state/stack-id.ts';
@@ -122,11 +124,12 @@ interface RestartOptions {
   readonly signal: AbortSignal;
   readonly onStarted?: () => void;
   readonly cancelWait?: AbortSignal;
+  readonly onRefused?: () => void;
 }
 
 /**
  * Starts the services that a backup stopped. It is idempotent and skips removed services. Returns the error if a
- * service that worked before does not come back.
+ * service that worked before does not come back, or if Swarm refuses to start one.
  */
 export async function restartServices(
   ctx: OperationContext,
@@ -137,13 +140,17 @@ export async function restartServices(
   const { swarm: port } = ctx.deps;
   const { signal } = options;
   const before = await port.observe(signal);
-  const due = quiesced.filter(({ id, service }) => !service?.wasStopped && before.services.some(({ ID }) => ID === id));
-  const starts = await Promise.allSettled(
-    before.services
-      .filter(({ ID }) => due.some(({ id }) => id === ID))
-      .map((service) => editService(ctx, service, toStartedSpec, signal)),
+  const stopped = before.services.filter(({ ID }) =>
+    quiesced.some(({ id, service }) => id === ID && !service?.wasStopped),
   );
-  for (const start of starts) if (start.status === 'rejected') throw start.reason;
+  const refusals = new Map<string, Fault>();
+  await awaitAll(
+    stopped.map(async (service) => {
+      const refusal = await catchRefusal(editService(ctx, service, toStartedSpec, signal));
+      if (refusal) refusals.set(service.ID, createStartFault(getServiceKey(service, getProjectName(stack)), refusal));
+    }),
+  );
+  const due = quiesced.filter(({ id }) => !refusals.has(id) && stopped.some(({ ID }) => ID === id));
   options.onStarted?.();
   const fault = await waitUntilBack(ctx, stack, due, before, options);
   // Remove the temporary node constraints. That restarts nothing, because Swarm keeps a task whose node still meets the
@@ -156,9 +163,11 @@ export async function restartServices(
       return others.length < listConstraints(spec).length ? withConstraints(spec, others) : null;
     };
     const current = services.find(({ ID }) => ID === id);
-    if (current) await editService(ctx, current, unpin, signal);
+    const refusal = current && (await catchRefusal(editService(ctx, current, unpin, signal)));
+    if (refusal) refusals.set(id, refusal);
   }
-  return fault;
+  if (refusals.size > 0) options.onRefused?.();
+  return refusals.values().next().value ?? fault;
 }
 
 async function waitUntilBack(
