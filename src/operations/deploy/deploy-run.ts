@@ -12,6 +12,7 @@ import type { StackFacts } from '../reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { DeployScheduler } from './scheduler.ts';
+import type { StoppedClients } from './stopped-clients.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
 export interface DeployTarget {
@@ -29,13 +30,6 @@ export type UpgradeDatabases = (
   evaluate: () => Promise<EvaluatedStack>,
   signal: AbortSignal,
 ) => Promise<void>;
-
-/** A restore's chance to start the clients that it has stopped, while its stack settles. Returns true if it has done so. */
-export type StartClients = (
-  evaluated: EvaluatedStack,
-  unready: readonly string[],
-  signal: AbortSignal,
-) => Promise<boolean>;
 
 export interface DeployRun {
   readonly id: string;
@@ -80,7 +74,7 @@ export interface DeployRun {
    * Only a signed upgrade and a rehearsal set this. Any other deploy is held if a database gets a new major version.
    */
   readonly upgradeDatabases?: UpgradeDatabases | undefined;
-  readonly startClients?: StartClients | undefined;
+  readonly clients?: StoppedClients | undefined;
   /** Adds a finished hook phase, successful or not, to the run's record. */
   recordHook(stack: string, hook: HookRecord): void;
 }

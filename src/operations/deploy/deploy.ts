@@ -73,7 +73,7 @@ export interface DeployOptions {
    */
   readonly isNested?: boolean;
   readonly upgradeDatabases?: DeployRun['upgradeDatabases'];
-  readonly startClients?: DeployRun['startClients'];
+  readonly clients?: DeployRun['clients'];
   readonly signal?: AbortSignal;
   /** Requests a graceful stop: running steps finish, and no new ones start. */
   readonly stop?: AbortSignal;
@@ -149,7 +149,7 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
     policy: options.policy,
     collectFacts: options.collectFacts,
     upgradeDatabases: options.upgradeDatabases,
-    startClients: options.startClients,
+    clients: options.clients,
     ...(options.superseded ? { superseded: options.superseded } : {}),
     ...(options.getNewest ? { getNewest: options.getNewest } : {}),
     ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),

@@ -1,12 +1,13 @@
-// Says which services certainly use a database server of another stack: through a plug, or by its host name on a shared
-// network. Backups and restores act on the answer, so a shared network or `dependsOn` alone does not count.
+// Says which services and jobs certainly use a database server: through a plug, or by its host name on a shared network.
+// Backups and restores act on the answer, so a shared network or `dependsOn` alone does not count.
 
 import { type Addresses, readAddresses } from '../../core/databases/addresses.ts';
 import { listDatabaseServers } from '../../core/databases/servers.ts';
+import { listDependencies } from '../../core/diff/stages.ts';
 import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { DesiredService } from '../../core/state/desired.ts';
+import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import { readSetting, sharesNetwork } from '../../core/state/service-fields.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -14,7 +15,8 @@ import type { OperationContext } from '../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision.ts';
 import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { listHostNames, loadSettingTexts, type Version } from './host-names.ts';
+import { type JobAccess, listHostNames, loadJobAccess, loadSettingTexts, type Version } from './host-names.ts';
+import { isOneShot } from './restart-watch.ts';
 
 export interface DatabaseUse {
   readonly client: string;
@@ -37,6 +39,7 @@ interface Provider extends Party {
 interface Client extends Party {
   /** Without a service, it reads the whole stack and its jobs. Returns null if the settings cannot be read. */
   loadNames(service?: string): Promise<Addresses | null>;
+  loadJobs(): Promise<readonly JobAccess[]>;
 }
 
 /** Lists the databases that a stack uses, as it is deployed or in the version of an `update`. */
@@ -64,6 +67,70 @@ export async function findDatabaseClients(
     uses.push(...(await findUses(await loadClient(ctx, other, signal), providers)));
   return uses;
 }
+
+/**
+ * Lists the databases that `version` would use as the stack `target`. A copy gets networks of its own, so it reaches
+ * other stacks, among them its original, only through the external ones.
+ */
+export async function findDatabasesOfCopy(
+  ctx: OperationContext,
+  target: string,
+  version: Version,
+  signal: AbortSignal,
+): Promise<readonly DatabaseUse[]> {
+  const { desired } = version.resolved;
+  const isShared = (name: string): boolean =>
+    desired.stack === target || !desired.networks.some((network) => network.name === name && !network.external);
+  const providers = (await listProviders(ctx, listOtherStacks(ctx, target))).map((provider) => ({
+    ...provider,
+    servers: provider.servers.filter(({ networks }) => networks.some(({ name }) => isShared(name))),
+  }));
+  const party = { stack: target, desired, declared: version.stack };
+  return findUses(
+    createClient(ctx, party, async () => version, signal),
+    providers,
+  );
+}
+
+/**
+ * Lists the long-running services that use one of the `servers` of their own stack: those that name it, and those that
+ * depend on it or on such a service. A service whose settings cannot be read counts if it can reach the server.
+ */
+export async function findOwnDatabaseClients(
+  ctx: OperationContext,
+  stack: string,
+  servers: readonly string[] | undefined,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const applied = ctx.deps.store.applied(stack);
+  const [provider] = applied ? await listProviders(ctx, [applied]) : [];
+  if (!applied || !provider) return [];
+  const { desired } = applied;
+  const client = await loadClient(ctx, applied, signal);
+  const clients = new Set<string>();
+  for (const server of provider.servers.filter(({ name }) => servers?.includes(name) ?? true)) {
+    const others = desired.services.filter((service) => service !== server && !isOneShot(applied, service.name));
+    const used = [server];
+    for (const service of others) {
+      const owner = findNetworkOwner(desired.services, service);
+      if (!sharesNetwork(owner, findNetworkOwner(desired.services, server))) continue;
+      const names = await client.loadNames(service.name);
+      if (!names || listServerNames(desired, server).some((name) => names.words.has(name))) used.push(service);
+    }
+    // A server does not use what it depends on, such as the sidecar whose network it joins.
+    const needed = listDependencies(desired, server.name);
+    for (const service of others.filter((other) => !needed.includes(other)))
+      if (listDependencies(desired, service.name).some((other) => used.includes(other))) clients.add(service.name);
+  }
+  return [...clients];
+}
+
+const listServerNames = (desired: Desired, server: DesiredService): readonly string[] =>
+  listHostNames(desired, server).flatMap((name) => [
+    name,
+    `tasks.${name}`,
+    ...server.networks.map((network) => `${name}.${network.name}`),
+  ]);
 
 const listOtherStacks = ({ deps }: OperationContext, stack: string): readonly Applied[] =>
   deps.store
@@ -97,18 +164,27 @@ async function loadClient(
   update?: Version,
 ): Promise<Client> {
   const { stack } = applied;
-  // Resolving runs Compose, so it waits until the stack turns out to reach a server.
-  let version: Promise<Version> | undefined = update && Promise.resolve(update);
+  const declared =
+    update?.stack ?? (await readDeployedStack(ctx, applied)) ?? (await readCurrentStacks(ctx))?.get(stack);
+  const party = { stack, desired: update?.resolved.desired ?? applied.desired, declared };
+  return createClient(ctx, party, async () => update ?? loadDeployedSubject(ctx, applied, signal), signal);
+}
+
+function createClient(ctx: OperationContext, party: Party, load: () => Promise<Version>, signal: AbortSignal): Client {
+  // Resolving runs Compose, so it waits until the stack turns out to reach a server, or has a job that may.
+  let version: Promise<Version> | undefined;
+  let jobs: Promise<readonly JobAccess[]> | undefined;
+  const loadVersion = (): Promise<Version> => (version ??= load());
   return {
-    stack,
-    desired: update?.resolved.desired ?? applied.desired,
-    declared: update?.stack ?? (await readDeployedStack(ctx, applied)) ?? (await readCurrentStacks(ctx))?.get(stack),
+    ...party,
     async loadNames(service) {
-      version ??= loadDeployedSubject(ctx, applied, signal);
-      const texts = await version.then((loaded) => loadSettingTexts(ctx, loaded, service)).catch(ignoreUnresolved);
+      const texts = await loadVersion()
+        .then((loaded) => loadSettingTexts(ctx, loaded, service))
+        .catch(ignoreUnresolved);
       signal.throwIfAborted();
       return texts && readAddresses(texts);
     },
+    loadJobs: () => (jobs ??= loadJobAccess(ctx, party.desired, party.declared?.jobs ?? {}, loadVersion, signal)),
   };
 }
 
@@ -140,15 +216,18 @@ async function findUsers(
     ? services.filter((service) => sharesNetwork(findNetworkOwner(services, service), server))
     : [];
   const ownNames = services.flatMap((service) => listHostNames(client.desired, service));
-  const hostNames = listHostNames(provider.desired, server)
-    .flatMap((name) => [name, `tasks.${name}`, ...server.networks.map((network) => `${name}.${network.name}`)])
-    .filter((name) => !ownNames.includes(name.replace(/^tasks\./, '')));
-  const namesServer = async (service?: string): Promise<boolean> => {
-    const names = await client.loadNames(service);
-    // Servers have common words as names. Without a declared link, a word counts only where a host name would stand.
-    return hostNames.some((name) => (isDeclared ? names?.words : names?.hosts)?.has(name));
-  };
-  if (link === 'host' && (reaching.length === 0 || !(await namesServer()))) return null;
+  const hostNames = listServerNames(provider.desired, server).filter(
+    (name) => !ownNames.includes(name.replace(/^tasks\./, '')),
+  );
+  // Servers have common words as names. Without a declared link, a word counts only where a host name would stand.
+  const isNamed = (names: Addresses | null): boolean =>
+    hostNames.some((name) => (isDeclared ? names?.words : names?.hosts)?.has(name));
+  const namesServer = async (service?: string): Promise<boolean> => isNamed(await client.loadNames(service));
+  if (link === 'host' && (reaching.length === 0 || !(await namesServer()))) {
+    const isUser = ({ networks, texts }: JobAccess): boolean =>
+      server.networks.some(({ name }) => networks.includes(name)) && isNamed(readAddresses(texts));
+    return isNear && (await client.loadJobs()).some(isUser) ? [] : null;
+  }
   const candidates = (reaching.length > 0 ? reaching : services).map(({ name }) => name);
   const naming: string[] = [];
   for (const service of candidates) if (await namesServer(service)) naming.push(service);

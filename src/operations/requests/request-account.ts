@@ -30,7 +30,7 @@ export async function accountForRequest(
       { details, discards: await listRequestDiscards(ctx, request, signal).catch(ignoreFault) },
       signal,
     );
-  const stacks = (await listEffects(ctx, work).catch(ignoreFault)) ?? [];
+  const stacks = (await listEffects(ctx, work, signal).catch(ignoreFault)) ?? [];
   return buildAccount(request, { stacks, details, isPlanned: true });
 }
 
@@ -94,7 +94,11 @@ async function describeStorage(
   }
 }
 
-async function listEffects(ctx: OperationContext, work: RequestOperation): Promise<readonly StackEffects[]> {
+async function listEffects(
+  ctx: OperationContext,
+  work: RequestOperation,
+  signal: AbortSignal,
+): Promise<readonly StackEffects[]> {
   switch (work.operation) {
     case 'purge':
     case 'upgrade':
@@ -110,7 +114,7 @@ async function listEffects(ctx: OperationContext, work: RequestOperation): Promi
       const { restore, stack, target, overrides, secrets } = work.plan;
       if (restore?.effects) return [restore.effects];
       const applied = ctx.deps.store.applied(stack);
-      return applied ? [await readDeployedEffects(ctx, applied, target, { ...overrides, secrets })] : [];
+      return applied ? [await readDeployedEffects(ctx, applied, target, signal, { ...overrides, secrets })] : [];
     }
   }
 }
@@ -123,16 +127,22 @@ async function foreseeEffects(
   if (isInPlaceRequest(request)) return [];
   if (request.kind === 'Recover') {
     const members = await listMemberRequests(ctx, request, signal);
-    return Promise.all(members.map((member) => foreseeRestoreEffects(ctx, member)));
+    return Promise.all(members.map((member) => foreseeRestoreEffects(ctx, member, signal)));
   }
   const { stack, archive } = request;
   if (request.kind === 'Restore' && request.only) {
     const { applied, facts } = await reviewParts(ctx, request, request.only, signal);
-    return [{ ...(await readDeployedEffects(ctx, applied, stack)), writable: [...facts.exposed, ...facts.unarchived] }];
+    return [
+      {
+        ...(await readDeployedEffects(ctx, applied, stack, signal)),
+        writable: [...facts.exposed, ...facts.unarchived],
+      },
+    ];
   }
   const target = getRequestTarget(request);
   const secrets = request.kind === 'Clone' ? (request.secrets ?? 'mint') : 'copy';
-  if (archive !== undefined) return [await foreseeRestoreEffects(ctx, { ...request, archive, target, secrets })];
+  if (archive !== undefined)
+    return [await foreseeRestoreEffects(ctx, { ...request, archive, target, secrets }, signal)];
   const applied = ctx.deps.store.applied(stack);
-  return applied ? [await readDeployedEffects(ctx, applied, target, { ...request, secrets })] : [];
+  return applied ? [await readDeployedEffects(ctx, applied, target, signal, { ...request, secrets })] : [];
 }

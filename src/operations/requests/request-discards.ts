@@ -104,6 +104,7 @@ async function readRestoredArchives(
         manifest: toReplacingManifest(review),
         chosen: listChosenData(review),
         writers: review.writers,
+        stopped: review.facts.stopped,
       },
     ];
   }

@@ -12,7 +12,7 @@ import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision.ts';
-import { findDatabaseClients } from '../lifecycle/database-uses.ts';
+import { findDatabaseClients, findOwnDatabaseClients } from '../lifecycle/database-uses.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { type RestoredMember, warnOfNewerClients, warnOfStayingDatabases } from './clients/split-restore.ts';
 import { findNeighbours, ignoreUnresolved } from './drill/neighbours.ts';
@@ -26,6 +26,8 @@ export interface RestoredServices {
   readonly target: string;
   /** For a partial restore, the services whose data goes back. */
   readonly writers?: readonly string[] | undefined;
+  /** For a partial restore, the services that its review already lists as stopped. */
+  readonly stopped?: readonly string[];
 }
 
 interface Candidate {
@@ -77,6 +79,8 @@ export function listSharedServers(deps: Dependencies, fleet: LoadedFleet | undef
 export async function findPossibleClients(
   ctx: OperationContext,
   { target, writers }: RestoredServices,
+  /** The known clients. One that uses a server only in a job may share no network with it. */
+  certain: readonly string[] = [],
 ): Promise<{ readonly servers: readonly string[]; readonly candidates: readonly Candidate[] }> {
   const fleet = (await readCurrentFleet(ctx).catch(ignoreUnresolved))?.fleet;
   const restored = ctx.deps.store.applied(target);
@@ -84,7 +88,8 @@ export async function findPossibleClients(
   const servers = all.filter(({ name }) => writers?.includes(name) ?? true);
   if (all.length > 0 && servers.length === 0) return { servers: [], candidates: [] };
   const candidates: Candidate[] = [];
-  for (const applied of createLinkLookup(ctx.deps, fleet)(target, servers)) {
+  const linked = createLinkLookup(ctx.deps, fleet)(target, servers).map(({ stack }) => stack);
+  for (const applied of [...new Set([...linked, ...certain])].flatMap((name) => ctx.deps.store.applied(name) ?? [])) {
     const declared = fleet?.stacks.get(applied.stack);
     const deployed = await loadStackAtRevision(ctx, applied.revision, applied.stack).catch(ignoreUnresolved);
     const stack = deployed?.stack ?? declared;
@@ -122,8 +127,8 @@ export async function describeClients(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { target, manifest } = restored;
-  const { servers, candidates } = await findPossibleClients(ctx, restored);
   const certain = await findCertainClients(ctx, restored, signal);
+  const { servers, candidates } = await findPossibleClients(ctx, restored, [...certain.keys()]);
   const isMember = (stack: string): boolean => members.some((member) => member.target === stack);
   const others = [...certain.keys()].filter((stack) => !isMember(stack));
   const explainUse = async ({ applied, link }: Candidate): Promise<string | null> => {
@@ -156,6 +161,10 @@ export async function describeClients(
     const until = isMember(stack) ? '; down until its archived version starts' : '';
     return services.length > 0 ? `${stack} (${services.join(', ')}${until})` : [];
   });
+  // The signer of a whole restore expects all services of the stack to restart.
+  const own = restored.writers ? await findOwnDatabaseClients(ctx, target, restored.writers, signal) : [];
+  const unlisted = own.filter((service) => !restored.stopped?.includes(service));
+  if (unlisted.length > 0) stopped.unshift(`${target} (${unlisted.join(', ')})`);
   if (stopped.length > 0)
     lines.push(`these clients are stopped while the data is switched: ${formatNameList(stopped, MAX_NAMED)}`);
   lines.push(...(await warnOfNewerClients(ctx, restored, others, members)));

@@ -12,7 +12,7 @@ import { listExcusableOneShots } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { deploy } from '../deploy/deploy.ts';
-import type { StartClients } from '../deploy/deploy-run.ts';
+import type { StoppedClients } from '../deploy/stopped-clients.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -115,7 +115,7 @@ export async function deployForRestore(
   evaluated: EvaluatedStack,
   operation: 'restore' | 'heal',
   signal: AbortSignal,
-  startClients?: StartClients,
+  clients?: StoppedClients,
 ): Promise<EvaluatedStack> {
   const ctx = parent.forStack(evaluated.name);
   const { store } = ctx.deps;
@@ -128,10 +128,13 @@ export async function deployForRestore(
     trigger: 'restore',
     operation: 'restore',
     signal,
-    startClients,
+    clients,
   });
   const fault = outcome.failures.get(evaluated.name);
-  if (fault) throw fault;
+  if (fault) {
+    clients?.reportHeld();
+    throw fault;
+  }
   if (store.attempt(evaluated.name) !== null)
     throw new Fault('CANCELLED', `the deploy of ${evaluated.name} did not finish`);
   return ctx.evaluator.reevaluate(evaluated, await ctx.observer.observe([evaluated.resolved.desired.project]));

@@ -46,6 +46,8 @@ export interface RecoverOutcome {
 export interface RecoverRecord {
   readonly id: string;
   readonly archive: string;
+  /** The archive of each target stack. Absent in older records. */
+  readonly archives?: Readonly<Record<string, string>>;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
   readonly holdsBefore: Readonly<Record<string, Hold | null>>;

@@ -59,6 +59,8 @@ export interface RestoreRecord {
   readonly clients?: readonly string[];
   /** Names the clients that could not be stopped or did not come back, for the request's outcome. */
   readonly clientRemarks?: readonly string[];
+  /** Set if a post hook of the restore may load or migrate rows, which no client may read before that. */
+  readonly mayLoadRows?: true;
   /** The volumes and folders that have been written and verified. */
   readonly staged: readonly string[];
   /** Set while containers may change the staged data. */

@@ -3,8 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { runJob } from '../../../src/operations/jobs/run-job.ts';
 import { listInterruptedStacks, resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
+import { accountForRequest } from '../../../src/operations/requests/request-account.ts';
 import { describeRequestClients } from '../../../src/operations/requests/request-discards.ts';
 import { executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
+import type { Behaviour } from '../../sim/docker/behaviour.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 import { execute, planWork, toRequest } from './partial-fixture.ts';
@@ -33,7 +35,7 @@ async function deploy(world: RestoreWorld, files: Record<string, string>): Promi
 }
 
 /** The stack blog uses the server of shop. `starts` gets the release and the rows that each start of its app meets. */
-async function deployPair({ server = 'redis:7', hooks = {} } = {}) {
+async function deployPair({ server = 'redis:7', hooks = {}, services = '' } = {}) {
   const world = new RestoreWorld();
   worlds.push(world);
   world.sim.world.addImage(server);
@@ -48,6 +50,7 @@ async function deployPair({ server = 'redis:7', hooks = {} } = {}) {
     'apps/server/compose.yaml': `services:
   db: { image: "${server}", volumes: [rows:/rows] }
   web: { ${IMAGE}, volumes: [uploads:/uploads], healthcheck: { test: [CMD, 'true'] } }
+  ${services}
 volumes: { rows: {}, uploads: {} }`,
     'stacks/shop.yaml': toDocument('Stack', { app: 'server' }),
   });
@@ -208,6 +211,106 @@ networks: { default: { name: shop_default } }`,
     expect(listTasks('sso_queue')).toEqual(queue);
     expect(listRemarks(world)).toEqual([expect.stringContaining('queue')]);
   });
+});
+
+const CRASH: Behaviour = { kind: 'exit', code: 1, afterMs: 100 };
+const MIGRATE = `migrate: { ${IMAGE}, command: 'true', depends_on: [db], volumes: [rows:/rows], x-windlass: { oneShot: true } }`;
+const toFront = (service: string, condition: string): string =>
+  `front: { ${IMAGE}, depends_on: { db: { condition: service_started }, ${service}: { condition: ${condition} } }, volumes: [uploads:/uploads] }`;
+
+/** A container of the service behaves like this if it starts between a switch and the next start of the client. */
+function needClient(world: RestoreWorld, service: string, without: Behaviour): void {
+  const sim = world.sim.world;
+  const usual: Behaviour = service === 'migrate' ? { kind: 'exit', code: 0 } : { kind: 'serve' };
+  world.process.onMutation = () => void (world.data.get('shop_rows') || sim.setBehaviour(`shop/${service}`, without));
+  const start = sim.engine.start.bind(sim.engine);
+  sim.engine.start = (container, ...rest) => {
+    if (container.name.endsWith('blog-app-1')) sim.setBehaviour(`shop/${service}`, usual);
+    return start(container, ...rest);
+  };
+}
+
+describe('a stack that needs its own client', () => {
+  const LOADING = { pre_backup: [{ sleep: '1s' }], post_restore: [{ sleep: '1s' }] };
+
+  it.each<[string, string, Behaviour, string]>([
+    ['exits', 'web', CRASH, ''],
+    ['is unhealthy', 'web', { kind: 'unhealthy' }, toFront('web', 'service_healthy')],
+    ['fails to migrate', 'migrate', CRASH, `${MIGRATE}\n  ${toFront('migrate', 'service_completed_successfully')}`],
+  ])('is restored although a service %s without it', async (_name, service, without, services) => {
+    const { world, starts, archive } = await deployPair({ services });
+    needClient(world, service, without);
+    await run(world, { archive });
+    expect(starts).toEqual(['1 on old']);
+    await expectReleased(world);
+  });
+
+  it('is restored in part', async () => {
+    const { world, archive } = await deployPair({ hooks: LOADING });
+    needClient(world, 'web', CRASH);
+    await run(world, { archive, only: ['rows', 'uploads'], hooks: 'skip' });
+    expect(world.data.get('shop_rows')).toBe('old');
+  });
+
+  it('names the client that waited for a hook, and comes back in the rollback', async () => {
+    const { world, starts, archive } = await deployPair({ hooks: LOADING });
+    needClient(world, 'web', CRASH);
+    const fault = await faultOf(run(world, { archive }));
+    expect(fault.code).toBe('SERVICE_CRASHED');
+    expect(fault.message).toContain('client blog');
+    expect(starts).toEqual(['1 on new']);
+    expect(world.sim.world.container('shop-web-1').state).toBe('running');
+    await expectReleased(world);
+  });
+
+  it('is recovered with a client that keeps its version', async () => {
+    const { world, both } = await deployPair();
+    needClient(world, 'web', CRASH);
+    await run(world, both);
+    expect(world.data.get('shop_rows')).toBe('old');
+    await expectReleased(world);
+  });
+
+  it('names a client whose version the recovery replaces, and keeps it from the restored rows', async () => {
+    const { world, starts, both } = await deployMigrated();
+    needClient(world, 'web', CRASH);
+    expect((await faultOf(run(world, both))).message).toContain('client blog');
+    expect(starts).toEqual(['2 on new']);
+    await expectReleased(world);
+  });
+});
+
+it.each([
+  ['whose service is in a profile', { service: 'tools' }],
+  ['with networks of its own', { service: 'page', networks: ['default'], environment: { DB_HOST: 'db' } }],
+])('lets a job %s end first, if it is the only client', async (_name, job) => {
+  const { world, archive } = await deployPair();
+  await deploy(world, {
+    'stacks/import/stack.yaml': toDocument('Stack', {}),
+    'stacks/import/batch.job.yaml': toDocument('Job', { script: 'sleep 40', ...job }),
+    'stacks/import/compose.yaml': `services:
+  page: { ${IMAGE}, networks: [own] }
+  idle: { ${IMAGE}, deploy: { replicas: 0 }, networks: [${'networks' in job ? 'default' : 'own'}] }
+  tools: { ${IMAGE}, profiles: [tools], environment: { DB_HOST: db } }
+networks: { own: {}, default: { external: true, name: shop_default } }`,
+  });
+  const lines = await world.sim.run(describeRequestClients(world.ctx, toRequest({ archive }), never));
+  expect(lines.join('\n')).toContain('import');
+  const work = await planWork(world, { archive });
+  const running = runJob(world.ctx, 'import', 'batch', { signal: never, trigger: 'test' });
+  const rowsAtEnd = running.then(() => world.data.get('shop_rows'));
+  await execute(world, work);
+  expect(await world.sim.run(rowsAtEnd)).toBe('new');
+  await expectReleased(world);
+});
+
+it('tells the signer of a copy which live database its settings name', async () => {
+  const { world, ofBlog } = await deployPair();
+  const fields = { stack: 'blog', archive: ofBlog, target: 'trial' };
+  for (const work of [null, await planWork(world, fields)]) {
+    const { lines } = await world.sim.run(accountForRequest(world.ctx, toRequest(fields), work, never));
+    expect(lines.join('\n')).toContain('trial can change the live data of shop');
+  }
 });
 
 it.each([

@@ -4,6 +4,7 @@ import type { Step } from '../../../engine/step.ts';
 import { afterMigrations, countMigrationWaits, outlastMigrations } from '../await-migrations.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
+import { withStoppedClients } from '../stopped-clients.ts';
 import { watchServices } from '../watch-services.ts';
 import { askAfterUpdate } from './ask.ts';
 import { checkDatabases } from './check-databases.ts';
@@ -39,8 +40,11 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     guard(abortWhenSuperseded(run, backUpBeforeUpdate(run))),
     afterMigrations(run, checkDatabases(run)),
     afterMigrations(run, outlast(createHooksStep(run, 'before'))),
-    afterMigrations(run, outlast(converge(run, convergeMs))),
-    outlast(settle(run, getTimeout)),
+    ...withStoppedClients(
+      run,
+      afterMigrations(run, outlast(converge(run, convergeMs))),
+      outlast(settle(run, getTimeout)),
+    ),
     watchServices(run, createHooksStep(run, 'after')),
     watchServices(run, abortWhenSuperseded(run, askAfterUpdate(run, getTimeout))),
     record(run),

@@ -75,7 +75,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         if (await runtime.continueRollout?.(evaluated, ctx)) continue;
         const health = ignoreServices(assessHealth(evaluated), brokenServices);
         const unready = health.problems.map(({ service }) => service);
-        if (await run.startClients?.(evaluated, unready, ctx.signal)) {
+        if (await run.clients?.start(evaluated, unready, ctx)) {
           deadline = clock.nowMs() + timeoutMs;
           continue;
         }

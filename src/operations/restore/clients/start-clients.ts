@@ -3,31 +3,28 @@
 
 import { awaitAll } from '../../../core/async/concurrency.ts';
 import { listDatabases } from '../../../core/databases/declared.ts';
-import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
-import type { HookPhase } from '../../../core/hook/phase.ts';
-import { listDeclaredActions } from '../../../core/render/hooks.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { OperationContext } from '../../context.ts';
 import { findServer } from '../../databases/find-server.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import type { StartClients } from '../../deploy/deploy-run.ts';
 import { awaitsRecovery, findClientStopCause } from '../../guards/client-stops.ts';
 import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
 import { withGate } from '../../guards/with-stack-run.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
-import { restartListed, unquiesceStack } from '../../lifecycle/quiesce.ts';
-import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { ignoreUnresolved } from '../drill/neighbours.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
+import { restartOwnClients } from './own-clients.ts';
 import { reportClient } from './stop-clients.ts';
 
 const READY_WAIT_MS = 120_000;
 
 /** Call it only while the data is complete, whether that is the restored or the previous data. It can be repeated. */
 export async function startClients(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { clients = [] } = journal.record;
+  const { clients = [], phase, mayLoadRows } = journal.record;
+  if (phase === 'deployed' && mayLoadRows) await restartOwnClients(journal, signal);
   if (clients.length === 0) return;
   await waitForDeployedServers(journal.ctx.unrouted, journal.plan.target, signal).catch(ignoreUnresolved);
   signal.throwIfAborted();
@@ -42,7 +39,7 @@ async function waitForDeployedServers(ctx: OperationContext, provider: string, s
 }
 
 /** A server without a healthcheck may still be recovering its files when it counts as healthy. */
-async function waitForServers(
+export async function waitForServers(
   ctx: OperationContext,
   stack: LoadedStack,
   desired: Desired,
@@ -52,46 +49,8 @@ async function waitForServers(
     await (await findServer(ctx, desired, database, signal))?.waitUntilReady(READY_WAIT_MS).catch(ignoreFault);
 }
 
-/**
- * The other services and the post hooks of the restored stack may need a client, such as a connection pool. So the
- * clients start as soon as the rows are ready. Their records stay until `startClients`, which reports any trouble, so
- * that no other work gets in the way of a rollback that must stop them again.
- */
-export function createEarlyStart(journal: RestoreJournal): StartClients {
-  const ctx = journal.ctx.unrouted;
-  let isDone = false;
-  return async (evaluated, unready, signal) => {
-    const { id, clients } = journal.record;
-    if (isDone || !clients || !isEarlyStartDue(journal, evaluated, unready)) return false;
-    isDone = true;
-    await waitForServers(ctx, evaluated.stack, evaluated.resolved.desired, signal).catch(ignoreFault);
-    await awaitAll(
-      clients.map(async (stack) => {
-        const stop = ctx.deps.state.stack.clientStops.get(stack);
-        if (!stop || stop.restores.some((other) => other !== id)) return;
-        if (findAwaitedRecovery(journal, stack) || awaitsRecovery(ctx.deps, stack, stop.recovery)) return;
-        await restartListed(ctx.forStack(stack), stack, stop.containers, { signal }).catch(ignoreFault);
-      }),
-    );
-    return true;
-  };
-}
-
-function isEarlyStartDue(
-  { plan }: RestoreJournal,
-  { stack, resolved: { desired } }: EvaluatedStack,
-  unready: readonly string[],
-): boolean {
-  const has = (phase: HookPhase): boolean => listDeclaredActions(stack, phase).listed.length > 0;
-  // A post hook may still migrate the rows, or load the dump that a hook or job has written.
-  if (plan.only?.migration || (has('pre_backup') && has('post_restore'))) return false;
-  const writers = [...listDatabaseServers(desired, stack), ...desired.services.filter(({ oneShot }) => oneShot)];
-  if (writers.some(({ name }) => unready.includes(name))) return false;
-  return unready.length > 0 || has('post_restore') || has('post_deployed');
-}
-
 /** The version that a recovery replaces must never meet the restored rows. */
-const findAwaitedRecovery = (
+export const findAwaitedRecovery = (
   { ctx: { deps }, record: { id, phase, plan } }: RestoreJournal,
   stack: string,
 ): string | undefined =>
@@ -144,3 +103,5 @@ export function leaveRecovery(deps: Dependencies, stack: string, isRepeated: boo
   deps.state.stack.clientStops.put(stack, stop);
   return true;
 }
+
+export { createEarlyStart } from './early-start.ts';

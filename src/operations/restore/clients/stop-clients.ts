@@ -140,7 +140,7 @@ async function findRunningWork(ctx: OperationContext, stack: string, signal: Abo
   return oneShot ? `one-shot ${oneShot.service}` : null;
 }
 
-const toStops = (services: readonly string[]): ReadonlyMap<string, Quiesce> =>
+export const toStops = (services: readonly string[]): ReadonlyMap<string, Quiesce> =>
   new Map(services.map((service) => [service, 'stop']));
 
 async function stopClient(
@@ -153,10 +153,8 @@ async function stopClient(
   const { store, state, engine } = ctx.deps;
   const applied = store.applied(stack);
   if (!applied) return;
-  const onKept = (service: string, why: string): void =>
-    reportClient(journal, stack, `kept ${service} running, perhaps with the replaced rows in memory (${why})`, true);
   const planned: ClientStop['containers'] = applied.desired.swarm
-    ? await planSwarmStops(ctx, applied, services, onKept, signal)
+    ? await planSwarmStops(journal, applied, services, signal)
     : await planComposeStops(ctx, applied, services);
   const stop = state.stack.clientStops.get(stack);
   if (!stop || planned.length === 0) return;
@@ -186,13 +184,15 @@ async function planComposeStops(
 }
 
 /** Swarm replaces a container instead of stopping it, so a service that would lose data by that keeps running. */
-async function planSwarmStops(
-  ctx: OperationContext,
+export async function planSwarmStops(
+  journal: RestoreJournal,
   { stack, project, desired }: Applied,
   services: readonly string[],
-  onKept: (service: string, why: string) => void,
   signal: AbortSignal,
 ): Promise<ClientStop['containers']> {
+  const ctx = journal.ctx.unrouted.forStack(stack);
+  const onKept = (service: string, why: string): void =>
+    reportClient(journal, stack, `kept ${service} running, perhaps with the replaced rows in memory (${why})`, true);
   const next = await planNextBackup(ctx, stack, { purpose: 'safety' }, signal).catch(ignoreUnresolved);
   const irreplaceable =
     next && (await findIrreplaceableServices(next.dataCtx, desired, next.capture.locations, services, signal));

@@ -119,7 +119,11 @@ export async function planPartialRestore(
     ...switching.lines,
     ...(backup?.warnings ?? []),
   ];
-  const effects = { ...(await readDeployedEffects(nodeCtx, applied, stack)), replaced: plan.replaced, writable };
+  const effects = {
+    ...(await readDeployedEffects(nodeCtx, applied, stack, signal)),
+    replaced: plan.replaced,
+    writable,
+  };
   return { kind: 'plan', plan: { ...plan, ...(caveats.length > 0 && { caveats }), lines, effects } };
 }
 

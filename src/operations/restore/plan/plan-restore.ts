@@ -51,7 +51,7 @@ import { rejectAmbiguousPorts } from './overrides.ts';
 import { allocateStaging, matchStaging, type Staging, toGeneration } from './plan-staging.ts';
 import { describePrivateData } from './private-data.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
-import { readRestoreEffects } from './stack-effects.ts';
+import { describeUsedDatabases, readRestoreEffects } from './stack-effects.ts';
 import { checkSwitch } from './switch-checks.ts';
 import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
 import { listTakenNames, reviewDroppedNames } from './taken-names.ts';
@@ -344,7 +344,10 @@ async function completePlan(
   const droppedByGit = await listDataDroppedByGit(planCtx, plan, manifest, { ...switching, live }, signal);
   const notes = describeImageChanges(evaluated, manifest);
   const { locations } = switching;
-  const effects = await readRestoreEffects(ctx, { plan, request, manifest, evaluated, model, locations, notes });
+  const isCopy = plan.target !== plan.stack && !request.enclosed;
+  const uses = isCopy ? await describeUsedDatabases(planCtx, plan.target, evaluated, signal) : [];
+  const planned = { plan, request, manifest, evaluated, model, locations, notes: [...notes, ...uses] };
+  const effects = await readRestoreEffects(ctx, planned);
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, rendered.isVerified, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),

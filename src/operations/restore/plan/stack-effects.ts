@@ -13,8 +13,11 @@ import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts
 import type { RestoreOverrides, RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
-import { loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { findDatabasesOfCopy } from '../../lifecycle/database-uses.ts';
+import type { Version } from '../../lifecycle/host-names.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { formatPort } from '../restore-report.ts';
 import { listHostFiles, listSecretNames } from '../rotated-secrets.ts';
@@ -68,11 +71,13 @@ export async function readDeployedEffects(
   ctx: OperationContext,
   { stack, revision, desired }: Applied,
   target: string,
+  signal: AbortSignal,
   overrides: RestoreOverrides = {},
 ): Promise<StackEffects> {
   const { integrate } = (await loadStackAtRevision(ctx, revision, stack)).stack;
   const { ports, vars, secrets } = overrides;
   const notes = target === stack || isRewired(overrides) ? [] : [...describeNetworks(target, desired)];
+  notes.push(...(await foreseeUsedDatabases(ctx, stack, target, signal)));
   if (vars) notes.push("The request's variables can change the ports and networks, which shows only after the backup.");
   return {
     stack: target,
@@ -88,10 +93,14 @@ export async function readDeployedEffects(
 }
 
 /**
- * Foresees the effects from the manifest, all but the replaced data. Unlike planning, it renders nothing and opens no
- * secret, so it is safe for a request that anyone may have pushed.
+ * Foresees the effects from the manifest, all but the replaced data. Unlike planning, it renders nothing of the
+ * request or the archive, so it is safe for a request that anyone may have pushed.
  */
-export async function foreseeRestoreEffects(ctx: OperationContext, request: RestoreRequest): Promise<StackEffects> {
+export async function foreseeRestoreEffects(
+  ctx: OperationContext,
+  request: RestoreRequest,
+  signal: AbortSignal,
+): Promise<StackEffects> {
   const { store } = ctx.deps;
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, request.archive);
   const stack = request.target ?? request.stack;
@@ -114,6 +123,7 @@ export async function foreseeRestoreEffects(ctx: OperationContext, request: Rest
     notes: [
       ...describeLeftData(ctx, stack),
       ...(desired && stack !== manifest.stack && !isRewired(request) ? describeNetworks(stack, desired) : []),
+      ...(await foreseeUsedDatabases(ctx, manifest.stack, stack, signal)),
     ],
   };
 }
@@ -155,6 +165,35 @@ function listPorts(desired: Desired | undefined, requested: RestoreOverrides['po
 function describeNetworks(target: string, { networks }: Desired): readonly string[] {
   const names = networks.flatMap(({ name, external }) => (external ? name : []));
   return names.length === 0 ? [] : [`${target} can reach the services on these networks: ${names.join(', ')}.`];
+}
+
+/** Names the databases that a copy would use without a plug. The account names those with a plug in any case. */
+export async function describeUsedDatabases(
+  ctx: OperationContext,
+  target: string,
+  version: Version,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const uses = await findDatabasesOfCopy(ctx, target, version, signal);
+  return uses
+    .filter(({ link }) => link === 'host')
+    .map(
+      ({ provider, server }) =>
+        `${target} can change the live data of ${provider}, because the settings of ${version.stack.name} name its database ${server}.`,
+    );
+}
+
+/** Until a copy is planned, only the deployed version of its original shows which databases it may use. */
+async function foreseeUsedDatabases(
+  ctx: OperationContext,
+  stack: string,
+  target: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const applied = stack === target ? null : ctx.deps.store.applied(stack);
+  if (!applied?.desired.networks.some(({ external }) => external)) return [];
+  const version = await loadDeployedSubject(ctx, applied, signal).catch(ignoreUnresolved);
+  return version ? describeUsedDatabases(ctx, target, version, signal) : [];
 }
 
 /** A restored stack runs a commit that Windlass has built from the archive, and that the repository does not have. */

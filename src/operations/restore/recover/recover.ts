@@ -174,6 +174,7 @@ function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): Recov
   const record: RecoverRecord = {
     id,
     archive: plan.archive,
+    archives: Object.fromEntries(steps.map(({ target, restore }) => [target, restore.archive])),
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, getCurrentHold(deps, target)])),

@@ -211,7 +211,7 @@ export async function assertStoppableUsers(
  * Returns the stopped spec of a service. The stop counts as a forced update, so that the tasks that failed on the
  * previous data are not taken for a crash loop.
  */
-function stopForNewData(spec: ServiceSpec): ServiceSpec | null {
+export function stopForNewData(spec: ServiceSpec): ServiceSpec | null {
   const ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1;
   return toStoppedSpec({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } });
 }

@@ -1,0 +1,72 @@
+// Stops the clients that a restored database has in its own stack. They need no record, because the deploy of the
+// restore or of its rollback starts every service of that stack.
+
+import { Fault } from '../../../core/fault.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
+import { findOwnDatabaseClients } from '../../lifecycle/database-uses.ts';
+import { quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import { listActiveServiceKeys } from '../../runtime/swarm/data/quiesce-services.ts';
+import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
+import type { RestoreJournal } from '../restore-journal.ts';
+import { stopForNewData } from '../swarm/restore-context.ts';
+import { planSwarmStops, reportClient, toStops } from './stop-clients.ts';
+
+/** An upgrade keeps every row, and an isolated copy has no earlier containers. */
+export const findOwnClients = async ({ ctx, plan }: RestoreJournal, signal: AbortSignal): Promise<readonly string[]> =>
+  plan.upgrade || plan.made.enclosed
+    ? []
+    : findOwnDatabaseClients(ctx.unrouted, plan.target, plan.only?.writers, signal);
+
+/** A failed release may have added services. Their settings are not known, so they count as clients. */
+export function isOfFailedRelease({ ctx, plan }: RestoreJournal, service: string): boolean {
+  const { store } = ctx.deps;
+  if (plan.upgrade || plan.only || !store.attempt(plan.target)?.touched) return false;
+  return store.applied(plan.target)?.desired.services.every(({ name }) => name !== service) ?? false;
+}
+
+/** Leaves out the Swarm services that are stopped already, and reports those that would lose data by a stop. */
+async function planOwnSwarmStops(journal: RestoreJournal, services: readonly string[], signal: AbortSignal) {
+  const { ctx, plan } = journal;
+  const applied = ctx.deps.store.applied(plan.target);
+  const active = await listActiveServiceKeys(ctx, getProjectName(plan.target), signal);
+  const due = services.filter((name) => active.includes(name));
+  return applied && due.length > 0 ? planSwarmStops(journal, applied, due, signal) : [];
+}
+
+export async function stopOwnServices(
+  journal: RestoreJournal,
+  services: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { ctx, plan } = journal;
+  if (services.length === 0) return;
+  if (!plan.volumeNodes)
+    return stopContainers(ctx, plan.target, await planQuiesce(ctx, plan.target, toStops(services)), { signal });
+  const ids = (await planOwnSwarmStops(journal, services, signal)).map(({ id }) => id);
+  await stopServices(ctx, ids, stopForNewData, signal);
+}
+
+/** The stack runs during its post hooks, so its own clients have started before those have loaded the rows. */
+export async function restartOwnClients(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { ctx, plan } = journal;
+  const { target } = plan;
+  const project = getProjectName(target);
+  let services = await findOwnClients(journal, signal);
+  if (plan.volumeNodes) {
+    const names = (await planOwnSwarmStops(journal, services, signal)).map(({ service }) => service?.name);
+    services = services.filter((name) => names.includes(`${project}_${name}`));
+  }
+  if (services.length === 0) return;
+  const stopFault = await quiesceStack(ctx, target, project, toStops(services), signal).then(() => null, toFault);
+  const fault = (await unquiesceStack(ctx, target, signal).catch(toFault)) ?? stopFault;
+  signal.throwIfAborted();
+  if (!fault) return reportClient(journal, target, `started ${services.join(', ')} anew after its hooks`);
+  const cure = `run \`windlass stack restart ${target}\``;
+  reportClient(journal, target, `did not start anew after its hooks (${fault.message}): ${cure}`, true);
+}
+
+function toFault(error: unknown): Fault {
+  if (error instanceof Fault) return error;
+  throw error;
+}
