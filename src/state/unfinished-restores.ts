@@ -9,12 +9,18 @@ import type { State } from './state.ts';
  */
 export const DRILL_RESTORE_PREFIX = 'drill/';
 
-/** Lists the running and interrupted restores, oldest first. Drills are excluded. */
-export const listUnfinishedRestores = ({ state }: { readonly state: State }): readonly RestoreRecord[] =>
-  state.request.restores
+/**
+ * Lists the running and interrupted restores, oldest first. Drills are excluded, and so is a rollback while another
+ * restore takes its place.
+ */
+export function listUnfinishedRestores({ state }: { readonly state: State }): readonly RestoreRecord[] {
+  const unfinished = state.request.restores
     .list()
-    .filter((unfinished) => unfinished.endedAtMs === 0 && !unfinished.id.startsWith(DRILL_RESTORE_PREFIX))
+    .filter(({ endedAtMs, id }) => endedAtMs === 0 && !id.startsWith(DRILL_RESTORE_PREFIX));
+  return unfinished
+    .filter(({ id }) => !unfinished.some(({ replaces }) => replaces?.id === id))
     .sort((a, b) => a.startedAtMs - b.startedAtMs);
+}
 
 export const findUnfinishedRestore = (deps: { readonly state: State }, stack: string): RestoreRecord | null =>
   listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack) ?? null;

@@ -20,6 +20,7 @@ import { listBackupStops } from './backup-stops.ts';
 import { findClientStopCause } from './client-stops.ts';
 import { getActiveMove } from './quiesce-records.ts';
 import { hasRemedyTurn } from './remedy-turn.ts';
+import { describeStuckRollback, isReplaceable } from './stuck-rollback.ts';
 import { hasUnfinishedWork, isHalfDeployed } from './unsettled-states.ts';
 
 export interface GuardSubject {
@@ -35,6 +36,8 @@ export interface GuardSubject {
   readonly ignoresJobs?: boolean;
   /** Set to ignore a running backup or rehearsal, because the operation will check for those itself when it starts. */
   readonly ignoresActivities?: boolean;
+  /** Set for a restore that can take the place of a rollback which has not put the previous data back. */
+  readonly replacesRollback?: boolean;
   /** The services that a repair changes. By default, all. */
   readonly services?: readonly string[];
   /** The unfinished restores, if the caller has loaded them for many stacks or before an observation. */
@@ -84,11 +87,14 @@ export const BLOCKING_STATES = {
 
 export type BlockingState = keyof typeof BLOCKING_STATES;
 
-function detectRestore(deps: Dependencies, { stack, restoring }: GuardSubject): Blocker | null {
+function detectRestore(deps: Dependencies, { stack, restoring, replacesRollback }: GuardSubject): Blocker | null {
   const restore = (restoring ?? listUnfinishedRestores(deps)).find(({ plan }) => plan.target === stack);
-  if (!restore) return null;
-  const reason = `the ${restore.plan.upgrade ? 'upgrade' : 'restore'} ${restore.id} is not finished`;
-  return { code: 'LOCK_HELD', reason, data: { cure: KEEP_RUNNING }, sinceMs: restore.startedAtMs };
+  if (!restore || (replacesRollback && isReplaceable(restore))) return null;
+  const stuck = describeStuckRollback(restore);
+  const name = `the ${restore.plan.upgrade ? 'upgrade' : 'restore'} ${restore.id}`;
+  // The status of a held stack shows only the reason, so the way out of a stuck rollback is a part of it.
+  const reason = `${name} is not finished${stuck ? `: ${stuck.why}; ${stuck.cure}` : ''}`;
+  return { code: 'LOCK_HELD', reason, data: { cure: stuck?.cure ?? KEEP_RUNNING }, sinceMs: restore.startedAtMs };
 }
 
 /**

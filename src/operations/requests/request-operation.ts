@@ -11,6 +11,7 @@ import { listRestoreTargets } from '../../state/request-subjects.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
+import { findRollbackInTheWay } from '../guards/stuck-rollback.ts';
 import { runHooksOfClients } from '../lifecycle/client-hooks.ts';
 import { checkPages } from '../reconcile/check-pages.ts';
 import { runClone } from '../restore/clone/clone.ts';
@@ -46,8 +47,8 @@ export async function planRequestOperation(
   try {
     const outage = await findRequestOutage(ctx, request);
     if (outage) throw outage;
-    const secondWriter = describeSecondWriter(ctx, request);
-    if (secondWriter !== null) return { kind: 'wait', why: secondWriter };
+    const obstacle = describeSecondWriter(ctx, request) ?? findRollbackInTheWay(ctx.deps, request);
+    if (obstacle !== null) return { kind: 'wait', why: obstacle };
     switch (request.kind) {
       case 'Purge': {
         const planned = await planPurge(ctx, request, signal);
@@ -208,6 +209,7 @@ export async function executeRequestOperation(
     ...describeLostMetadata(restores),
     ...restores.flatMap(({ clientRemarks = [] }) => clientRemarks),
     ...restores.flatMap(({ secretRemarks = [] }) => secretRemarks),
+    ...restores.flatMap(({ replaces }) => replaces?.remarks ?? []),
   ].join('; ');
 }
 

@@ -18,6 +18,7 @@ import { startClients } from './clients/start-clients.ts';
 import { findPossibleClients, runsRestoreHooks } from './database-clients.ts';
 import { isInOverlay } from './plan/discards.ts';
 import { isKeptWhole } from './plan/other-owners.ts';
+import { endReplacedRollbacks } from './replace-rollback.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { reinstateStack } from './restore-record.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
@@ -32,6 +33,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   const { target } = plan;
   const nowMs = clock.nowMs();
   await endSwitch(journal, signal);
+  await endReplacedRollbacks(journal, signal);
   await startClients(journal, signal);
   // If this stack was itself stopped as a client, its deploy has replaced or started those containers.
   if (state.stack.clientStops.get(target)) state.stack.clientStops.delete(target);

@@ -4,11 +4,13 @@ import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { isUndoneData, putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { assertUnblocked } from '../guards/find-blocker.ts';
+import { describeStuckRollback, isReplaceable } from '../guards/stuck-rollback.ts';
 import { withGate } from '../guards/with-stack-run.ts';
 import { withRemarks } from '../hooks/end-open-phases.ts';
 import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
@@ -29,6 +31,7 @@ import { openCommitContext } from './partial/deployed-commit.ts';
 import { prepareRestart, recordBrokenServices, restartDeployed } from './partial/restart-deployed.ts';
 import { withRunningSecrets } from './partial/running-secrets.ts';
 import { pinOverlayPaths } from './plan/overlay-data.ts';
+import { takeOverRollback } from './replace-rollback.ts';
 import { createReplayReport } from './replay-report.ts';
 import { rescueWrites } from './rescue-writes.ts';
 import { RestoreJournal } from './restore-journal.ts';
@@ -70,7 +73,11 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
   if ((store.applied(plan.target)?.desired.digest ?? null) !== plan.live)
     throw new Fault('PLAN_STALE', `stack ${plan.target} has changed since the plan was created`);
-  const entry = { operation: 'restore', stack: plan.target } as const;
+  const entry = { operation: 'restore', stack: plan.target, replacesRollback: mayReplaceRollback(plan) } as const;
+  const stuck = findUnfinishedRestore(ctx.deps, plan.target);
+  // A request that waited here would keep out the one that can replace that rollback.
+  if (stuck && !entry.replacesRollback && isReplaceable(stuck) && describeStuckRollback(stuck))
+    throw new Fault('PLAN_STALE', `the restore ${stuck.id} has not put the previous data of ${plan.target} back`);
   assertUnblocked(ctx.deps, entry.operation, entry);
   const id = options.id ?? clock.id();
   if (ctx.deps.state.request.restores.get(id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
@@ -83,8 +90,10 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
     [entry],
     { signal: options.signal, leases: listLeasedStacks(plan), outermost: true },
     (signal) => {
+      const earlier = findUnfinishedRestore(ctx.deps, plan.target)?.id;
       const record = {
         ...createRestoreRecord(ctx.deps, id, plan, volumes),
+        ...(earlier !== undefined && { replaces: { id: earlier, lock: state.request.switchLocks.get(earlier) } }),
         ...(options.isHandover && { isHandover: true as const }),
       };
       state.request.restores.put(id, record);
@@ -92,6 +101,9 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
     },
   );
 }
+
+/** The data that a stuck rollback has left is incomplete, so it can be neither archived nor restored in part. */
+const mayReplaceRollback = ({ only, upgrade, safety }: RestorePlan): boolean => !only && !upgrade && !safety;
 
 const openPlanContext = async (
   ctx: OperationContext,
@@ -129,6 +141,8 @@ export async function resumeRestore(
       // Another process may have continued the restore until it released the lease.
       const current = ctx.deps.state.request.restores.get(id);
       if (current?.endedAtMs !== 0) return;
+      if (findUnfinishedRestore(ctx.deps, current.plan.target)?.id !== id && isReplaceable(current))
+        throw new Fault('LOCK_HELD', `another restore has taken the place of the rollback of ${id}`);
       const targetCtx = await openPlanContext(ctx, current.plan, signal);
       await assertPlannedNodes(targetCtx, current.plan, signal);
       const { payloads, settings } = targetCtx.deps;
@@ -197,6 +211,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   const isResumedDeploy = journal.record.phase === 'switched';
   prepare(journal);
   if (journal.record.phase === 'begun') {
+    takeOverRollback(journal);
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
     await unquiesceStack(journal.ctx, target, signal);
     // The resumed hooks may have completed a phase of the unfinished deploy, which must not run again after a rollback.

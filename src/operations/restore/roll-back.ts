@@ -3,7 +3,6 @@
 
 import { isStoredOutsideDocker } from '../../core/archive/archived-volumes.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import { isStrictlyWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -11,6 +10,7 @@ import { getLocationName } from '../../ports/data-mover.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
+import { describeStuckRollback, isReplaceable } from '../guards/stuck-rollback.ts';
 import { endPostPhase } from '../hooks/end-open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { findInterruption, findNodeOutage } from '../runtime/node-outage.ts';
@@ -22,6 +22,7 @@ import { removeFirstBoot } from './first-boot.ts';
 import { describeLeftovers } from './partial/restart-deployed.ts';
 import { resetOverlayRecords } from './partial/tracked-files.ts';
 import { unpinOverlayPaths } from './plan/overlay-data.ts';
+import { findReplacedRollback, returnToRollback } from './replace-rollback.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { listProjectVolumes, reinstateStack } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
@@ -29,13 +30,7 @@ import { removeStagedData } from './stage-data.ts';
 import { removeArchivedVersion, startPreviousVersion } from './start-previous.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
-import {
-  holdsUndoneData,
-  keepUsedData,
-  retainUndoneData,
-  toStagedFolder,
-  type UsedData,
-} from './switch/undone-data.ts';
+import { holdsUndoneData, keepUsedData, listStagedCopies, retainUndoneData } from './switch/undone-data.ts';
 import { removeLogTool } from './write-ahead-logs.ts';
 
 /** A rollback cannot be cancelled, because the stack has no usable data until it ends. */
@@ -51,7 +46,10 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
   const { plan } = journal;
   const { target } = plan;
   const remarks: string[] = [];
-  const endHooks = () => endPostPhase(journal.ctx, { stack: target, operation: 'restore' }, { note: journal.note });
+  // The rollback that this restore has replaced goes on afterwards. Until it ends, nothing may start on the data.
+  const earlier = findReplacedRollback(state, journal.record);
+  const endHooks = async (): Promise<readonly string[]> =>
+    earlier ? [] : endPostPhase(journal.ctx, { stack: target, operation: 'restore' }, { note: journal.note });
   try {
     if (journal.record.switch?.isUndone) await spareUsedVolumes(journal);
     await removeFirstBoot(journal.ctx, plan, signal);
@@ -65,17 +63,25 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     await resetRecords(journal);
     const applied = store.applied(target);
     if (plan.live === null) await removeNewStack(journal);
+    else if (applied && earlier) await removeArchivedVersion(journal, applied, signal);
     else if (applied) remarks.push(...(await tryPreviousVersion(journal, applied)));
-    await releaseUsers(journal, signal);
-    state.request.switchLocks.delete(journal.record.id);
-    await startClients(journal, signal);
+    if (earlier) {
+      returnToRollback(journal, earlier);
+      const { why = 'its rollback goes on', cure = '' } = describeStuckRollback(earlier) ?? {};
+      remarks.push(`the restore ${earlier.id} is still not finished: ${why}${cure && `; ${cure}`}`);
+    } else {
+      await releaseUsers(journal, signal);
+      state.request.switchLocks.delete(journal.record.id);
+      await startClients(journal, signal);
+    }
     await removeJobContainers(journal);
     await keepMountedStaging(journal);
     remarks.push(...(await removeLeftovers(journal)));
     remarks.push(...retainUndoneData(journal), ...describeLeftovers(journal), ...(journal.record.clientRemarks ?? []));
     reinstateStack(journal.ctx.deps, journal.record);
     deleteUnusedCommits(journal);
-    if (journal.record.clients && journal.record.hasStarted) await recordClientHooks(journal, clock.nowMs());
+    if (!earlier && journal.record.clients && journal.record.hasStarted)
+      await recordClientHooks(journal, clock.nowMs());
   } catch (error) {
     throw await reportIncomplete(journal, asFault(error, 'RESTORE_FAILED'));
   }
@@ -145,7 +151,7 @@ async function removeLeftovers(journal: RestoreJournal): Promise<readonly string
     return [];
   }
   const retained = journal.record.switch?.targets.map(({ retained }) => retained) ?? [];
-  const staged = listStagedData(journal).filter(({ from }) => journal.record.staged.includes(getLocationName(from)));
+  const staged = listStagedCopies(journal).filter(({ from }) => journal.record.staged.includes(getLocationName(from)));
   for (const copy of [...retained, ...staged.map(({ from }) => from)])
     if (!holdsUndoneData(journal, getLocationName(copy))) retainForRemoval(journal, copy);
   return [`its temporary copies are not removed yet (${problem})`];
@@ -155,14 +161,20 @@ async function reportIncomplete(journal: RestoreJournal, fault: Fault): Promise<
   const { ctx, plan, record } = journal;
   // Once the data is back, the other containers that use it need not wait for this stack. If they cannot be started,
   // the next attempt at the rollback reports that.
-  if (record.switch?.isUndone)
+  if (record.switch?.isUndone && !record.replaces)
     for (const release of [releaseUsers, startClients]) await release(journal, signal).catch(() => {});
+  // A restore that replaces this rollback must not take the archived secrets for the current ones.
+  if (isReplaceable(record)) await resetRecords(journal).catch(() => {});
   journal.report('going back', `the rollback is incomplete: ${ctx.deps.redact(fault.message)}`);
   const message = `the restore of ${plan.target} failed (${record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`;
-  return new Fault('RESTORE_FAILED', [message, ...retainUndoneData(journal)].join('; '), {
-    data: { restore: record.id },
-    cause: fault,
-  });
+  return new Fault(
+    'RESTORE_FAILED',
+    [message, ...retainUndoneData(journal), describeStuckRollback(journal.record)?.cure].join('; '),
+    {
+      data: { restore: record.id },
+      cause: fault,
+    },
+  );
 }
 
 /**
@@ -199,20 +211,11 @@ async function removeNewStack(journal: RestoreJournal): Promise<void> {
   journal.report(target, 'removed by the rollback');
 }
 
-function listStagedData(journal: RestoreJournal): readonly UsedData[] {
-  const { volumes, folders } = journal.plan;
-  const outermost = folders.filter(({ to }) => !folders.some((outer) => isStrictlyWithin(to, outer.to)));
-  return [
-    ...volumes.map(({ name, key }): UsedData => ({ from: { kind: 'volume', name }, key })),
-    ...outermost.map(({ to, isFile }) => ({ from: toStagedFolder(journal, to, isFile) })),
-  ];
-}
-
 /** Sets aside the restored data that could not get its declared name, and that the stack mounted where it was staged. */
 async function keepMountedStaging(journal: RestoreJournal): Promise<void> {
   const { targets = [], spared = [] } = journal.record.switch ?? {};
   const unmounted = [...targets, ...spared].map(({ staged }) => getLocationName(staged));
-  for (const data of listStagedData(journal))
+  for (const data of listStagedCopies(journal))
     if (!unmounted.includes(getLocationName(data.from)))
       await keepUsedData(journal, { ...data, mayStay: true }, signal);
 }

@@ -3,7 +3,7 @@ import type { Generation } from '../../core/render/variant.ts';
 import type { Attempt, Hold } from '../../core/state/applied.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
-import type { DataMove, DataSwitch } from './data-switch.ts';
+import type { DataMove, DataSwitch, SwitchLock } from './data-switch.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import type { SafetySource } from './safety-source.ts';
 
@@ -34,11 +34,16 @@ export interface RestoreRecord {
     readonly hold: Hold | null;
     /** The Docker volumes that the target's project already had. */
     readonly volumes: readonly string[];
-    /** The unfinished deploy that a partial restore sets aside, so that its hooks and retry limits still apply later. */
+    /** The unfinished deploy that the restore sets aside. A rollback and a partial restore give it back. */
     readonly attempt?: Attempt | null;
     /** The records of git's files in the overlay, which a partial restore changes before its deploy. */
     readonly overlayFiles?: Readonly<Record<string, string>>;
   };
+  /**
+   * The unfinished rollback whose place this restore takes, with the lock that it had. `remarks` say where its data is
+   * kept, for the request's outcome.
+   */
+  readonly replaces?: { readonly id: string; readonly lock: SwitchLock | null; readonly remarks?: readonly string[] };
   /** The services that did not work before a partial restore, and that it leaves alone. They do not make it fail. */
   readonly brokenServices?: readonly string[];
   /** Set if the restored stack differs from its archive, as in an image, or could not be compared with it. */

@@ -59,6 +59,7 @@ describe.each([
   it('is healed once the trouble has passed', async () => {
     const { world } = await failRestore();
     world.sim.world.setBehaviour('shop/web', null);
+    await world.sim.clock.advance(60_000);
     await apply(world, {});
     expect(world.sim.world.container('shop-web-1').state).toBe('running');
     expect(world.sim.deps.store.attempt('shop')).toBeNull();

@@ -391,7 +391,10 @@ describe('a partly failed recovery', () => {
     const { world, archive } = await deployShop(APPS, ['pg']);
     const plan = await planned(world, { archive, stacks: ['pg'] });
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-    world.sim.deps.payloads!.removeVolume = () => Promise.reject(new Fault('ENGINE_REFUSED', 'volume is in use'));
+    world.process.onMutation = (name) => {
+      if (name === 'payloads.renameData' && listUnfinishedRestores(world.sim.deps)[0]?.phase === 'back')
+        throw new Fault('PAYLOAD_FAILED', 'the disk fails');
+    };
     expect((await faultOf(run(world, plan))).code).toBe('RESTORE_FAILED');
     expect(listUnfinishedRestores(world.sim.deps)).toMatchObject([{ id: 'q1-pg', phase: 'back' }]);
     expect(listHoldReasons(world, 'pg')).toEqual([expect.stringContaining('q1-pg')]);

@@ -404,6 +404,33 @@ describe('a restore', () => {
     expect(world.listHosts('shop_db')).toEqual(['w1']);
   });
 
+  it.each([pinTo('w1'), ON_A_WORKER])('ends if the service %s fails on the previous data too', async (db) => {
+    const { world, request } = await archiveShop({ db });
+    world.sim.world.setBehaviour('shop/db', { kind: 'exit', code: 1 });
+    await faultOf(world.execute({ ...request, safety: 'none' }));
+    expect(world.ctx.deps.state.request.restores.get('r1')?.phase).toBe('failed');
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'new', shop_db_undone_g1: 'old' });
+    expect(world.swarm.service('shop_db').Spec.Mode).toEqual({ Replicated: { Replicas: 1 } });
+    world.sim.world.setBehaviour('shop/db', null);
+    await world.sim.clock.advance(60_000);
+    await world.deploy({});
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+  });
+
+  it('stops a service of the archived version that the rollback cannot remove', async () => {
+    const { world, request } = await archiveShop();
+    const files = declareShop({ db: pinTo('w1') });
+    const compose = files['shop/compose.yaml']!.replace('services:', 'services:\n  old: { image: "web:1" }');
+    await world.deploy({ 'shop/compose.yaml': compose });
+    const archive = await world.backUp();
+    await world.deploy(files);
+    world.sim.world.setBehaviour('shop/db', { kind: 'exit', code: 1 });
+    world.sim.world.failNext('swarm.removeService', new Fault('ENGINE_REFUSED', 'no'), 100);
+    await faultOf(world.execute({ ...request, archive, safety: 'none' }));
+    expect(world.ctx.deps.state.request.restores.get('r1')?.phase).toBe('failed');
+    expect(world.swarm.service('shop_old').Spec.Mode).toEqual({ Replicated: { Replicas: 0 } });
+  });
+
   it('has another digest for another node, and does not run on an engine that has replaced it', async () => {
     const constraints = '["node.role==worker", "node.labels.no!=db"]';
     const { world, request } = await archiveShop({ db: `{ placement: { constraints: ${constraints} } }` });

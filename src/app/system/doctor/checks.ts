@@ -9,8 +9,10 @@ import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
 import type { ListedArchive } from '../../../operations/archive/catalog.ts';
 import { probeStore } from '../../../operations/archive/store-presence.ts';
 import type { OperationContext } from '../../../operations/context.ts';
+import { describeStuckRollback } from '../../../operations/guards/stuck-rollback.ts';
 import type { ArchiveBackend } from '../../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
+import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import { findDeniedTip } from '../../trust/denied-tip.ts';
 import { loadTrust } from '../../trust/status.ts';
 import { findController } from '../controller-link.ts';
@@ -215,12 +217,17 @@ export const doctorChecks = {
   },
 
   locks(ctx: OperationContext): string {
+    const restores = listUnfinishedRestores(ctx.deps);
+    for (const restore of restores) {
+      const { why, cure } = describeStuckRollback(restore) ?? {};
+      if (why) throw new CheckFailure(`restore ${restore.id} blocks ${restore.plan.target}: ${toSafeLine(why)}`, cure);
+    }
     const held = listLocks(ctx).filter((lease) => lease.state !== 'expired');
-    if (held.length === 0) return 'nothing is locked';
-    const names = held.map(
-      (lease) => `${lease.name}${lease.state === 'owner has ended' ? ' (its process has exited)' : ''}`,
-    );
-    return `locked: ${names.join(', ')}`;
+    const names = [
+      ...held.map((lease) => `${lease.name}${lease.state === 'owner has ended' ? ' (its process has exited)' : ''}`),
+      ...restores.map(({ id, plan }) => `${plan.target} until the controller has finished restore ${id}`),
+    ];
+    return names.length === 0 ? 'nothing is locked' : `locked: ${names.join(', ')}`;
   },
 
   controller(ctx: OperationContext): string {

@@ -40,8 +40,10 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         evaluated.diff.changes.length === 0 &&
         !hasImageUpdates(evaluated.images) &&
         evaluated.applied?.desired.digest === evaluated.resolved.desired.digest;
-      // A restore changes the data, so a definition that has settled before may still crash.
-      const isRestoring = run.deps.store.attempt(payload.stack)?.operation === 'restore';
+      // A restore and its rollback change the data, so a definition that has settled before may still crash.
+      const isRestoring =
+        run.deps.store.attempt(payload.stack)?.operation === 'restore' ||
+        findUnfinishedRestore(run.deps, payload.stack) !== null;
       // The version that a rehearsal's copy runs may never have settled there.
       const isProven = !isRestoring && !readiness;
       return { satisfied: hasSettled || (inSync && isProven && evaluated.health.state === 'healthy') };

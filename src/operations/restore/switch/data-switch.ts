@@ -22,6 +22,7 @@ import { assertChosenUnpacked } from '../partial/check-chosen.ts';
 import { selectFileRecords } from '../partial/tracked-files.ts';
 import { assertSpace } from '../plan/free-space.ts';
 import { explainKeptData } from '../plan/other-owners.ts';
+import { findReplacedRollback } from '../replace-rollback.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { assertStoppableUsers, findActiveUser, stopVolumeUsers } from '../swarm/restore-context.ts';
 import { checkMoves } from './check-moves.ts';
@@ -124,7 +125,8 @@ export async function planSwitch(
 ): Promise<void> {
   const { ctx, plan } = journal;
   const { payloads } = requireArchiveTools(ctx.deps);
-  const { users = [] } = journal.record.switch ?? {};
+  // The containers that a replaced rollback has stopped get back the state that it has recorded.
+  const { users = [] } = journal.record.switch ?? findReplacedRollback(ctx.deps.state, journal.record)?.switch ?? {};
   const exists = async (location: DataLocation): Promise<boolean> =>
     location.kind === 'volume'
       ? (await payloads.inspectVolume(location.name, signal)) !== null

@@ -2,7 +2,7 @@
 // therefore sets that data aside instead of deleting it, and it is kept like the data that a restore replaces.
 
 import type { Fault } from '../../../core/fault.ts';
-import { isWithin } from '../../../core/paths.ts';
+import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -63,6 +63,16 @@ export interface UsedData {
   readonly key?: string | undefined;
   /** Set if the rollback does not need the place, so that data which is hard to move can stay there. */
   readonly mayStay?: boolean;
+}
+
+/** Lists the volumes and the outermost folders into which the restore unpacks its archive. */
+export function listStagedCopies(journal: RestoreJournal): readonly UsedData[] {
+  const { volumes, folders } = journal.plan;
+  const outermost = folders.filter(({ to }) => !folders.some((outer) => isStrictlyWithin(to, outer.to)));
+  return [
+    ...volumes.map(({ name, key }): UsedData => ({ from: { kind: 'volume', name }, key })),
+    ...outermost.map(({ to, isFile }) => ({ from: toStagedFolder(journal, to, isFile) })),
+  ];
 }
 
 const findMove = ({ record }: RestoreJournal, from: DataLocation): DataMove | undefined =>
