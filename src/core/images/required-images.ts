@@ -99,10 +99,14 @@ function requireDigest(service: DesiredService, pin: ImagePin): string {
   if (pin.digest !== null && service.pullPolicy !== 'never') return pin.digest;
   throw new Fault(
     'IMAGE_MISSING',
-    `image ${formatImage({ ...pin, digest: null })} of service ${service.name} is no longer on the engine and cannot be pulled; load it again, or run \`windlass apply\` to deploy what ${service.image} points to now`,
+    `image ${formatImage({ ...pin, digest: null })} of service ${service.name} is no longer on the engine and cannot be pulled; ${formatLostImageHelp(service.image)}`,
     { data: { image: pin.id, service: service.name } },
   );
 }
+
+/** A heal insists on the deployed image, and only `apply` takes another one under the same tag. */
+export const formatLostImageHelp = (tag: string): string =>
+  `load it again, or run \`windlass apply\` to deploy what ${tag} points to now`;
 
 const hasImageMount = (service: DesiredService, image: string): boolean =>
   listServiceMounts(service).some((mount) => mount.kind === 'image' && mount.name === image);

@@ -106,6 +106,20 @@ describe('a restore', () => {
     expect(runningImage()).toBe(newer);
   });
 
+  it.each(['addImage', 'publish'] as const)(
+    'takes the image of the tag if the deployed one is lost too, after %s',
+    async (provide) => {
+      world.sim.world[provide](TAG);
+      const { archive, image } = await deployAndBackUp(declare(`image: "${TAG}"`));
+      const newer = world.sim.world.moveTag(TAG, '2');
+      world.sim.world.remove('shop-web-1');
+      removeImage(image);
+      world.sim.world.failNext('pull', new Fault('IMAGE_PULL_FAILED', 'the registry is down'));
+      await planAndRestore({ archive, images: 'current' });
+      expect(runningImage()).toBe(newer);
+    },
+  );
+
   async function loseTag(from: string, to: string) {
     world.sim.world.addImage(from);
     world.sim.world.addImage(to);

@@ -1,6 +1,8 @@
 // The deploy steps that pull and build all required images before any container is changed.
 
-import type { RequiredImages } from '../../../core/images/required-images.ts';
+import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import { Fault } from '../../../core/fault.ts';
+import { formatLostImageHelp, type RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { determineDeployOperation } from '../../hooks/due-phases.ts';
@@ -35,6 +37,15 @@ const toCheckResult = (actions: readonly string[]) => ({
   ...(actions.length > 0 ? { note: actions.join('\n') } : {}),
 });
 
+/** If the deployed image cannot be pulled again, another image that has its tag on the engine is a way out. */
+function addLostImageHelp(error: unknown, { applied, index }: EvaluatedStack, image: string): unknown {
+  const pin = Object.values(applied?.images ?? {}).find(({ digest }) => digest === image);
+  const isPullFault = error instanceof Fault && ['IMAGE_MISSING', 'IMAGE_PULL_FAILED'].includes(error.code);
+  if (!isPullFault || !pin || !findObservedImage(index, pin.reference)) return error;
+  const help = `if that image is lost for good, ${formatLostImageHelp(pin.reference)}`;
+  return new Fault(error.code, `${error.message}; ${help}`, { data: error.data, cause: error });
+}
+
 /**
  * The step that pulls images. It runs before the project files are written, because pulls are slow and often fail, and
  * running containers see mounted files immediately.
@@ -57,7 +68,11 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
       try {
         for (const [image, platform] of needs.pull) {
           ctx.note(`pulling ${image}`);
-          await pullImage(deps, image, ctx.signal, { platform, note: (line) => ctx.note(line) });
+          await pullImage(deps, image, ctx.signal, { platform, note: (line) => ctx.note(line) }).catch(
+            (error: unknown) => {
+              throw addLostImageHelp(error, evaluated, image);
+            },
+          );
         }
         if (evaluated.stack.imageSchedule)
           await recordPulledImages(deps, payload.stack, [...needs.pull.keys()], ctx.signal);

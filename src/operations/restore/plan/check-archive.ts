@@ -63,7 +63,7 @@ export async function verifyBlobs(deps: Dependencies, archive: ParsedArchive, si
     );
     throw new Fault(
       'ARCHIVE_DAMAGED',
-      `${verified.wrong.length === 1 ? '1 blob' : `${verified.wrong.length} blobs`} of the archive ${id.slice(0, 12)} ${verified.wrong.length === 1 ? 'is' : 'are'} missing or damaged${markingError}`,
+      `${verified.wrong.length === 1 ? '1 blob' : `${verified.wrong.length} blobs`} of the archive ${id.slice(0, 12)} ${verified.wrong.length === 1 ? 'is' : 'are'} missing or damaged${markingError}; choose another archive from \`windlass backups list ${archive.manifest.stack}\``,
       {
         data: { archive: id, digests: verified.wrong.map((blob) => blob.digest) },
       },
