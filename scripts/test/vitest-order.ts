@@ -23,6 +23,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/auto-quiesce.sweep': 127,
   'integration/restic-on-nodes.sweep': 124,
   'integration/dump-proof.sweep': 120,
+  'integration/lasting-troubles.sweep': 120,
   'integration/ask': 108,
   'integration/images.sweep': 105,
   'integration/format-contract': 103,

@@ -35,9 +35,19 @@ export class SigningFleet extends Fleet {
     appendFileSync(this.#config, (await this.succeed('trust', 'init', '--admin', `anna=${key}.pub`, '--push')).out);
   }
 
-  /** Runs a command in the signer's clone, and fails the test unless it exits with 0. */
+  /** Adds keys to windlass.yaml. Call it after `initTrust`. */
+  configure(keys: object): void {
+    appendFileSync(this.#config, stringify(keys));
+  }
+
+  /** Runs a command in the signer's clone. */
+  runInClone(...args: string[]): Promise<CommandOutput> {
+    return runAsInShell([...args, '--config', this.#config], this.clone);
+  }
+
+  /** Like `runInClone`, but fails the test unless the command exits with 0. */
   async succeed(...args: string[]): Promise<CommandOutput> {
-    const result = await runAsInShell([...args, '--config', this.#config], this.clone);
+    const result = await this.runInClone(...args);
     expect(result.code, `${args.join(' ')}\n${result.out}${result.err}`).toBe(0);
     return result;
   }
