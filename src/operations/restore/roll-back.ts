@@ -19,6 +19,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import { startClients } from './clients/start-clients.ts';
 import { deleteUnusedCommits, recordClientHooks, retainForRemoval } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
+import { suggestNextSteps } from './next-steps.ts';
 import { describeLeftovers } from './partial/restart-deployed.ts';
 import { resetOverlayRecords } from './partial/tracked-files.ts';
 import { unpinOverlayPaths } from './plan/overlay-data.ts';
@@ -62,8 +63,10 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     await undoSwitch(journal, signal);
     await resetRecords(journal);
     const applied = store.applied(target);
-    if (plan.live === null) await removeNewStack(journal);
-    else if (applied && earlier) await removeArchivedVersion(journal, applied, signal);
+    if (plan.live === null) {
+      await removeNewStack(journal);
+      remarks.push(...suggestNextSteps(journal, false));
+    } else if (applied && earlier) await removeArchivedVersion(journal, applied, signal);
     else if (applied) remarks.push(...(await tryPreviousVersion(journal, applied)));
     if (earlier) {
       returnToRollback(journal, earlier);
@@ -131,12 +134,12 @@ async function tryStep({ ctx, plan }: RestoreJournal, step: () => Promise<void>)
 async function tryPreviousVersion(journal: RestoreJournal, applied: Applied): Promise<readonly string[]> {
   const { target } = journal.plan;
   const problem = await tryStep(journal, () => startPreviousVersion(journal, applied, signal));
-  if (problem === null) return [];
+  if (problem === null) return suggestNextSteps(journal, false);
   await removeArchivedVersion(journal, applied, signal);
   journal.report(target, `has its previous data, but did not start on it: ${problem}`);
   return [
     `${target} has its previous data again, but did not start on it either (${problem})`,
-    `push a fix, or restore another archive from \`windlass backups list ${target}\``,
+    ...suggestNextSteps(journal, true),
   ];
 }
 

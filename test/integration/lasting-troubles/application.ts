@@ -52,7 +52,14 @@ export function renderStack(name: string, declared: Declaration): Record<string,
   };
   const compose = { services: { app, db }, volumes: { data: {}, uploads: {}, rows: database && {} } };
   const allHooks = { ...hooks, ...Object.fromEntries(failingPhases.map((phase) => [phase, [FAILING_ACTION]])) };
-  const stack = { apiVersion: 'windlass/v1', kind: 'Stack', timeout: '90s', hooks: allHooks, backup, node };
+  const stack = {
+    apiVersion: 'windlass/v1',
+    kind: 'Stack',
+    timeout: database ? '90s' : '30s',
+    hooks: allHooks,
+    backup,
+    node,
+  };
   return {
     [`stacks/${name}/compose.yaml`]: stringify(compose),
     [`stacks/${name}/stack.yaml`]: stringify(stack, { aliasDuplicateObjects: false }),
