@@ -13,7 +13,7 @@ const normalize = (stack: string): string => formatStackId(getProjectName(stack)
  * has stays as it is.
  */
 export function pinStackIds(document: Document, lists: readonly (readonly string[])[]): Document {
-  const { kind, stack, stacks, target, node, rename, ports, from, hold, archivedSecrets } = document;
+  const { kind, stack, stacks, target, node, rename, ports, integrate, from, hold, archivedSecrets } = document;
   // If the stack goes to another node under the same name, git may already declare it there. That declaration must not
   // be taken for the request's source.
   const keepsName = kind !== 'Restore' && rename === undefined && (target === undefined || target === stack);
@@ -49,7 +49,7 @@ export function pinStackIds(document: Document, lists: readonly (readonly string
     ...(rename === undefined ? {} : { rename: pinKeys<string>(rename, placeTarget) }),
     ...(Array.isArray(hold) && { hold: hold.map(pinSource) }),
     ...Object.fromEntries(
-      Object.entries({ ports, from, archivedSecrets }).flatMap(([field, map]) =>
+      Object.entries({ ports, integrate, from, archivedSecrets }).flatMap(([field, map]) =>
         map === undefined ? [] : [[field, pinKeys<unknown>(map, (value) => value)]],
       ),
     ),

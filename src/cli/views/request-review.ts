@@ -10,7 +10,7 @@ import { formatDetailRow, formatPolicyDoubts, formatRuleRows } from './approval.
 const DESCRIBED_KEYS: Readonly<Record<Request['kind'], readonly string[]>> = {
   Purge: ['stack', 'volumes'],
   Restore: ['archive', 'only', 'hooks', 'safety', 'then'],
-  Recover: ['archive', 'moreArchives', 'from', 'safety', 'then'],
+  Recover: ['archive', 'moreArchives', 'from', 'hooks', 'safety', 'then'],
   Clone: ['stack', 'target', 'secrets'],
   Move: ['stack', 'target', 'node', 'archive', 'leave'],
   Upgrade: ['stack', 'service', 'safety'],

@@ -28,6 +28,21 @@ function numberActions(input: ActionLists, declared: readonly Declared[], prefix
   );
 }
 
+/** Numbers and names the actions and those of their branches, for a reader who cannot load the stack's jobs. */
+export function nameActions(declared: readonly Declared[], prefix = ''): readonly Pick<HookAction, 'id' | 'name'>[] {
+  return sortByWeight(declared).flatMap((action, index) => {
+    const id = `${prefix}${index + 1}`;
+    if ('rehearse' in action) return [];
+    if ('job' in action) return { id, name: action.name ?? `job ${action.job}` };
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
+    const unbranched = 'if' in action ? { ...action, then: [], else: [] } : action;
+    // The `test` phase accepts every kind of action.
+    const own = { id, name: buildAction({ phase: 'test', lists: [], jobs: new Map() }, unbranched, id).name };
+    if (!('if' in action)) return own;
+    return [own, ...nameActions(action.then, `${id}/then/`), ...nameActions(action.else ?? [], `${id}/else/`)];
+  });
+}
+
 function sortByWeight(declared: readonly Declared[]): readonly Declared[] {
   // Array sort is stable: equal weights keep their order.
   return [...declared].sort((left, right) => getWeight(left) - getWeight(right));

@@ -38,6 +38,7 @@ const HOUR_MS = 3600_000;
 const DAY_MS = 24 * HOUR_MS;
 
 const MAX_LISTED = 10;
+const MAX_REMARKS = 100;
 /** A signature that is ignored for one of these reasons only repeats one that counts, so it is not listed. */
 const REPETITIONS: ReadonlySet<string> = new Set(['same-person', 'statement-repeated']);
 
@@ -109,7 +110,12 @@ function explainState({ summary, isMerged }: RequestView): string | null {
   if (reason === WAITING_REASON && snapshot?.waitCode) return `It waits for free space (${code(snapshot.waitCode)}).`;
   const isExplained = state !== 'succeeded' && Object.hasOwn(AUTHORISATION_CODES, reason);
   const help = isExplained ? text(getHelpForAnyClone(reason as AuthorisationCode, summary)) : null;
-  const cause = [state === 'succeeded' ? '' : code(reason), text(detail)].filter(Boolean).join(': ');
+  // `text` shortens a long line, and the command that leads out of a failure comes last.
+  const remarks = detail
+    .split(/(?<=;) /, MAX_REMARKS)
+    .map(text)
+    .join(' ');
+  const cause = [state === 'succeeded' ? '' : code(reason), remarks].filter(Boolean).join(': ');
   return joinBlocks([cause, help]);
 }
 

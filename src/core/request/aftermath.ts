@@ -16,6 +16,11 @@ const describeHold = (stack: string): string =>
 const SKIPS_FAILED =
   "With `replay: skip-failed`, a database is restored without the indexes, constraints and materialized views that cannot be built. `windlass requests ID` on the controller's host lists them.";
 
+const SKIPS_HOOKS = [
+  'With `hooks: skip`, no hook of a restored stack runs. A hook that loads a dump must then be run by hand with `windlass hooks run`, or the stack lacks that data.',
+  'Declared databases and `backup.restore` jobs are still replayed, and the hooks of client stacks still run.',
+];
+
 const PARTIAL_HOOKS = {
   auto: 'Its restore hooks run, and on data of another version its one-shots and update hooks. Actions for the other parts are skipped, but doubtful ones run.',
   cautious:
@@ -28,7 +33,12 @@ const PARTIAL_HOOKS = {
 export const describeAftermath = (request: Request): readonly string[] => [
   ...('replay' in request && request.replay === 'skip-failed' ? [SKIPS_FAILED] : []),
   ...describeStacks(request),
+  ...(skipsAllHooks(request) ? SKIPS_HOOKS : []),
 ];
+
+/** A partial restore describes its hooks by itself. */
+const skipsAllHooks = (request: Request): boolean =>
+  (request.kind === 'Recover' || (request.kind === 'Restore' && !request.only)) && request.hooks === 'skip';
 
 function describeStacks(request: Request): readonly string[] {
   if (request.kind === 'Restore' && request.only)

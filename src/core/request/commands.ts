@@ -9,6 +9,20 @@ export const quoteWord = (word: string): string =>
 
 const formatCommand = (...words: readonly string[]): string => ['windlass', ...words].map(quoteWord).join(' ');
 
+/** A list repeats its flag. An empty or missing value leaves the flag out. */
+type FlagValues = Readonly<Record<string, string | readonly string[] | boolean | undefined>>;
+
+export function formatRequestCommand(operation: readonly string[], flags: FlagValues): string {
+  const words = Object.entries(flags).flatMap(([name, values]) =>
+    [values || []].flat().flatMap((value) => {
+      if (value === true) return `--${name}`;
+      // As a word of its own, a value that starts with a dash would be read as a flag.
+      return value.startsWith('-') ? `--${name}=${value}` : [`--${name}`, value];
+    }),
+  );
+  return formatCommand('request', ...operation, ...words);
+}
+
 type SignedFile = Pick<RequestSummary, 'id' | 'subject'>;
 
 /**

@@ -1,18 +1,25 @@
 // Builds the command that repeats a recovery for some of its stacks, with the same archives and settings.
 import type { Recover } from '../spec/kinds/request.ts';
 import { formatStackAddress } from '../state/stack-address.ts';
-import { quoteWord } from './commands.ts';
+import { formatRequestCommand } from './commands.ts';
 
-/** In a fleet with several nodes, set `namesNodes`, because a bare name may match several stacks there. */
+interface CommandOptions {
+  /** Set it in a fleet with several nodes, because a bare name may match several stacks there. */
+  readonly namesNodes: boolean;
+  readonly nowMs: number;
+  readonly reason?: string;
+  readonly pushes?: boolean;
+}
+
 export function formatRecoverCommand(
   request: Recover,
   stacks: readonly string[],
-  { namesNodes, nowMs }: { readonly namesNodes: boolean; readonly nowMs: number },
+  { namesNodes, nowMs, reason = 'recover the remaining stacks', pushes = true }: CommandOptions,
 ): string {
   const address = (stack: string): string => (namesNodes ? formatStackAddress(stack) : stack);
   const select = <T>(byStack: Readonly<Record<string, T>> = {}): (readonly [string, T])[] =>
     Object.entries(byStack).flatMap(([stack, value]) => (stacks.includes(stack) ? [[address(stack), value]] : []));
-  const flags: Readonly<Record<string, string | readonly string[] | undefined>> = {
+  return formatRequestCommand(['recover'], {
     stacks: stacks.map(address).join(),
     archive: [request.archive, ...(request.moreArchives ?? [])].join(),
     node: request.node,
@@ -26,6 +33,9 @@ export function formatRecoverCommand(
     port: select(request.ports).flatMap(([stack, services]) =>
       Object.entries(services).flatMap(([service, ports]) => ports.map((port) => `${stack}.${service}=${port}`)),
     ),
+    integrate: select(request.integrate).flatMap(([stack, plugs]) =>
+      Object.entries(plugs).map(([plug, provider]) => `${stack}.${plug}=${provider}`),
+    ),
     'skip-integration': request.skipIntegration,
     images: request.images,
     replay: request.replay,
@@ -34,10 +44,8 @@ export function formatRecoverCommand(
     then: request.then,
     // The flag refuses a time that has passed.
     'not-before': Date.parse(request.notBefore ?? '') > nowMs ? request.notBefore : undefined,
-    reason: 'recover the remaining stacks',
-  };
-  const words = Object.entries(flags).flatMap(([name, values]) =>
-    [values || []].flat().flatMap((value) => [`--${name}`, value]),
-  );
-  return ['windlass', 'request', 'recover', ...words, '--push'].map(quoteWord).join(' ');
+    hooks: request.hooks,
+    reason,
+    push: pushes,
+  });
 }

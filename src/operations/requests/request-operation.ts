@@ -12,6 +12,7 @@ import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
 import { findRollbackInTheWay } from '../guards/stuck-rollback.ts';
+import { withRemarks } from '../hooks/end-open-phases.ts';
 import { runHooksOfClients } from '../lifecycle/client-hooks.ts';
 import { checkPages } from '../reconcile/check-pages.ts';
 import { runClone } from '../restore/clone/clone.ts';
@@ -27,6 +28,7 @@ import { describeSkipped } from '../restore/replay-report.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
 import { completeSafetyArchives } from '../restore/safety/complete-safety-archives.ts';
 import { computeUpgradeDigest, planUpgrade } from '../restore/upgrade/plan-upgrade.ts';
+import { adviseOnFailedHooks } from './hook-advice.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
 import { describePurgeRemains } from './purge-remains.ts';
 import { findRequestOutage } from './request-nodes.ts';
@@ -185,9 +187,9 @@ export async function executeRequestOperation(
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
   const result = await runOperation(ctx, id, work, options).catch(async (error: unknown) => {
-    if (error instanceof Fault && !options.signal.aborted)
-      await runHooksOfClients(ctx, listRestoreTargets(work), options);
-    throw error;
+    if (!(error instanceof Fault) || options.signal.aborted) throw error;
+    await runHooksOfClients(ctx, listRestoreTargets(work), options);
+    throw withRemarks(error, adviseOnFailedHooks(ctx, id, work));
   });
   const outcome = [result, ...(await runHooksOfClients(ctx, listRestoreTargets(work), options))].join('; ');
   // Safety archives are completed last, so that no stack of a recovery waits for that of another.
@@ -206,6 +208,9 @@ export async function executeRequestOperation(
     outcome,
     ...new Set(warnings),
     ...describeCaveats(ctx, id, work),
+    ...(restores.some(({ plan }) => plan.skipsHooks)
+      ? ['the hooks were skipped, so run any that loads a dump by hand']
+      : []),
     ...describeLostMetadata(restores),
     ...restores.flatMap(({ clientRemarks = [] }) => clientRemarks),
     ...restores.flatMap(({ secretRemarks = [] }) => secretRemarks),

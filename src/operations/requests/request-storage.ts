@@ -1,5 +1,5 @@
 // Tells approvers what a move, a clone or a partial restore will do with each mount, from the same check that decides
-// whether it runs, and which other stacks go back with a database.
+// whether it runs, which hooks a restore skips, and which other stacks go back with a database.
 
 import { describePartialRestore } from '../../core/request/partial-restore.ts';
 import { getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
@@ -11,6 +11,7 @@ import { checkTransfer, type TransferStorage } from '../restore/clone/transfer-s
 import { reviewParts } from '../restore/partial/review-parts.ts';
 import { describeRequestClients } from './request-discards.ts';
 import { findRequestOutage } from './request-nodes.ts';
+import { describeSkippedHooks } from './skipped-hooks.ts';
 
 /** Returns null for another kind of request, and for one whose planning refuses it before it looks at the storage. */
 export async function checkRequestStorage(
@@ -23,7 +24,8 @@ export async function checkRequestStorage(
     const { facts } = await reviewParts(ctx, request, request.only, signal);
     return { lines: [...describePartialRestore(facts), ...clients], obstacles: [] };
   }
-  if (clients.length > 0) return { lines: clients, obstacles: [] };
+  const lines = [...(await describeSkippedHooks(ctx, request, signal)), ...clients];
+  if (lines.length > 0) return { lines, obstacles: [] };
   if (request.kind !== 'Move' && request.kind !== 'Clone') return null;
   const applied = ctx.deps.store.applied(request.stack);
   const target = getRequestTarget(request);

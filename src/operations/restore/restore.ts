@@ -40,6 +40,7 @@ import { formatRestoreReport, reportRestore } from './restore-report.ts';
 import { restoreSecrets } from './restore-secrets.ts';
 import { rollBack } from './roll-back.ts';
 import { type SafetyOptions, takeSafetyArchive } from './safety/take-safety-archive.ts';
+import { forgetEarlierHooks, markHooksSkipped } from './skip-hooks.ts';
 import { removeStagedData, stageData } from './stage-data.ts';
 import { createPrivateFolders } from './swarm/folder-nodes.ts';
 import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
@@ -217,7 +218,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     // The resumed hooks may have completed a phase of the unfinished deploy, which must not run again after a rollback.
     journal.save({ before: { ...journal.record.before, attempt: store.attempt(target) } });
     if (only) await recordBrokenServices(journal, only);
-    else openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
+    else if (!journal.plan.skipsHooks) openPostPhase(journal.ctx.deps, { stack: target, operation: 'restore' });
     if (only?.exposed) journal.save({ phase: 'archived' });
     else await takeSafetyArchive(journal, options, 'archived');
   }
@@ -296,7 +297,13 @@ async function deployArchivedVersion(
     applied.atMs >= journal.record.startedAtMs &&
     store.attempt(target) === null;
   const { deploy = deployForRestore } = options;
-  return isDeployed ? evaluated : await deploy(journal.ctx, evaluated, 'restore', signal, createEarlyStart(journal));
+  const { skipsHooks } = journal.plan;
+  if (skipsHooks && !isDeployed) markHooksSkipped(journal.ctx.deps, evaluated);
+  const deployed = isDeployed
+    ? evaluated
+    : await deploy(journal.ctx, evaluated, 'restore', signal, createEarlyStart(journal));
+  if (skipsHooks) forgetEarlierHooks(journal.ctx.deps, target);
+  return deployed;
 }
 
 function prepare(journal: RestoreJournal): void {

@@ -8,6 +8,7 @@ import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { StackEffects } from '../../core/request/account.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
 import type { SkippedAction } from '../../core/request/partial-restore.ts';
+import type { Restore } from '../../core/spec/kinds/request.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import type { KeptPart } from '../../core/storage/ownership.ts';
@@ -69,6 +70,8 @@ export interface RestoreRequest extends RestoreOverrides {
   readonly archive: string;
   /** Whether to back up the live data first. Defaults to `archive`. */
   readonly safety?: 'archive' | 'none';
+  /** A whole restore knows only `skip`. Without it, the hooks run. */
+  readonly hooks?: Restore['hooks'];
   /** What happens after the restore. Defaults to `hold`. */
   readonly then?: 'hold' | 'follow-git';
 }
@@ -178,6 +181,8 @@ export interface RestorePlan {
   readonly bootOnly?: Variant['only'];
   /** Set if the replay goes past the indexes and constraints that cannot be built. */
   readonly skipsFailed?: true;
+  /** Set if a whole restore runs none of the stack's hooks. */
+  readonly skipsHooks?: true;
   readonly volumes: readonly StagedVolume[];
   /** Present only for a Swarm stack. */
   readonly volumeNodes?: readonly VolumeNode[];

@@ -58,7 +58,7 @@ it('requests the whole stack after an empty answer', async () => {
 
 it.each([
   { flags: ['--only', ''], error: '--only names nothing' },
-  { flags: ['--hooks', 'skip'], error: '`hooks` needs `only`' },
+  ...['auto', 'cautious', 'run'].map((mode) => ({ flags: ['--hooks', mode], error: 'needs `only`' })),
   { flags: ['--only', 'uplods'], error: 'NOT_FOUND' },
   { flags: ['--only', 'db', '--target', 'copy'], error: '`target` cannot be combined' },
 ])('signs nothing with $flags', async ({ flags, error }) => {
@@ -66,6 +66,13 @@ it.each([
   expect(code).not.toBe(0);
   expect(err).toContain(error);
   expect(signed).toBeNull();
+});
+
+it('signs `hooks: skip` for the whole stack, and warns of dumps', async () => {
+  const { err, signed } = await request(archive, ['--hooks', 'skip', '--yes']);
+  expect(signed?.hooks, err).toBe('skip');
+  expect(signed).not.toHaveProperty('only');
+  expect(err).toContain('loads a dump');
 });
 
 it('names the parts of a partial safety archive by itself', async () => {

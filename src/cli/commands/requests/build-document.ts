@@ -72,18 +72,20 @@ function parseOrigin(text: string): RequestDocument {
   return { stack: formatStackId(getProjectName(stack), getNodeName(stack)), archive };
 }
 
-/** Splits STACK.SERVICE at the first dot, because only service names may contain dots. */
-function readPortsByStack(
-  flags: Flags,
-): Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> | undefined {
-  const stacks: Record<string, Record<string, readonly string[]>> = {};
-  for (const [name, ports] of Object.entries(readLists(flags, 'port') ?? {})) {
-    const [, stack, service] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
-    if (stack === undefined || service === undefined)
-      throw new UsageError(`--port takes STACK.SERVICE=PORT here, not ${name}=${ports[0]}`);
-    stacks[stack] = { ...stacks[stack], [service]: ports };
+/** Groups the values of `--flag STACK.KEY=VALUE` by stack. It splits at the first dot, which no stack name contains. */
+function groupByStack<T>(
+  values: Readonly<Record<string, T>> | undefined,
+  flag: string,
+  form: string,
+): Readonly<Record<string, Readonly<Record<string, T>>>> | undefined {
+  const stacks: Record<string, Record<string, T>> = {};
+  for (const [name, value] of Object.entries(values ?? {})) {
+    const [, stack, key] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
+    if (stack === undefined || key === undefined)
+      throw new UsageError(`--${flag} takes ${form} here, not ${name}=${[value].flat()[0]}`);
+    stacks[stack] = { ...stacks[stack], [key]: value };
   }
-  return Object.keys(stacks).length === 0 ? undefined : stacks;
+  return values && stacks;
 }
 
 const readList = (flags: Flags, name: string): readonly string[] | undefined => {
@@ -137,7 +139,9 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
     hold: hold && splitCommas(hold),
     archivedSecrets: readLists(flags, 'archived-secret'),
     rename: readMap(flags, 'rename', (text) => text),
-    ports: readPortsByStack(flags),
+    ports: groupByStack(readLists(flags, 'port'), 'port', 'STACK.SERVICE=PORT'),
+    integrate: groupByStack(readMap(flags, 'integrate', String), 'integrate', 'STACK.PLUG=PROVIDER'),
+    hooks: textFlag(flags, 'hooks'),
     skipIntegration: readList(flags, 'skip-integration'),
     images: textFlag(flags, 'images'),
     ...Object.fromEntries(readRestoreOptions(flags)),

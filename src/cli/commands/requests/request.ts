@@ -139,7 +139,7 @@ export const restore: Command = {
     hooks: {
       type: 'string',
       value: 'auto|cautious|run|skip',
-      help: 'with --only, which hooks run; default auto, which skips the actions for the parts that stay',
+      help: 'skip runs no hooks; the others need --only, whose default auto skips the actions for the parts that stay',
     },
     'keep-secret': {
       type: 'string',
@@ -205,8 +205,15 @@ export const recover: Command = {
       value: 'STACK.SERVICE=PORT',
       help: 'override a published port, using the archived stack name: pg.db=5433:5432, or pg.db=5433 to change only the host port; may be repeated',
     },
+    integrate: {
+      type: 'string',
+      multiple: true,
+      value: 'STACK.PLUG=PROVIDER',
+      help: 'connect a plug to this provider, using the archived stack name; may be repeated',
+    },
     'skip-integration': skipIntegration,
     images,
+    hooks: { type: 'string', value: 'skip', help: 'run no hooks of the recovered stacks' },
     ...restoreFlags,
     wait,
     ...commonFlags,

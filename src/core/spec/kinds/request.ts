@@ -140,8 +140,7 @@ export const Restore = Type.Object(
     hooks: Type.Optional(
       oneOf(['auto', 'cautious', 'run', 'skip'], {
         description:
-          'with `only`: `run` runs the restore hooks, and the update hooks if the archive is of another version; `auto`, which the command writes, skips the actions for the parts that stay, and `cautious` also the doubtful ones',
-        default: 'skip',
+          "`skip` runs none of the stack's hooks, and is the only value for a whole restore, which otherwise runs them. With `only`, `skip` is the default; `run` runs the restore hooks, and the update hooks if the archive is of another version; `auto`, which the command writes, skips the actions for the parts that stay, and `cautious` also the doubtful ones",
       }),
     ),
     stays: listOfNames(
@@ -220,6 +219,16 @@ export const Recover = Type.Object(
     rename: Type.Optional(mapOf(StackId, StackId, 'a map of stacks to the names under which they are recovered')),
     ports: Type.Optional(
       mapOf(StackId, ports, 'a map of stack names in the archive to the ports that their services publish'),
+    ),
+    integrate: Type.Optional(
+      mapOf(
+        StackId,
+        mapOf(Identifier, StackId, 'a map of plugs to their provider stacks'),
+        'a map of stacks to the plugs that get another provider, such as one that an earlier recovery has renamed',
+      ),
+    ),
+    hooks: Type.Optional(
+      oneOf(['skip'], { description: '`skip` runs none of the restore and recover hooks of the recovered stacks' }),
     ),
     skipIntegration,
     images,

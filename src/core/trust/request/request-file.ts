@@ -119,12 +119,17 @@ function normalizeStackIds(request: Request): Request {
     const target = isInPlaceRequest(request) ? undefined : request.target;
     return { ...request, stack: toId(request.stack), ...(target === undefined ? {} : { target: toId(target) }) };
   }
-  const { stacks, rename, ports } = request;
+  const { stacks, rename, ports, integrate } = request;
+  const mapByStack = <T>(map: Readonly<Record<string, T>>, convert: (value: T) => T): Record<string, T> =>
+    Object.fromEntries(Object.entries(map).map(([stack, value]) => [toId(stack), convert(value)]));
+  const toProviderIds = (plugs: Record<string, string>): Record<string, string> =>
+    Object.fromEntries(Object.entries(plugs).map(([plug, provider]) => [plug, toId(provider)]));
   return {
     ...request,
     stacks: stacks.map(toId),
-    ...(rename && { rename: Object.fromEntries(Object.entries(rename).map(([from, to]) => [toId(from), toId(to)])) }),
-    ...(ports && { ports: Object.fromEntries(Object.entries(ports).map(([stack, value]) => [toId(stack), value])) }),
+    ...(rename && { rename: mapByStack(rename, toId) }),
+    ...(ports && { ports: mapByStack(ports, (value) => value) }),
+    ...(integrate && { integrate: mapByStack(integrate, toProviderIds) }),
   };
 }
 
@@ -152,9 +157,9 @@ function checkTargets(request: Request, addError: AddError): void {
         addError(['target'], 'a stack cannot be moved onto itself', '`target` must differ from `stack`');
       return;
     case 'Recover': {
-      const { stacks, rename = {}, ports = {}, from: origins = {}, archivedSecrets = {}, hold = [] } = request;
+      const { stacks, rename = {}, ports = {}, integrate = {}, from = {}, archivedSecrets = {}, hold = [] } = request;
       const names = new Map<string, string>();
-      const keys = Object.entries({ rename, ports, from: origins, archivedSecrets }).flatMap(([field, byStack]) =>
+      const keys = Object.entries({ rename, ports, integrate, from, archivedSecrets }).flatMap(([field, byStack]) =>
         Object.keys(byStack).map((stack) => ({ stack, path: [field, stack] })),
       );
       for (const { stack, path } of [...keys, ...hold.map((stack) => ({ stack, path: ['hold'] }))])
@@ -174,8 +179,12 @@ function checkTargets(request: Request, addError: AddError): void {
       return;
     }
     case 'Restore':
-      if (request.hooks && !request.only)
-        addError(['hooks'], '`hooks` needs `only`', 'a whole restore always runs its restore hooks; remove `hooks`');
+      if (request.hooks && request.hooks !== 'skip' && !request.only)
+        addError(
+          ['hooks'],
+          `\`hooks: ${request.hooks}\` needs \`only\``,
+          'a whole restore runs all its restore hooks, or none with `hooks: skip`',
+        );
       if (request.stays && !request.only)
         addError(['stays'], '`stays` needs `only`', 'a whole restore replaces every part; remove `stays`');
       for (const key of WHOLE_RESTORE_KEYS)

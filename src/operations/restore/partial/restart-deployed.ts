@@ -112,7 +112,5 @@ export function describeLeftovers({ plan: { only, target }, record }: RestoreJou
     );
   if (only.phases?.includes('pre_update') && only.phases.includes('post_update'))
     remarks.push(`if pre_update has left something on, run \`windlass hooks run ${target} post_update\``);
-  if (only.phases && record.fault?.code === 'HOOK_FAILED')
-    remarks.push('to restore without the hooks, make a new request with `--hooks skip`');
   return remarks;
 }

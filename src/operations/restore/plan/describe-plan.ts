@@ -64,6 +64,7 @@ export async function describeRestorePlan(
       );
   for (const { service, tables } of manifest.databases ?? [])
     lines.push(`database ${service} is replayed from its dump, and must then have its ${describeTables(tables)}`);
+  if (plan.skipsHooks) lines.push('the hooks of the stack do not run: `hooks: skip`');
   if (plan.skipsFailed)
     lines.push(
       manifest.databases?.length

@@ -295,6 +295,7 @@ async function draftPlan(rendered: RenderedRestore, members: readonly RestoredAr
     boot: { ...manifest.boot },
     restoreJobs: [...manifest.restoreJobs],
     ...(request.replay === 'skip-failed' && { skipsFailed: true as const }),
+    ...(request.hooks === 'skip' && { skipsHooks: true as const }),
     ...(manifest.bootServices && {
       bootOnly: {
         services: manifest.bootServices,

@@ -109,7 +109,13 @@ async function readRecovery(ctx: OperationContext, request: RecoverRequest, sign
   const edges: RecoverEdge[] = [];
   for (const { stack, archive } of group.members.filter(({ stack }) => request.stacks.includes(stack))) {
     const parsed = await readArchive(archives, archive);
-    const earlier = recallOverrides(ctx.deps, request, stack, parsed.manifest);
+    const recalled = recallOverrides(ctx.deps, request, stack, parsed.manifest);
+    const plugs = new Map(Object.entries(request.integrate ?? {})).get(stack) ?? {};
+    const earlier = {
+      ...recalled,
+      integrate: { ...recalled.integrate, ...plugs },
+      skipIntegration: recalled.skipIntegration?.filter((plug) => !Object.hasOwn(plugs, plug)) ?? [],
+    };
     archived.set(stack, { target: getRecoverTarget(request, stack), manifest: parsed.manifest, earlier });
     edges.push(...listEdges(stack, parsed, group.edges, earlier));
   }
@@ -241,7 +247,7 @@ function listEdges(
 }
 
 function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: RestoreOverrides = {}): RestoreRequest {
-  const { ports, skipIntegration = [], images, replay, safety } = request;
+  const { ports, skipIntegration = [], images, replay, safety, hooks } = request;
   const then = getRecoverAftermath(request, node.stack);
   return {
     ...earlier,
@@ -254,6 +260,7 @@ function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: Re
     ...(images ? { images } : {}),
     ...(replay ? { replay } : {}),
     ...(safety ? { safety } : {}),
+    ...(hooks ? { hooks } : {}),
     ...(then ? { then } : {}),
   };
 }
