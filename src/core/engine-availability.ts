@@ -33,7 +33,7 @@ export const catchRefusal = (call: Promise<unknown>): Promise<Fault | null> =>
 
 export const createStartFault = (service: string, refusal: Fault): Fault =>
   new Fault(refusal.code, `service ${service} cannot be started again: ${refusal.message}`, {
-    data: { ...refusal.data, service },
+    data: { cure: 'remove the cause on the host, or push a fix', ...refusal.data, service },
     cause: refusal,
   });
 

@@ -7,7 +7,7 @@ import type { Trouble } from './troubles.ts';
 
 const ASKS_FOR_FLAG = /(?:request|one) with (--images current|--safety none|--hooks skip)/g;
 const ASKS_FOR_ARCHIVE = /(?:another|an older|an earlier) (?:archive|backup)/;
-const ASKS_FOR_COMMIT = /push a fix|fix the (?:action|cause|stack)|commit (?:a|that) fix/;
+const ASKS_FOR_COMMIT = /push a fix|fix the (?:action|cause|stack)|with a commit/;
 const ASKS_FOR_WHOLE = /restore the whole stack/;
 const ASKS_FOR_PART = /the data with --only/;
 
