@@ -1,8 +1,9 @@
 // The two steps of a manual prune: review the list, then confirm it by its digest.
 
-import type { Fault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { UNINSTALL_PHASES, type UninstallPhase } from '../../operations/lifecycle/uninstall.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { Call, Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
@@ -12,6 +13,8 @@ import { previewPrune, pruneStacks } from './prune.ts';
 export interface PruneInput {
   /** If empty, all undeclared stacks. A named stack is pruned even with `prune: false`. */
   readonly stacks: readonly string[];
+  /** The hook phase that the named stacks are removed without. */
+  readonly skipHook?: string | undefined;
 }
 
 export interface PruneReview {
@@ -32,11 +35,20 @@ export interface PruneResult {
   readonly failures: readonly (StackInput & FaultSummary)[];
 }
 
+function parseSkippedHook({ stacks, skipHook }: PruneInput): UninstallPhase | undefined {
+  if (skipHook === undefined) return undefined;
+  const phase = UNINSTALL_PHASES.find((name) => name === skipHook);
+  if (phase === undefined) throw new Fault('USAGE', `--skip-hook takes ${UNINSTALL_PHASES.join(' or ')}`);
+  if (stacks.length === 0) throw new Fault('USAGE', '--skip-hook needs the name of each stack that it applies to');
+  return phase;
+}
+
 export async function reviewPrune(
   ctx: OperationContext,
-  { stacks }: PruneInput,
+  input: PruneInput,
 ): Promise<Detailed<PruneReview, Awaited<ReturnType<typeof previewPrune>>>> {
-  const details = await previewPrune(ctx, stacks);
+  parseSkippedHook(input);
+  const details = await previewPrune(ctx, input.stacks);
   const { prunePlan, byRequest, lostHooks, orphans, blocker } = details;
   return {
     result: {
@@ -54,10 +66,17 @@ export async function reviewPrune(
 
 export async function confirmPrune(
   ctx: OperationContext,
-  { stacks, digest }: PruneInput & { readonly digest: string },
+  input: PruneInput & { readonly digest: string },
   { stop, signal }: Call,
 ): Promise<Detailed<PruneResult, ReadonlyMap<string, Fault>>> {
-  const { removed, failures } = await pruneStacks(ctx, digest, stop, signal, stacks);
+  const { removed, failures } = await pruneStacks(
+    ctx,
+    input.digest,
+    stop,
+    signal,
+    input.stacks,
+    parseSkippedHook(input),
+  );
   // The controller is woken, because a new stack may be waiting for a name or a port of a pruned stack, or for its own
   // earlier deployment to be removed.
   if (removed.length > 0) await notifyController(ctx, '');

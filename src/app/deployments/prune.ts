@@ -7,7 +7,7 @@ import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonStack } from '../../operations/lifecycle/abandon.ts';
 import { listOutgoingStacks, type PruneOutcome, uninstallUndeclared } from '../../operations/lifecycle/prune.ts';
 import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
-import { listOrphanedVolumes } from '../../operations/lifecycle/uninstall.ts';
+import { listOrphanedVolumes, type UninstallPhase } from '../../operations/lifecycle/uninstall.ts';
 import { findBlockedRenames } from '../../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { deleteRequestStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
@@ -49,9 +49,11 @@ export async function previewPrune(
           inventory.filter((applied) => !isTemporaryStack(state, applied)),
           settings.pruneLimit,
         );
-  for (const stack of names) assertUnblocked(ctx.deps, 'prune', { stack, ignoresJobs: true });
+  const isLost = (stack: string): boolean => !ctx.nodeNames.includes(getNodeName(stack));
+  for (const stack of names)
+    assertUnblocked(ctx.deps, isLost(stack) ? 'abandon' : 'prune', { stack, ignoresJobs: true });
   for (const applied of names.length > 0 ? prunePlan.removable : [])
-    if (isTemporaryStack(state, applied))
+    if (isTemporaryStack(state, applied) && !isLost(applied.stack))
       throw new Fault(
         'LOCK_HELD',
         `cannot prune stack ${applied.stack}: it belongs to a restore, a drill or an opened backup, which will remove it`,
@@ -74,6 +76,7 @@ export async function pruneStacks(
   stop: AbortSignal,
   signal: AbortSignal,
   names: readonly string[] = [],
+  skippedHook?: UninstallPhase,
 ): Promise<PruneOutcome> {
   const { revision, prunePlan, byRequest: requestStacks, blocker } = await previewPrune(ctx, names);
   if (blocker) throw blocker;
@@ -92,6 +95,7 @@ export async function pruneStacks(
   const abandoned = await Promise.all(orphaned.map((applied) => abandonStack(ctx, applied, signal)));
   const outcome = await uninstallUndeclared(ctx, prunePlan.removable, {
     isNamed: names.length > 0,
+    skippedHook,
     shouldKeep: ({ stack }) => {
       const outage = unreachable.get(getNodeName(stack));
       if (outage) throw outage;

@@ -7,11 +7,10 @@ import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import { findProblem, type StackProblem } from '../../core/status/next-step.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { describeStuckRollback } from '../../operations/guards/stuck-rollback.ts';
+import { describeStackWait } from '../../operations/guards/blocking-states.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange, listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
-import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { StackInput } from '../call.ts';
 import { listStackRequests } from '../requests/activity.ts';
 import { requireStack } from './lookup.ts';
@@ -81,9 +80,7 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
   );
   const problem = findProblem(stack, status.conditions, store.attempt(stack)?.lastFault?.code);
   const isHeldBack = problem?.reason === 'RolledBack' && deps.state.stack.rollbacks.get(stack)?.isHeld;
-  const restore = findUnfinishedRestore(deps, stack);
-  const holdHelp =
-    (restore && describeStuckRollback(restore)?.cure) ?? (problem?.reason === 'Held' ? findHoldHelp(status) : null);
+  const holdHelp = describeStackWait(deps, stack) ?? (problem?.reason === 'Held' ? findHoldHelp(status) : null);
   const help = isHeldBack ? `fix the stack in git, then run \`windlass resume ${stack}\`` : holdHelp;
   return {
     stack,

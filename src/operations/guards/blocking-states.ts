@@ -20,7 +20,8 @@ import { listBackupStops } from './backup-stops.ts';
 import { findClientStopCause } from './client-stops.ts';
 import { getActiveMove } from './quiesce-records.ts';
 import { hasRemedyTurn } from './remedy-turn.ts';
-import { describeStuckRollback, isReplaceable } from './stuck-rollback.ts';
+import { describeRequestWait, describeRestoreWait, type Wait } from './request-waits.ts';
+import { isReplaceable } from './stuck-rollback.ts';
 import { hasUnfinishedWork, isHalfDeployed } from './unsettled-states.ts';
 
 export interface GuardSubject {
@@ -50,6 +51,8 @@ export interface Blocker {
   readonly reason: string;
   readonly data: FaultData;
   readonly sinceMs?: number;
+  /** Set if the blocking work cannot go on. `reason` then also names the cause and the way out. */
+  readonly isStalled?: boolean;
   /** Set if a backup or rehearsal is what blocks. */
   readonly activity?: ActivityRecord;
 }
@@ -90,11 +93,30 @@ export type BlockingState = keyof typeof BLOCKING_STATES;
 function detectRestore(deps: Dependencies, { stack, restoring, replacesRollback }: GuardSubject): Blocker | null {
   const restore = (restoring ?? listUnfinishedRestores(deps)).find(({ plan }) => plan.target === stack);
   if (!restore || (replacesRollback && isReplaceable(restore))) return null;
-  const stuck = describeStuckRollback(restore);
   const name = `the ${restore.plan.upgrade ? 'upgrade' : 'restore'} ${restore.id}`;
-  // The status of a held stack shows only the reason, so the way out of a stuck rollback is a part of it.
-  const reason = `${name} is not finished${stuck ? `: ${stuck.why}; ${stuck.cure}` : ''}`;
-  return { code: 'LOCK_HELD', reason, data: { cure: stuck?.cure ?? KEEP_RUNNING }, sinceMs: restore.startedAtMs };
+  return {
+    ...toWaitingBlocker(`${name} is not finished`, describeRestoreWait(deps, restore)),
+    sinceMs: restore.startedAtMs,
+  };
+}
+
+/** The status of a held stack shows only the reason, so the way out of a wait is a part of it. */
+const toWaitingBlocker = (work: string, wait: Wait | null, data: FaultData = {}): Blocker => ({
+  code: 'LOCK_HELD',
+  reason: wait ? `${work}: ${wait.why}; ${wait.cure}` : work,
+  data: { ...data, cure: wait?.cure ?? KEEP_RUNNING },
+  isStalled: wait !== null,
+});
+
+/** Names the stalled work that blocks the stack, what that work waits for and the way out. Null if there is none. */
+export function describeStackWait(deps: Dependencies, stack: string): string | null {
+  const blockers = [detectRestore, detectClientStop, detectClaim].map((detect) => detect(deps, { stack }));
+  return blockers.find((blocker) => blocker?.isStalled)?.reason ?? null;
+}
+
+function describeFirstWait(deps: Dependencies, restores: readonly string[]): Wait | null {
+  const record = listUnfinishedRestores(deps).find(({ id }) => restores.includes(id));
+  return record ? describeRestoreWait(deps, record) : null;
 }
 
 /**
@@ -117,13 +139,12 @@ const listIntents = ({ state }: Dependencies, matches: (work: RequestOperation) 
   [...state.request.intents.entries()].flatMap(([id, work]) => (matches(work) ? [id] : []));
 
 /** Without the controller's trust settings there is no ledger, so every stored plan counts as running. */
-function findRunningRequest({ trust }: Dependencies, ids: readonly string[], subject: GuardSubject): Blocker | null {
-  const ledger = trust?.ledger;
+function findRunningRequest(deps: Dependencies, ids: readonly string[], subject: GuardSubject): Blocker | null {
+  const ledger = deps.trust?.ledger;
   const id = ids.find((id) => id !== subject.request && (!ledger || isClaimed(ledger.snapshot(id))));
   if (id === undefined) return null;
-  const cure = ledger
-    ? KEEP_RUNNING
-    : 'start the controller with its `trust` settings, so that it finishes the request';
+  if (ledger) return toWaitingBlocker(`request ${id} is running`, describeRequestWait(deps, id));
+  const cure = 'start the controller with its `trust` settings, so that it finishes the request';
   return { code: 'LOCK_HELD', reason: `request ${id} is running`, data: { cure } };
 }
 
@@ -142,7 +163,9 @@ function detectStopForMove(deps: Dependencies, { stack, request }: GuardSubject)
 function detectClientStop(deps: Dependencies, { stack }: GuardSubject): Blocker | null {
   const cause = findClientStopCause(deps, stack);
   if (cause === null) return null;
-  return { code: 'LOCK_HELD', reason: `${cause} is taking its database back`, data: { cure: KEEP_RUNNING } };
+  const { restores = [], recovery } = deps.state.stack.clientStops.get(stack) ?? {};
+  const wait = describeFirstWait(deps, restores) ?? (recovery ? describeRequestWait(deps, recovery) : null);
+  return toWaitingBlocker(`${cause} is taking its database back`, wait);
 }
 
 /** Returns the ID of the stack that has taken this one's place, or null. */
@@ -169,9 +192,9 @@ function detectPendingReplacement(deps: Dependencies, subject: GuardSubject): Bl
 }
 
 /** A restore is replacing data that the stack mounts. This also covers a stack that only now begins to mount it. */
-function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject): Blocker | null {
+function detectSwitch(deps: Dependencies, { stack, desired }: GuardSubject): Blocker | null {
   if (!desired) return null;
-  for (const { restore, locations, stack: restored } of state.request.switchLocks.list()) {
+  for (const { restore, locations, stack: restored } of deps.state.request.switchLocks.list()) {
     if (getNodeName(restored) !== getNodeName(stack)) continue;
     const location = locations.find((name) =>
       desired.services.some(
@@ -180,7 +203,7 @@ function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject)
     );
     if (location === undefined) continue;
     const reason = `it mounts ${location}, which restore ${restore} is replacing`;
-    return { code: 'LOCK_HELD', reason, data: { restore, cure: KEEP_RUNNING } };
+    return toWaitingBlocker(reason, describeFirstWait(deps, [restore]), { restore });
   }
   return null;
 }

@@ -23,6 +23,9 @@ export const BLOCKED_BY = {
   // are already spent.
   deploy: ['restore', 'client', 'replaced', 'move', 'stopped-for-move', 'claim', 'rehearsal', 'backup', 'job'],
   prune: ['restore', 'client', 'move', 'claim', 'rehearsal', 'backup', 'job'],
+  // The stack's node is no longer configured, so the work that was running there can never end. A running request
+  // ends by itself, unless the target of its move may still be writing.
+  abandon: ['move', 'claim'],
   // A request waits for running jobs before it is claimed for execution. The claim then keeps new jobs out.
   job: JOB_BLOCKERS,
   // An operator may need to run a job to repair a half-deployed stack or unfinished work, but a schedule would run it

@@ -111,7 +111,7 @@ export function narrowPrunePlan(plan: PrunePlan, isIncluded: (stack: string) => 
   return { removable, kept, guard: null, digest: digestPruneList(removable) };
 }
 
-const digestPruneList = (removable: readonly Applied[]): string =>
+export const digestPruneList = (removable: readonly Applied[]): string =>
   createHash('sha256')
     .update(JSON.stringify(removable.map((record) => [record.stack, record.desired.digest]).sort()))
     .digest('hex')

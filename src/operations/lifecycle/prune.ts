@@ -1,6 +1,6 @@
 // Uninstalls the stacks that git no longer declares, for the controller, `apply` and `prune`.
 
-import { asFault, type Fault } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -17,8 +17,8 @@ import type { Handover } from '../reconcile/handover.ts';
 import { findNodeHandovers } from '../reconcile/node-handover.ts';
 import type { OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
-import { findNodeGuard, type PrunePlan, planPrune } from './prune-plan.ts';
-import { uninstall } from './uninstall.ts';
+import { digestPruneList, findNodeGuard, type PrunePlan, planPrune } from './prune-plan.ts';
+import { UNINSTALL_PHASES, type UninstallPhase, uninstall } from './uninstall.ts';
 
 export interface PruneOptions {
   readonly trigger: string;
@@ -31,6 +31,8 @@ export interface PruneOptions {
   readonly shouldKeep?: (applied: Applied) => boolean;
   /** The operator named the stacks, so they do not wait for a successor on another node. */
   readonly isNamed?: boolean;
+  /** The phase whose hooks the operator has asked to go without. */
+  readonly skippedHook?: UninstallPhase | undefined;
   readonly onRemoved?: (applied: Applied) => void;
   readonly onEvent?: (event: StackEvent) => void;
 }
@@ -60,7 +62,7 @@ export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): Outg
 export async function uninstallUndeclared(
   ctx: OperationContext,
   stacks: readonly Applied[],
-  { trigger, revision, signal, stop, shouldKeep, isNamed, onRemoved, onEvent = () => {} }: PruneOptions,
+  { trigger, revision, signal, stop, shouldKeep, isNamed, skippedHook, onRemoved, onEvent = () => {} }: PruneOptions,
 ): Promise<PruneOutcome> {
   const { deps } = ctx;
   const removed: RunRecord[] = [];
@@ -75,21 +77,34 @@ export async function uninstallUndeclared(
       if (!isInInventory(deps, stack) || shouldKeep?.(applied)) continue;
       if (kept.some(({ predecessor }) => predecessor === applied)) continue;
       if (!isNamed) await assertTasksHoldNoData(ctx, applied, `windlass prune ${stack}`);
-      removed.push(await uninstall(ctx, applied, trigger, signal));
+      removed.push(await uninstall(ctx, applied, trigger, signal, skippedHook));
       onRemoved?.(applied);
       onEvent(publishUninstalled(deps, stack, revision));
     } catch (error) {
       const fault = asFault(error, 'ENGINE_REFUSED');
-      failures.set(stack, fault);
+      const skip = suggestSkip(applied, fault);
+      const data = { ...fault.data, cure: `fix the cause, or ${skip}` };
+      failures.set(stack, skip ? new Fault(fault.code, fault.message, { data, cause: fault }) : fault);
       // The process that holds the lease reports on the stack.
       if (fault.code === 'LOCK_HELD') continue;
-      if (fault.code !== 'CANCELLED' && !isOutageCode(fault.code)) storeFailedRemoval(deps, stack, revision, fault);
-      onEvent(
-        publishEvent(deps, { stack, level: 'error', reason: 'UninstallFailed', message: fault.message, revision }),
-      );
+      if (fault.code !== 'CANCELLED' && !isOutageCode(fault.code))
+        storeFailedRemoval(deps, stack, revision, fault, skip);
+      const message = skip ? `${fault.message}; fix the cause, or ${skip}` : fault.message;
+      onEvent(publishEvent(deps, { stack, level: 'error', reason: 'UninstallFailed', message, revision }));
     }
   }
   return { removed, failures, kept };
+}
+
+/**
+ * Names the command that removes the stack without its failing hook, or returns null for any other failure. The hooks
+ * come from the deployed commit, and a stack that cannot start cannot be deployed with other ones.
+ */
+function suggestSkip(applied: Applied, { code, data }: Fault): string | null {
+  const phase = UNINSTALL_PHASES.find((name) => name === data['phase']);
+  // After RESTORE_FAILED, a job of the hook may still be running.
+  if (phase === undefined || code === 'CANCELLED' || code === 'RESTORE_FAILED') return null;
+  return `remove it without that hook with \`windlass prune ${applied.stack} --skip-hook ${phase} --confirm ${digestPruneList([applied])}\``;
 }
 
 /** Marks the stack as not Ready. No reconcile does that, because git no longer declares the stack. */
@@ -98,11 +113,10 @@ function storeFailedRemoval(
   stack: string,
   revision: string,
   fault: Fault,
+  skip: string | null,
 ): void {
-  // The hooks come from the deployed commit, so only another deploy can change them.
-  const hookRemedy = fault.code === 'HOOK_FAILED' ? ', or deploy it without the failing hook and remove it again' : '';
   const message = truncateMessage(
-    `cannot remove the stack; fix the cause and run \`windlass prune ${stack}\`${hookRemedy}: ${redact(fault.message)}`,
+    `cannot remove the stack; fix the cause and run \`windlass prune ${stack}\`${skip ? `, or ${skip}` : ''}: ${redact(fault.message)}`,
   );
   const values: Partial<Record<Condition['type'], Pick<Condition, 'status' | 'reason' | 'message'>>> = {
     Ready: { status: 'False', reason: 'UninstallFailed', message },

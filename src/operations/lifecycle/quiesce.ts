@@ -139,16 +139,25 @@ async function endClientStop(ctx: OperationContext, stack: string, signal: Abort
     ? await engine.observeProject(getProjectName(stack), signal)
     : [];
   for (const { restart, ...entry } of stop.containers) {
-    if (restart && existing.some(({ id }) => id === entry.id)) {
-      const refusal = await catchRefusal(engine.setRestartPolicy(entry.id, restart, signal));
-      if (refusal?.code === 'ENGINE_TIMEOUT') throw refusal;
-      if (refusal)
-        warn(ctx, stack, `cannot give container ${entry.id.slice(0, 12)} its restart policy back: ${refusal.message}`);
-    }
+    if (restart && existing.some(({ id }) => id === entry.id))
+      await resetRestartPolicy(ctx, stack, entry.id, restart, signal);
     quiesced.set(entry.id, { ...entry, by: 'restore' });
   }
   if (quiesced.size > 0) state.stack.quiesced.put(stack, [...quiesced.values()]);
   state.stack.clientStops.delete(stack);
+}
+
+/** Puts back a restart policy that was turned off. A refusal is only reported, so that the others get theirs too. */
+export async function resetRestartPolicy(
+  ctx: OperationContext,
+  stack: string,
+  id: string,
+  policy: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const refusal = await catchRefusal(ctx.deps.engine.setRestartPolicy(id, policy, signal));
+  if (refusal?.code === 'ENGINE_TIMEOUT') throw refusal;
+  if (refusal) warn(ctx, stack, `cannot give container ${id.slice(0, 12)} its restart policy back: ${refusal.message}`);
 }
 
 function warn({ deps }: OperationContext, stack: string, message: string): void {

@@ -9,7 +9,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { publishEvent } from '../../state/event-bus.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listOutdatedMarks, updateRetiredMarks } from '../reconcile/retired-marks.ts';
@@ -36,10 +36,15 @@ export function markReplaced(deps: Dependencies, stack: string, replacedBy: stri
 }
 
 /** Ends the work that crash recovery would resume if the stack's node returned, and that would start the stack. */
-export function dropUnfinishedWork(deps: Dependencies, stack: string): void {
+export function dropUnfinishedWork(
+  deps: Dependencies,
+  stack: string,
+  message = `${stack} was replaced before its restore ended`,
+): void {
   const { state, clock } = deps;
-  const fault = { code: 'RESTORE_FAILED', message: `${stack} was replaced before its restore ended` };
-  for (const restore of listUnfinishedRestores(deps).filter(({ plan }) => plan.target === stack)) {
+  const fault = { code: 'RESTORE_FAILED', message };
+  // The end of a restore can uncover the rollback whose place it had taken.
+  for (let restore = findUnfinishedRestore(deps, stack); restore; restore = findUnfinishedRestore(deps, stack)) {
     state.request.switchLocks.delete(restore.id);
     state.request.restores.put(restore.id, { ...restore, phase: 'failed', endedAtMs: clock.nowMs(), fault });
   }

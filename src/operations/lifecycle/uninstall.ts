@@ -3,6 +3,8 @@
 // Only hooks need the deployed commit. If it is lost, the uninstall runs without them and emits a warning.
 
 import { listWorkloads } from '../../core/diff/workloads.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
+import { Fault } from '../../core/fault.ts';
 import { parseRequestTrigger } from '../../core/request/run-trigger.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
@@ -24,16 +26,23 @@ import { recordOrphanedVolumes } from '../runtime/orphaned-volumes.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { forgetEmptyVolumes, recordRemovedData } from '../storage/removed-data.ts';
 
-/** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
+export const UNINSTALL_PHASES = ['pre_uninstall', 'post_uninstall'] as const;
+export type UninstallPhase = (typeof UNINSTALL_PHASES)[number];
+
+/**
+ * Throws a Fault on failure, with the `phase` in its data if a hook is the cause. After a crash, calling it again
+ * completes the uninstall. It goes on without the hooks of `skipped`.
+ */
 export async function uninstall(
   ctx: OperationContext,
   applied: Applied,
   trigger: string,
   signal: AbortSignal,
+  skipped?: UninstallPhase,
 ): Promise<RunRecord> {
   const entry = { operation: 'prune', stack: applied.stack, request: parseRequestTrigger(trigger) } as const;
   return withStackRun(ctx.deps, entry, { signal, outermost: true }, (signal, run) =>
-    runUninstall(ctx.forStack(applied), applied, trigger, signal, run),
+    runUninstall(ctx.forStack(applied), applied, trigger, signal, run, skipped),
   );
 }
 
@@ -43,6 +52,7 @@ async function runUninstall(
   trigger: string,
   signal: AbortSignal,
   run: RunRecorder,
+  skipped: UninstallPhase | undefined,
 ): Promise<RunRecord> {
   const { deps, observer } = ctx;
   const { store, state } = deps;
@@ -63,14 +73,17 @@ async function runUninstall(
   });
   const resumed = await resumeInterruptedHooks(ctx, [applied.stack], { signal });
   const interrupted = resumed
+    .filter((phase) => phase.state.run.phase !== skipped)
     .map((phase) => getUnreportedFault(phase, applied.desired.digest, 'uninstall'))
     .find(Boolean);
   if (interrupted) throw interrupted;
   const completed = trackUninstallPhases(state, applied.stack);
-  const subject = applied.hooks ? await tryLoadDeployedSubject(ctx, applied, signal) : null;
-  const message = subject !== null && 'lost' in subject ? describeLostHooks(subject.lost) : '';
+  const subject = applied.hooks ? await tryLoadDeployedSubject(ctx, applied, signal).catch(handleLoadError) : null;
+  const remark = skipped ? `skipped ${skipped}, as the operator asked` : '';
+  const message = subject !== null && 'lost' in subject ? describeLostHooks(subject.lost) : remark;
   if (subject !== null && !('lost' in subject)) {
-    const options = { signal, attempt: startedAtMs, ended: run.addHook, completed };
+    const has = (phase: string): boolean => phase === skipped || completed.has(phase);
+    const options = { signal, attempt: startedAtMs, ended: run.addHook, completed: { ...completed, has } };
     await withHooks(ctx, subject, 'uninstall', options, removeResources);
   } else await removeResources();
   completed.clear();
@@ -80,6 +93,13 @@ async function runUninstall(
   if (Object.keys(serviceFiles).length > 0) store.putWritten(stack, serviceFiles);
   return run.finish('succeeded', message);
 
+  /** Hooks that cannot be loaded, for example without one of their secrets, keep the stack as a failing one does. */
+  function handleLoadError(error: unknown): { readonly lost: string } {
+    if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
+    if (skipped) return { lost: deps.redact(error.message) };
+    throw new Fault(error.code, error.message, { data: { ...error.data, phase: 'pre_uninstall' }, cause: error });
+  }
+
   async function removeResources(): Promise<void> {
     // Observe after the pre hooks, because a job may have created a volume.
     const current = await observer.observeFor(applied);
@@ -87,6 +107,8 @@ async function runUninstall(
     await recordRemovedData(deps, applied, current);
     await recordLeftData(deps, applied);
     await runtime.remove(applied, signal);
+    // A failure of `post_uninstall` must not bring back the skipped phase, whose containers are gone.
+    if (skipped === 'pre_uninstall') completed.add(skipped);
     await forgetEmptyVolumes(deps, applied, current);
     if (!runtime.usesProjectFolder) return;
     await removePlaintext(deps, applied.stack);

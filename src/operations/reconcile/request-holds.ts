@@ -41,6 +41,14 @@ export const createLostHold = (
     sinceMs,
   );
 
+/** The hold that keeps a stack from starting on the mixed data that a restore may have left on a lost node. */
+export const createGivenUpHold = (restore: string, stack: string, sinceMs: number): Hold =>
+  createHold(
+    'unrestored',
+    `restore ${restore} was given up while it replaced the data; restore an archive, or check the data and run \`windlass resume ${stack}\``,
+    sinceMs,
+  );
+
 export const isUnrestoredHold = ({ because }: Hold): boolean => because === 'unrestored';
 
 /** The hold that a move puts on the stack's old name. */

@@ -23,6 +23,7 @@ import { RunRecorder } from '../guards/run-recorder.ts';
 import { withLeases } from '../guards/with-leases.ts';
 import { endRequestPhases } from '../hooks/end-open-phases.ts';
 import { findJobBeforeRequest } from '../jobs/wait-for-jobs.ts';
+import { abandonNewStacks } from '../lifecycle/abandon.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
@@ -311,6 +312,7 @@ export async function resumeClaimedRequests(
         log(redact(`request ${snapshot.id}: ${error.message}; retrying at the next poll`), 'error');
     }
   }
+  abandonNewStacks(ctx);
   return { done, isStale: isStale || done.length > 0 };
 }
 

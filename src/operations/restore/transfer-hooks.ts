@@ -1,6 +1,7 @@
 // Runs the hooks of a recovery, clone or move: the pre phases on the source stack and the post phases on the target.
 
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../context.ts';
 import { withLeases } from '../guards/with-leases.ts';
 import type { CompletedPhases } from '../hooks/completed-phases.ts';
@@ -33,26 +34,29 @@ export async function withTransferHooks<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const { before, after } = selectOperationPhases(operation);
-  await runPhases(ctx.forStack(stacks.from), operation, stacks.from, before, 'deployed', options);
+  await runPhases(ctx, operation, stacks.from, before, 'deployed', options);
   const result = await work();
   if (stacks.from !== stacks.to) forgetPostPhase(ctx.deps, { stack: stacks.from, operation });
-  await runPhases(ctx.forStack(stacks.to), operation, stacks.to, after, 'this', options);
+  await runPhases(ctx, operation, stacks.to, after, 'this', options);
   forgetPostPhase(ctx.deps, { stack: stacks.to, operation });
   return result;
 }
 
 /** Runs the pre hooks of a recovery ahead of `withTransferHooks`, which then skips them. */
 export const runPreRecoverHooks = (ctx: OperationContext, stack: string, options: TransferHookOptions): Promise<void> =>
-  runPhases(ctx.forStack(stack), 'recover', stack, selectOperationPhases('recover').before, 'deployed', options);
+  runPhases(ctx, 'recover', stack, selectOperationPhases('recover').before, 'deployed', options);
 
 async function runPhases(
-  ctx: OperationContext,
+  parent: OperationContext,
   operation: 'recover' | 'clone' | 'move',
   stack: string,
   phases: readonly string[],
   runningRevision: 'deployed' | 'this',
   { id, signal, note, startedAtMs, completedPhases }: TransferHookOptions,
 ): Promise<void> {
+  // The operator removes a node that is gone for good from the settings, and the operation may not need it any more.
+  if (!parent.nodeNames.includes(getNodeName(stack))) return;
+  const ctx = parent.forStack(stack);
   const pending = phases.filter((phase) => !completedPhases.has(phase));
   if (pending.length === 0) {
     // A phase is recorded as completed before its journal is deleted, and a crash can come between the two.

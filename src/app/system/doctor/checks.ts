@@ -3,15 +3,17 @@
 import { access, constants, statfs } from 'node:fs/promises';
 import { toSafeLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isCleanupDue } from '../../../core/hook/run-state.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
 import type { ListedArchive } from '../../../operations/archive/catalog.ts';
 import { probeStore } from '../../../operations/archive/store-presence.ts';
 import type { OperationContext } from '../../../operations/context.ts';
-import { describeStuckRollback } from '../../../operations/guards/stuck-rollback.ts';
+import { describeRequestWait, describeRestoreWait } from '../../../operations/guards/request-waits.ts';
 import type { ArchiveBackend } from '../../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
+import { listChangedStacks } from '../../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import { findDeniedTip } from '../../trust/denied-tip.ts';
 import { loadTrust } from '../../trust/status.ts';
@@ -219,9 +221,19 @@ export const doctorChecks = {
   locks(ctx: OperationContext): string {
     const restores = listUnfinishedRestores(ctx.deps);
     for (const restore of restores) {
-      const { why, cure } = describeStuckRollback(restore) ?? {};
+      const { why, cure } = describeRestoreWait(ctx.deps, restore) ?? {};
       if (why) throw new CheckFailure(`restore ${restore.id} blocks ${restore.plan.target}: ${toSafeLine(why)}`, cure);
     }
+    for (const [id, work] of ctx.deps.state.request.intents.entries()) {
+      const { why, cure } = describeRequestWait(ctx.deps, id) ?? {};
+      if (why)
+        throw new CheckFailure(`request ${id} blocks ${listChangedStacks(work).join(', ')}: ${toSafeLine(why)}`, cure);
+    }
+    for (const { run, ended } of ctx.deps.state.hookJournal.all().filter(isCleanupDue))
+      throw new CheckFailure(
+        `${run.phase} blocks ${run.stack}: ${toSafeLine(ended?.message ?? '')}`,
+        'remove the cause, and run `windlass apply`',
+      );
     const held = listLocks(ctx).filter((lease) => lease.state !== 'expired');
     const names = [
       ...held.map((lease) => `${lease.name}${lease.state === 'owner has ended' ? ' (its process has exited)' : ''}`),

@@ -13,12 +13,23 @@ export const command: Command = {
   example: 'windlass prune --confirm 0123456789abcdef',
   arity: [0, 100],
   drains: true,
-  flags: { confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' } },
+  flags: {
+    confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' },
+    'skip-hook': {
+      type: 'string',
+      value: 'PHASE',
+      help: 'remove the named stacks without running this hook: pre_uninstall or post_uninstall',
+    },
+  },
   async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp('state');
     const confirm = textFlag(flags, 'confirm');
+    const skipHook = textFlag(flags, 'skip-hook');
     if (confirm !== undefined) {
-      const { result, details: failures } = await app.deployments.prune({ stacks: args, digest: confirm }, call);
+      const { result, details: failures } = await app.deployments.prune(
+        { stacks: args, skipHook, digest: confirm },
+        call,
+      );
       const { removed } = result;
       if (json) io.json(result);
       else for (const run of removed) io.print(formatRemoved(run));
@@ -27,7 +38,7 @@ export const command: Command = {
       const [first] = failures.values();
       return first ? toExitCode(first) : EXIT.done;
     }
-    const { result, details } = await app.deployments.previewPrune({ stacks: args });
+    const { result, details } = await app.deployments.previewPrune({ stacks: args, skipHook });
     const { prunePlan, byRequest, lostHooks, orphans, blocker } = details;
     if (json) {
       io.json(result);
@@ -36,7 +47,7 @@ export const command: Command = {
     for (const candidate of prunePlan.removable)
       io.print(
         [
-          `- ${candidate.stack}: ${candidate.runtime === 'swarm' ? 'services, configs, secrets' : 'containers'} and networks; volumes are kept`,
+          `- ${candidate.stack}: ${candidate.runtime === 'swarm' ? 'services, configs, secrets' : 'containers'} and networks; volumes are kept${skipHook ? `, and ${skipHook} is skipped` : ''}`,
           ...formatLostHooks(io, lostHooks.get(candidate.stack)),
         ].join('\n'),
       );
@@ -49,7 +60,9 @@ export const command: Command = {
     else if (prunePlan.guard) io.log(`prune is blocked: ${prunePlan.guard}`);
     if (prunePlan.removable.length === 0) io.log('nothing to prune');
     else if (!blocker)
-      io.log(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${prunePlan.digest}\``);
+      io.log(
+        `remove them with \`windlass prune ${[...args, ...(skipHook ? ['--skip-hook', skipHook] : []), '--confirm'].join(' ')} ${prunePlan.digest}\``,
+      );
     return EXIT.done;
   },
 };

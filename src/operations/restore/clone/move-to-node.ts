@@ -8,6 +8,7 @@ import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import { abandonMove, deleteQuiesceRecords } from '../../guards/quiesce-records.ts';
 import { withLeases } from '../../guards/with-leases.ts';
+import { resetRestartPolicy } from '../../lifecycle/quiesce.ts';
 import { markReplaced, observeStack, stopForGood } from '../../lifecycle/replaced-copies.ts';
 import { createMovingHold } from '../../reconcile/request-holds.ts';
 import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
@@ -142,7 +143,7 @@ async function undoMove(ctx: OperationContext, plan: ClonePlan, move: MoveContex
   const { restartPolicies = {}, returned, holds = [] } = record();
   for (const { id: container } of await observeStack(ctx, stack)) {
     const policy = restartPolicies[container];
-    if (policy !== undefined) await deps.engine.setRestartPolicy(container, policy, signal);
+    if (policy !== undefined) await resetRestartPolicy(ctx, stack, container, policy, signal);
   }
   await restartSource(ctx, plan, move);
   await reinstateHolds(ctx, stack, holds, signal);

@@ -125,9 +125,7 @@ export async function stopSource(
   await quiesceStack(ctx, stack, applied.project, planFullStop(applied.desired), signal, move);
 }
 
-/**
- * Restarts the source of a failed move. Containers that fail to start stay recorded as quiesced and are retried later.
- */
+/** Restarts the source of a failed move. If the engine does not answer, crash recovery starts the containers later. */
 export async function restartSource(
   ctx: OperationContext,
   { stack, archive }: ClonePlan,
@@ -138,7 +136,8 @@ export async function restartSource(
   const { signal } = new AbortController();
   let state = 'restarted unchanged';
   try {
-    await unquiesceStack(ctx, stack, signal, id);
+    const fault = await unquiesceStack(ctx, stack, signal, id);
+    if (fault) state = `is unchanged, but ${deps.redact(fault.message)}`;
   } catch (error) {
     state = `is still stopped because its restart failed: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
     note(`${stack} ${state}`);

@@ -66,7 +66,9 @@ export async function recover(
 
   if (record.endedAtMs === 0) {
     // Create the external networks first, so that no stack's own network takes their subnet.
-    for (const network of plan.networks ?? []) await recreateNetworks(ctx, network.target, [network], options);
+    for (const network of plan.networks ?? [])
+      if (ctx.nodeNames.includes(getNodeName(network.target)))
+        await recreateNetworks(ctx, network.target, [network], options);
     for (const { target } of steps) holdTarget(ctx.deps, id, target);
     const replacing = steps.filter(({ stack }) => record.replacedHolds?.[stack] !== undefined);
     await beginReplacements(ctx, id, replacing, signal);
@@ -82,8 +84,8 @@ export async function recover(
         });
         continue;
       }
-      await prepareClients(ctx, target, toHookOptions);
       try {
+        await prepareClients(ctx, target, toHookOptions);
         await withTransferHooks(ctx, 'recover', { from: target, to: target }, toHookOptions(target), () =>
           runOrResumeRestore(ctx, step.restore, {
             ...options,
