@@ -62,7 +62,7 @@ export async function recordClientHooks(
   { ctx, record, plan: { target, only } }: RestoreJournal,
   sinceMs: number,
 ): Promise<void> {
-  const { candidates } = await findPossibleClients(ctx, { target, writers: only?.writers });
+  const { candidates } = await findPossibleClients(ctx, { target, writers: only?.writers }, record.clients);
   for (const { applied } of candidates.filter((candidate) => runsRestoreHooks(candidate, record.clients ?? [])))
     ctx.deps.state.stack.restoredProviders.put(applied.stack, { provider: target, sinceMs, results: {}, outputs: {} });
 }

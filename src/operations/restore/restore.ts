@@ -22,7 +22,7 @@ import { findInterruption } from '../runtime/node-outage.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
-import { createEarlyStart } from './clients/start-clients.ts';
+import { createEarlyStart } from './clients/early-start.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
 import { finishRestore } from './finish-restore.ts';

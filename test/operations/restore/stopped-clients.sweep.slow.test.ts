@@ -245,10 +245,10 @@ describe('a stack that needs its own client', () => {
     await expectReleased(world);
   });
 
-  it('is restored in part', async () => {
+  it.each([{}, { only: ['rows', 'uploads'] }])('is restored without the hooks that load rows: %j', async (fields) => {
     const { world, archive } = await deployPair({ hooks: LOADING });
     needClient(world, 'web', CRASH);
-    await run(world, { archive, only: ['rows', 'uploads'], hooks: 'skip' });
+    await run(world, { archive, hooks: 'skip', ...fields });
     expect(world.data.get('shop_rows')).toBe('old');
   });
 
@@ -277,6 +277,69 @@ describe('a stack that needs its own client', () => {
     expect((await faultOf(run(world, both))).message).toContain('client blog');
     expect(starts).toEqual(['2 on new']);
     await expectReleased(world);
+  });
+
+  it('is restored on Swarm', async () => {
+    const world = new SwarmDataWorld();
+    worlds.push(world);
+    world.sim.world.addImage('redis:7');
+    await deploy(world, {
+      'shop/stack.yaml': toDocument('Stack', { runtime: 'swarm' }),
+      'shop/compose.yaml': `services:
+  db: { image: "redis:7", volumes: [rows:/rows], deploy: ${pinTo('sim')} }
+  web: { ${IMAGE}, volumes: [uploads:/uploads], deploy: ${pinTo('sim')} }
+  cache: { ${IMAGE}, environment: { DB_HOST: db } }
+  static: { ${IMAGE} }
+volumes: { rows: {}, uploads: {} }`,
+      'blog/stack.yaml': toDocument('Stack', { dependsOn: ['shop'] }),
+      'blog/compose.yaml': `services: { app: { ${IMAGE}, environment: { DB_HOST: db } } }
+networks: { default: { name: shop_default } }`,
+    });
+    for (const volume of ['shop_rows', 'shop_uploads']) world.fill('sim', volume, 'old');
+    const archive = await world.backUp();
+    const listTasks = (service: string) => world.sim.world.swarm.liveTasks(service).map(({ ID }) => ID);
+    const [cache, other] = [listTasks('shop_cache'), listTasks('shop_static')];
+    needClient(world, 'web', CRASH);
+    await run(world, { archive });
+    expect(listTasks('shop_cache')).toHaveLength(1);
+    expect(listTasks('shop_cache')).not.toEqual(cache);
+    expect(listTasks('shop_static')).toEqual(other);
+  });
+});
+
+describe("a client in the database's own stack", () => {
+  const services = `cache: { ${IMAGE}, restart: always, environment: { DB_HOST: db } }\n  static: { ${IMAGE} }`;
+
+  it.each([
+    ['a whole restore', {}, {}, ['old']],
+    ['a partial restore', {}, { only: ['db'] }, ['old']],
+    ['a restore of other data', {}, { only: ['uploads'] }, []],
+    ['a rollback', FAILING.hooks, {}, ['old', 'new']],
+    [
+      'hooks that may load rows',
+      { pre_backup: [{ sleep: '1s' }], post_restore: [{ sleep: '1s' }] },
+      {},
+      ['old', 'old'],
+    ],
+  ])('starts on the right rows after %s', async (_name, hooks, fields, expected) => {
+    const { world, archive } = await deployPair({ services, hooks });
+    const met: Record<string, unknown[]> = { cache: [], static: [] };
+    const { engine } = world.sim.world;
+    const start = engine.start.bind(engine);
+    engine.start = (container, ...rest) => {
+      met[/shop-(\w+)-1$/.exec(container.name)?.[1] ?? '']?.push(world.data.get('shop_rows'));
+      return start(container, ...rest);
+    };
+    const outcome = run(world, { archive, safety: 'none', ...fields });
+    await (hooks === FAILING.hooks ? faultOf(outcome) : outcome);
+    expect(met).toEqual({ cache: expected, static: [] });
+    expect(world.sim.world.container('shop-cache-1').state).toBe('running');
+  });
+
+  it('is named to the signer of a partial restore', async () => {
+    const { world, archive } = await deployPair({ services });
+    const lines = await world.sim.run(describeRequestClients(world.ctx, toRequest({ archive, only: ['db'] }), never));
+    expect(lines.join('\n')).toContain('shop (cache)');
   });
 });
 

@@ -44,7 +44,10 @@ export async function stopOwnServices(
   if (!plan.volumeNodes)
     return stopContainers(ctx, plan.target, await planQuiesce(ctx, plan.target, toStops(services)), { signal });
   const ids = (await planOwnSwarmStops(journal, services, signal)).map(({ id }) => id);
-  await stopServices(ctx, ids, stopForNewData, signal);
+  const fault = await stopServices(ctx, ids, stopForNewData, signal).then(() => null, toFault);
+  signal.throwIfAborted();
+  // A task on a node that is away may never end, and no trouble with a client fails a restore or its rollback.
+  if (fault) reportClient(journal, plan.target, `may still have the replaced rows in memory (${fault.message})`, true);
 }
 
 /** The stack runs during its post hooks, so its own clients have started before those have loaded the rows. */

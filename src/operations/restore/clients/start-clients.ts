@@ -103,5 +103,3 @@ export function leaveRecovery(deps: Dependencies, stack: string, isRepeated: boo
   deps.state.stack.clientStops.put(stack, stop);
   return true;
 }
-
-export { createEarlyStart } from './early-start.ts';

@@ -10,7 +10,7 @@ import { openPostPhase } from '../../hooks/open-phases.ts';
 import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
-import { createEarlyStart } from '../clients/start-clients.ts';
+import { createEarlyStart } from '../clients/early-start.ts';
 import { createAttempt, deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { putOverlayRecords } from './tracked-files.ts';

@@ -16,6 +16,7 @@ import { putSwitchLock } from '../../guards/switch-lock.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
+import { findOwnClients, isOfFailedRelease, stopOwnServices } from '../clients/own-clients.ts';
 import { stopClients } from '../clients/stop-clients.ts';
 import { reportLostMetadata } from '../lost-metadata.ts';
 import { assertChosenUnpacked } from '../partial/check-chosen.ts';
@@ -283,9 +284,11 @@ const listUsers = async (journal: RestoreJournal, signal: AbortSignal): Promise<
 export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
   const locations = listLiveNames(journal);
+  const clients = await findOwnClients(journal, signal);
   if (plan.volumeNodes) {
     await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents: [], locations }, signal);
-    return stopVolumeUsers(ctx, plan, locations, signal);
+    await stopVolumeUsers(ctx, plan, locations, signal);
+    return stopOwnServices(journal, clients, signal);
   }
   const reach = await findReach(journal, signal);
   const projects = new Set((await listDataUsers(ctx, reach)).map(({ project }) => project));
@@ -296,10 +299,11 @@ export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal
     .filter(({ project, desired }) => projects.has(project) || declaresData(reach, desired))
     .map(({ stack }) => stack);
   await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents, locations }, signal);
-  // A partial restore also stops the clients of a restored server, which may cache its data or migrate it as they start.
+  // The clients of a restored server may cache its data, or migrate it as they start.
+  const stopped = [...clients, ...(plan.only?.stopped ?? [])];
   const isClient = (container: ObservedContainer): boolean =>
     container.project === getProjectName(plan.target) &&
-    plan.only?.stopped.includes(container.service) === true &&
+    (stopped.includes(container.service) || isOfFailedRelease(journal, container.service)) &&
     !container.oneOff &&
     isActiveContainer(container);
   for (let round = 1; ; round++) {
