@@ -203,7 +203,9 @@ const failInApi = (phase: string): Record<string, string> => ({
 });
 
 it.each([
+  { phase: 'pre_recover', suffix: '' },
   { phase: 'post_restore', suffix: '' },
+  { phase: 'post_recover', suffix: '' },
   { phase: 'post_restore', suffix: '2' },
 ])('finishes a recovery with the printed requests if $phase fails (suffix $suffix)', async ({ phase, suffix }) => {
   const stacks = ['pg', 'api', 'site'];

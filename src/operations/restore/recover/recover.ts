@@ -51,11 +51,13 @@ export async function recover(
     if (change.state !== undefined)
       options.note?.(`${target}: ${change.state}${change.message ? `: ${change.message}` : ''}`);
   };
+  const skipsHooks = (target: string): boolean =>
+    steps.some((step) => step.target === target && step.restore.skipsHooks);
   const toHookOptions = (target: string): TransferHookOptions => ({
     ...options,
     startedAtMs: record.startedAtMs,
     completedPhases: {
-      has: (phase) => getOutcome(target).phases.includes(phase),
+      has: (phase) => skipsHooks(target) || getOutcome(target).phases.includes(phase),
       add: (phase) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
     },
   });
