@@ -12,7 +12,6 @@ import type { StackFacts } from '../reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { DeployScheduler } from './scheduler.ts';
-import type { StoppedClients } from './stopped-clients.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
 export interface DeployTarget {
@@ -30,6 +29,25 @@ export type UpgradeDatabases = (
   evaluate: () => Promise<EvaluatedStack>,
   signal: AbortSignal,
 ) => Promise<void>;
+
+/** The clients that a restore has stopped in other stacks. */
+export interface StoppedClients {
+  /** Whether there are any. */
+  readonly exist: boolean;
+  /**
+   * Starts them unless they must wait, and returns true if this call has done so. With `isOverdue`, they no longer wait
+   * for the stack's one-shots.
+   */
+  start(
+    evaluated: EvaluatedStack,
+    unready: readonly string[],
+    options: { readonly signal: AbortSignal; readonly isOverdue?: boolean },
+  ): Promise<boolean>;
+  /** Starts them if they may run, and stops the services that have failed. Returns true at most once. */
+  prepareRetry(evaluate: () => Promise<EvaluatedStack>, fault: Fault, signal: AbortSignal): Promise<boolean>;
+  /** Names those that had to stay down, for the outcome of a failed restore. */
+  reportHeld(): void;
+}
 
 export interface DeployRun {
   readonly id: string;

@@ -3,27 +3,7 @@
 
 import { Fault, type FaultCode, ignoreFault } from '../../core/fault.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
-import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
-
-/** The clients that a restore has stopped in other stacks. */
-export interface StoppedClients {
-  /** Whether there are any. */
-  readonly exist: boolean;
-  /**
-   * Starts them unless they must wait, and returns true if this call has done so. With `isOverdue`, they no longer wait
-   * for the stack's one-shots.
-   */
-  start(
-    evaluated: EvaluatedStack,
-    unready: readonly string[],
-    options: { readonly signal: AbortSignal; readonly isOverdue?: boolean },
-  ): Promise<boolean>;
-  /** Starts them if they may run, and stops the services that have failed. Returns true at most once. */
-  prepareRetry(evaluate: () => Promise<EvaluatedStack>, fault: Fault, signal: AbortSignal): Promise<boolean>;
-  /** Names those that had to stay down, for the outcome of a failed restore. */
-  reportHeld(): void;
-}
 
 type DeployStep = Step<DeployTarget>;
 

@@ -12,7 +12,7 @@ import { listExcusableOneShots } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { deploy } from '../deploy/deploy.ts';
-import type { StoppedClients } from '../deploy/stopped-clients.ts';
+import type { StoppedClients } from '../deploy/deploy-run.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';

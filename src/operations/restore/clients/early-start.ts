@@ -8,7 +8,7 @@ import { omitAddressed } from '../../../core/hook/action.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
 import { listDeclaredActions } from '../../../core/render/hooks.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
-import type { StoppedClients } from '../../deploy/stopped-clients.ts';
+import type { StoppedClients } from '../../deploy/deploy-run.ts';
 import { awaitsRecovery } from '../../guards/client-stops.ts';
 import { findDuePhases, renderRestoreActions } from '../../hooks/due-phases.ts';
 import { findDatabaseClients } from '../../lifecycle/database-uses.ts';
