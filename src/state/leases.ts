@@ -67,7 +67,7 @@ export function acquireLeases(
             data: {
               stack,
               restore: switching.restore,
-              cure: 'keep the controller running: it finishes the restore or rolls it back',
+              cure: `keep the controller running: it finishes the restore or rolls it back; \`windlass get ${switching.stack}\` shows what it waits for`,
             },
           },
         );

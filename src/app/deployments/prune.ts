@@ -1,7 +1,9 @@
 // Uninstalls the stacks that were removed from git.
 
 import { Fault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonStack } from '../../operations/lifecycle/abandon.ts';
@@ -15,6 +17,7 @@ import { checkRevision } from '../../operations/source/check-revision.ts';
 import { filterByNode, listInventory } from '../../state/inventory.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import { fetchFleet } from '../source.ts';
 import { previewUninstallHooks } from './plan.ts';
@@ -92,7 +95,11 @@ export async function pruneStacks(
   const orphaned = prunePlan.removable.filter(
     ({ stack }) => names.length > 0 && !ctx.nodeNames.includes(getNodeName(stack)),
   );
-  const abandoned = await Promise.all(orphaned.map((applied) => abandonStack(ctx, applied, signal)));
+  // A stack whose restore replaces shared data goes first, because it locks the others that mount that data.
+  const isRestoring = ({ stack }: Applied): number => Number(findUnfinishedRestore(ctx.deps, stack) !== null);
+  const abandoned: RunRecord[] = [];
+  for (const applied of orphaned.toSorted((left, right) => isRestoring(right) - isRestoring(left)))
+    abandoned.push(await abandonStack(ctx, applied, signal));
   const outcome = await uninstallUndeclared(ctx, prunePlan.removable, {
     isNamed: names.length > 0,
     skippedHook,

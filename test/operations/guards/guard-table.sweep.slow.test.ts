@@ -152,7 +152,7 @@ const runElsewhere =
     store.acquire(leaseName(id), 'another process', 60_000, clock.nowMs());
     state.activity.records.put(id, { id, instance: 'i', stack, trigger: 'cli', sinceMs: 0, ...activity });
   };
-const BESIDE_BACKUP = ['heal', 'repair', 'resume', 'deploy-step', 'backup-step', 'drill'];
+const BESIDE_BACKUP = ['abandon', 'heal', 'repair', 'resume', 'deploy-step', 'backup-step', 'drill'];
 const allBut = (...blocked: string[]) => Object.keys(BLOCKED_BY).filter((row) => !blocked.includes(row));
 
 /** Each with the rows that pass the gate. test/controller/slow-work-table.sweep.slow.test.ts runs the real operations. */
@@ -175,7 +175,7 @@ const ACTIVITY_STATES: Record<string, [(fleet: Fleet) => void, readonly string[]
       state.stack.clientStops.put(stack, { restores: ['r1'], containers: [] });
       void clock.sleep(60_000).then(() => state.request.restores.put('r1', { ...restore, endedAtMs: 1 }));
     },
-    ['resume', 'resolve-files', 'restore', 'deploy-step', 'backup-step', 'drill', 'crash-recovery'],
+    ['abandon', 'resume', 'resolve-files', 'restore', 'deploy-step', 'backup-step', 'drill', 'crash-recovery'],
   ],
   remedy: [({ deps }) => reserveRemedyTurn(deps, stack), allBut('backup')],
 };
@@ -271,6 +271,7 @@ const OPERATIONS: Record<string, Attempt> = {
   'deploy-step': { ...update, run: deployEvaluated({ operation: 'restore' }) },
   'backup-step': { run: ({ ctx }) => backup(ctx, stack, { signal, isNested: true }) },
   // These need archives, stored plans or an unfinished deploy, which their own tests provide.
+  abandon: passGate('abandon'),
   revert: passGate('revert'),
   restore: passGate('restore'),
   drill: passGate('drill'),
@@ -307,6 +308,7 @@ const EXPECTED = `
   resolve-files            . . .  . .  L  . .  . .  . L  .
   deploy-step              . . .  . .  .  . .  . .  L L  .
   backup-step              . . .  . .  .  . L  . .  L .  .
+  abandon                  . . .  L L  .  L .  . .  . L  .
   revert                   . . .  . .  L  L L  U U  . L  .
   restore                  . . .  . .  L  . .  . .  . L  L
   drill                    . . .  . .  .  . .  . .  . L  .

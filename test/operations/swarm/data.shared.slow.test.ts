@@ -68,6 +68,24 @@ describe('a backup', () => {
     expect(world.swarm.tasks.filter(({ ID }) => tasks.includes(ID))).toEqual([]);
   });
 
+  it('keeps its archive and blocks nothing if Swarm refuses to start a service again', async () => {
+    const world = await deployShop({ db: pinTo('w1'), files: pinTo('w2') });
+    world.fill('w2', 'shop_files', 'pictures');
+    const { swarm } = world.sim.deps;
+    const { updateService } = swarm;
+    swarm.updateService = (service, spec, signal) =>
+      spec.Name === 'shop_db' && spec.Mode?.Replicated?.Replicas !== 0
+        ? Promise.reject(new Fault('ENGINE_REFUSED', 'network not found'))
+        : updateService(service, spec, signal);
+    const data = { service: 'db', archive: expect.any(String) };
+    expect(await faultOf(world.backUp())).toMatchObject({ code: 'ENGINE_REFUSED', data });
+    expect(world.ctx.deps.state.stack.quiesced.get('shop')).toBeNull();
+    expect([world.listHosts('shop_db'), world.listHosts('shop_files')]).toEqual([[], ['w2']]);
+    swarm.updateService = updateService;
+    await world.deploy(declareShop({ db: pinTo('w1'), files: pinTo('w2') }, ''));
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+  });
+
   it.each([1, 2, 3, 4])('returns a service without a pin to its node, with a crash at update %i', async (update) => {
     const world = await deployShop({ db: ON_A_WORKER });
     // The scheduler now prefers w2.
