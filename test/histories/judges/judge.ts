@@ -97,6 +97,18 @@ export class Judge {
     });
   }
 
+  /** Requires that a stack which crashes on its data is reported as an ordinary unhealthy one, and has kept that data. */
+  async checkCrashed(): Promise<void> {
+    await this.waitForStatus('G6', 'the crash is reported', (status) =>
+      ['Ready', 'Healthy'].every((type) => findCondition(status, type)?.status === 'False'),
+    );
+    await this.waitForStatus('G8', 'no operation holds the stack', (status) => {
+      return isIdle(status) && findCondition(status, 'Ready')?.reason !== 'Held';
+    });
+    await this.records.checkOnDisk();
+    requireNoDeployHooks(this.#jobs.takeRuns());
+  }
+
   /** Returns whether the newest commit has failed its rehearsal, and then requires that no container was replaced. */
   async checkHeldByGate(): Promise<boolean> {
     const world = this.#world;

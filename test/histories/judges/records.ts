@@ -1,5 +1,5 @@
 // The judge of G2 and G3: stateful services append numbered records, and hold a lock on their data.
-import { existsSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getDataKey, listDataKeys, type Project } from '../model/project.ts';
 import { type Container, getService, isRunning } from '../system/engine.ts';
@@ -44,6 +44,13 @@ export class Records {
     }
   }
 
+  /** Adds a record to the data of a service that is down, so that this data differs from every archive. */
+  appendOnDisk(container: Container, project: Project): void {
+    const place = this.#locate(container, project);
+    appendFileSync(this.#getFile(place), `${++this.#count}\n`);
+    this.#places.set(this.#count, place);
+  }
+
   /** Reads a file of records through the running services, and requires that none has ever lost its lock. */
   async read(project: Project, file = 'records'): Promise<Sightings> {
     const sightings = new Map<number, Place>();
@@ -72,6 +79,16 @@ export class Records {
       else if (!status.includes(place.name))
         throw new Violation('G2', `no service sees record ${number}, and the status does not name ${place.name}`);
     }
+  }
+
+  /** For a stack that cannot answer: requires that each record lies where it did, or in what a container now mounts. */
+  async checkOnDisk(): Promise<void> {
+    const containers = (await this.#world.listContainers()).filter(findDataMount);
+    const mounted = containers.map((container) => this.#locate(container, null));
+    await this.#checkVanished();
+    for (const [number, place] of this.#places)
+      if (![place, ...mounted].some((candidate) => this.#liesAt(number, candidate)))
+        throw new Violation('G2', `record ${number} is gone from ${place.name}`);
   }
 
   /** Requires that no two nodes run a stateful service at the same moment. */
@@ -127,8 +144,12 @@ export class Records {
     return { node: this.#world.node, name: Name ?? Source, path: Source, key };
   }
 
-  #liesAt(number: number, { node, path }: Place): boolean {
-    const file = join(this.#world.engines[node]!.disk, path, 'records');
+  #getFile({ node, path }: Place): string {
+    return join(this.#world.engines[node]!.disk, path, 'records');
+  }
+
+  #liesAt(number: number, place: Place): boolean {
+    const file = this.#getFile(place);
     return existsSync(file) && parseNumbers(readFileSync(file, 'utf8')).includes(number);
   }
 

@@ -150,6 +150,13 @@ export function drawRelease(before: Project, choices: Choices): Edited & { reado
   return { project, service, description: `set a variable of ${service.name} to ${service.setting}` };
 }
 
+/** Returns a copy in which a service can start on its damaged data. */
+export function addRepair(before: Project, { id, name }: Service, damage: string): Edited {
+  const project = structuredClone(before);
+  project.services.find((service) => service.id === id)!.repairs = damage;
+  return { project, description: `let ${name} repair its data` };
+}
+
 export function drawDefect(before: Project, choices: Choices): Edited {
   const { project, service, description } = drawRelease(before, choices);
   project.defect = { kind: choices.pick(listDefects(project, service)), service: service.id };

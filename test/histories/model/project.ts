@@ -30,6 +30,8 @@ export interface Service {
   argument: number;
   inputs: Input[];
   storage: Storage | null;
+  /** The name of the damage that this version removes from its data at the start. Any other damage crashes it. */
+  repairs: string | null;
   /** A number is the last part of a fixed address. */
   address: 'none' | 'dynamic' | number;
   hasHealthcheck: boolean;
@@ -138,6 +140,7 @@ export function drawService(project: Project, choices: Choices, role: 'one-shot'
     argument: 1,
     inputs: Array.from({ length: choices.pick([0, 1, 1, 2]) }, () => drawInput(project, choices)),
     storage: role === 'stateful' ? drawStorage(project, choices) : null,
+    repairs: null,
     address,
     hasHealthcheck: !isOneShot && choices.chance(0.4),
     dependsOn: earlier && choices.chance(earlier.isOneShot ? 0.9 : 0.5) ? earlier.id : null,

@@ -15,12 +15,17 @@ echo $me >/data/lock
 check_lock() { [ "$(cat /data/lock)" = $me ] || echo "$HOSTNAME" >>/data/lost-locks; }
 trap 'check_lock; exit 0' TERM`;
 
+/** A file in the data stands for damage on which the server cannot start. */
+export const getDamageFile = (name: string): string => `/data/damage-${name}`;
+const CRASH_ON_DAMAGE = `for file in ${getDamageFile('*')}; do [ ! -e $file ] || exit 1; done`;
+
 const SERVE = `loaded=$(see)
 while :; do if read -r question; then eval "$question"; else sleep 1; fi; done`;
 
-export function getServiceScript({ isOneShot, storage }: Service): string {
+export function getServiceScript({ isOneShot, storage, repairs }: Service): string {
   if (isOneShot) return `${SEE}\necho RUN; see`;
-  return ["trap 'exit 0' TERM", SEE, ...(storage ? [TAKE_LOCK] : []), SERVE].join('\n');
+  const repair = repairs === null ? [] : [`rm -f ${getDamageFile(repairs)}`];
+  return ["trap 'exit 0' TERM", SEE, ...(storage ? [...repair, CRASH_ON_DAMAGE, TAKE_LOCK] : []), SERVE].join('\n');
 }
 
 /** Prints the version of a job's service, as far as the job inherits it. */

@@ -1,7 +1,7 @@
-// The steps that copy or lose data: backups, signed restores and moves, a deleted volume and a lost state.
+// The steps that copy or lose data: signed moves, a deleted volume, a lost state, and those of restores.ts.
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { findDataMount, type Sightings } from '../judges/records.ts';
+import { findDataMount } from '../judges/records.ts';
 import { Violation, waitFor } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
 import { getDataKey, listDataKeys, listServers } from '../model/project.ts';
@@ -9,34 +9,9 @@ import { getService } from '../system/engine.ts';
 import { findCondition } from '../system/windlass.ts';
 import { REMOTE_NODES } from '../system/world.ts';
 import { MAX_DISTURBANCES } from './disturbances.ts';
+import { runRequest } from './requests.ts';
+import { RESTORE_STEPS } from './restores.ts';
 import { expectHead, push, requireSuccess, runCommand, type Scene, type Step, saveValues } from './step.ts';
-
-/** A request backs up, copies and deploys, on a remote node through dozens of helper containers. */
-const REQUEST_MS = 240_000;
-
-/** Signs and approves a request, and waits until it has run. Returns why it stays pending instead, or null. */
-async function runRequest({ world, judge, note }: Scene, ...args: readonly string[]): Promise<string | null> {
-  const { windlass, repository } = world;
-  const id = `request-${world.versions.length}`;
-  const flags = ['--id', id, '--reason', 'a test', '--allow-unknown', '--approve', '--yes'];
-  await windlass.runIn(repository.path, 'request', ...args, ...flags);
-  await world.noteCommit();
-  const snapshot = await waitFor(
-    'G5',
-    `the request to ${args[0]} ends`,
-    async () => {
-      await judge.records.checkSingleCopy();
-      const { snapshot } = (await windlass.call('GET', `requests/${id}`)) ?? {};
-      return (['succeeded', 'failed'].includes(snapshot?.state) || snapshot?.reason === 'waits') && snapshot;
-    },
-    REQUEST_MS,
-  );
-  if (snapshot.state === 'succeeded') return null;
-  if (snapshot.state === 'failed') throw new Violation('G5', `the request failed: ${snapshot.detail}`);
-  note(`stays pending, so withdraw it (${snapshot.detail})`);
-  await windlass.runIn(repository.path, 'withdraw', id, '--tag', '--yes');
-  return snapshot.detail;
-}
 
 /**
  * Deletes the state directory but for the age key, which the operator keeps. On the controller's own engine, data
@@ -55,17 +30,6 @@ async function loseState({ model, world, judge, note }: Scene, choices: Choices)
   // The new controller does not trust the old one's archives.
   model.backup = null;
 }
-
-/**
- * Leaves out a folder that Compose has passed on to the anonymous volume that took its place. Git no longer lists it
- * in `backup.hostPaths`, so the archive is partial.
- */
-const listCaptured = (records: Sightings): string =>
-  [...records]
-    .filter(([, { key, name, path }]) => !(key?.startsWith('anonymous') && name === path))
-    .map(([number]) => number)
-    .sort()
-    .join();
 
 export const MOVE: Step = {
   name: 'move to another node',
@@ -168,55 +132,7 @@ const DELETE_VOLUME: Step = {
 export const DATA_STEPS: readonly Step[] = [
   MOVE,
   DELETE_VOLUME,
-  {
-    name: 'back up',
-    weight: 7,
-    isPossible: (model, { head }) => model.phase === 'ready' && listDataKeys(head.project).length > 0,
-    async run(scene) {
-      const { model, world, judge } = scene;
-      const records = await judge.records.read(world.head.project);
-      const result = await waitFor('G5', 'the backup gets the lock', async () => {
-        const answer = await world.windlass.call('POST', `stacks/${world.stack}/backups`);
-        return answer?.error?.code !== 'LOCK_HELD' && answer;
-      });
-      if (result.error) throw new Violation('G5', `the backup failed: ${result.error.message}`);
-      model.backup = { archive: result.archive, version: world.head, records };
-      await expectHead(scene, { operation: 'backup' });
-    },
-  },
-  {
-    name: 'restore',
-    weight: 14,
-    isPossible: (model) => model.phase === 'ready' && model.backup !== null,
-    async run(scene) {
-      const { model, world, judge, note } = scene;
-      const { archive, version, records } = model.backup!;
-      const { project } = world.head;
-      note(`the backup of ${version.commit.slice(0, 7)}`);
-      const replaced = await judge.records.read(project);
-      const cached = await judge.records.read(project, 'cache/records');
-      model.backup = null;
-      if ((await runRequest(scene, 'restore', world.stack, '--archive', archive)) !== null) {
-        if (listDataKeys(project).join() === listDataKeys(version.project).join())
-          throw new Violation('G5', 'the restore stays pending, although the storage is as it was archived');
-        return expectHead(scene);
-      }
-      await judge.waitForHold();
-      const visible = await judge.records.read(version.project);
-      if (listCaptured(visible) !== listCaptured(records))
-        throw new Violation(
-          'G6',
-          `records ${listCaptured(records)} were archived, and ${listCaptured(visible)} restored`,
-        );
-      const stillCached = await judge.records.read(version.project, 'cache/records');
-      for (const [number, { key }] of project.excludesCache ? cached : [])
-        if (key?.startsWith('volume') && listDataKeys(version.project).includes(key) && !stillCached.has(number))
-          throw new Violation('G2', `the restore removed record ${number} from a path that backups exclude`);
-      judge.records.noteRestore(records, version.project, replaced);
-      await judge.check(version, { replaced: 'all', operation: 'restore' });
-      Object.assign(model, { phase: 'restored', hasEarlierVersion: false });
-    },
-  },
+  ...RESTORE_STEPS,
   {
     name: 'lose the state',
     weight: 3,

@@ -7,12 +7,18 @@ import type { Edited } from '../model/edits.ts';
 import type { Output } from '../system/run.ts';
 import type { Version, World } from '../system/world.ts';
 
+export interface Backup {
+  readonly archive: string;
+  readonly version: Version;
+  readonly records: Sightings;
+}
+
 export interface Model {
   phase: 'ready' | 'broken' | 'rolled back' | 'restored';
   /** Whether this state directory has deployed a version before the running one. */
   hasEarlierVersion: boolean;
   disturbances: number;
-  backup: { readonly archive: string; readonly version: Version; readonly records: Sightings } | null;
+  backup: Backup | null;
   hasMoved: boolean;
 }
 
