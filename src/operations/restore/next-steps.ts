@@ -2,7 +2,7 @@
 
 import type { RestoreJournal } from './restore-journal.ts';
 
-/** After the switch, these faults mean that the restored version has not come up on the restored data. */
+/** In the first boot and after the switch, these faults mean that the restored version has not come up on its data. */
 const START_FAULTS: ReadonlySet<string> = new Set([
   'COMPOSE_FAILED',
   'ENGINE_REFUSED',
@@ -18,7 +18,7 @@ const START_FAULTS: ReadonlySet<string> = new Set([
  */
 export function suggestNextSteps({ ctx, plan, record }: RestoreJournal, isDown: boolean): readonly string[] {
   const { stack, target, only, live } = plan;
-  const hasFailedToStart = Boolean(record.switch) && START_FAULTS.has(record.fault?.code ?? '');
+  const hasFailedToStart = (record.isBooting || Boolean(record.switch)) && START_FAULTS.has(record.fault?.code ?? '');
   // The copy of a drill or rehearsal has its own verdict.
   if (plan.made.enclosed) return [];
   const anotherArchive = `another archive from \`windlass backups list ${stack}\``;

@@ -864,7 +864,8 @@ describe('a restore with two boots', () => {
     const plan = await planned(world, { archive });
     const before = world.sim.world.container('shop-web-1').id;
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-    await faultOf(run(world, plan));
+    const fault = await faultOf(run(world, plan));
+    expect(fault.message).toContain('windlass backups list shop');
     expectUnchanged(world);
     expect(world.sim.world.container('shop-web-1').id).toBe(before);
     expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
