@@ -3,9 +3,11 @@
 
 import type { Cause } from '../../core/diff/change.ts';
 import { listPreStartNames } from '../../core/diff/compose-hooks.ts';
+import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { toStoppedSpec } from '../../core/swarm/stopped.ts';
+import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import { toDeployedVersion } from '../deploy/version-history.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
@@ -31,6 +33,13 @@ export async function startPreviousVersion(
   const { target } = journal.plan;
   if (!leaveRecovery(ctx.deps, target, isTransientRestoreError(journal.record.fault?.code ?? ''))) return;
   await unquiesceStack(ctx, target, signal);
+  const { upgrade } = findUnrecordedUpgrade(ctx.deps, target) ?? {};
+  // The applied revision still names the old server, which must never run again. The next deploy starts the new one.
+  if (upgrade)
+    throw new Fault(
+      'UPGRADE_FAILED',
+      `database ${upgrade.service} is upgraded to PostgreSQL ${upgrade.to}, and no deploy has succeeded with that version yet`,
+    );
   await releaseProviders(journal, revision, signal);
   const evaluated = await evaluateWithImages(ctx, target, revision);
   // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
@@ -82,8 +91,10 @@ export async function removeArchivedVersion(
     .flatMap(({ id }) => id ?? []);
   if (plan.volumeNodes) return stopServices(ctx, ids, toStoppedSpec, signal);
   const tree = getTreeDir(settings.stateDir, plan.target);
+  // After an upgrade, even a server that matches the stored record is of another version than its files.
+  const upgraded = findUnrecordedUpgrade(ctx.deps, plan.target)?.upgrade?.service;
   const containers = index.observed.containers.filter(
-    ({ id, workingDir }) => ids.includes(id) && isWithin(workingDir, tree),
+    ({ id, service, workingDir }) => (ids.includes(id) || service === upgraded) && isWithin(workingDir, tree),
   );
   await stopUsers(ctx, containers, signal);
   for (const container of containers) if (!hasAnonymousVolume(container)) await engine.remove(container.id, signal);

@@ -3,7 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { listOwedPhases } from '../../../src/core/hook/owed-phases.ts';
 import { findBlocker } from '../../../src/operations/guards/find-blocker.ts';
+import { createRestoreRecord } from '../../../src/operations/restore/restore-record.ts';
 import { removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import type { DatabaseUpgrade } from '../../../src/state/records/restore-plan.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
 import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import {
@@ -157,4 +159,19 @@ it('keeps what the previous version wrote to a volume that the restore had to cr
   await faultOf(resume(world));
   expect(world.readMount('shop-web-1', '/data')).toBe('order on the previous version');
   expect(world.data.get('shop_data_undone_g1')).toBe('late order');
+});
+
+it('does not start the old server after an upgrade whose deploy has failed', async () => {
+  const { world, archive } = await deployShop();
+  const { deps, clock } = world.sim;
+  const planned = await plan(world, { archive });
+  await clock.advance(1_000);
+  const upgrade = { service: 'web', from: 15, to: 18 } as DatabaseUpgrade;
+  const record = createRestoreRecord(deps, 'upgrade', { ...planned, upgrade }, []);
+  deps.state.request.restores.put(record.id, { ...record, phase: 'done', endedAtMs: clock.nowMs() });
+  world.sim.world.setBehaviour('shop/web', behaviours.crashLoop);
+  await faultOf(run(world, planned));
+
+  expectUnblocked(world);
+  expect(world.sim.world.containersOf('shop').map(({ name }) => name)).not.toContain('shop-web-1');
 });
