@@ -1,6 +1,6 @@
 // `node scripts/pin-release.ts CHECKOUT FOLDER [--small]`: records what a built release stores and prints, for test/compat.
 // Needs root, the engine, the test images and restic. Run it once per release; never rewrite an existing folder.
-// `--small` records five local stacks and a partial restore, and leaves out the other stacks and the second controller.
+// `--small` records seven local stacks and two restores, and leaves out the other stacks and the second controller.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,8 +12,10 @@ import { startReceiver } from '../test/compat/receiver.ts';
 import { startHosts } from '../test/hosts/host-set.ts';
 import { ensurePostgresImages } from '../test/integration/app-images/postgres-images.ts';
 import { startTestProvider } from '../test/server/test-provider.ts';
+import { composeOfClient, hasClientHookFailed, readClientStop } from './pin-release/database-client.ts';
 import { computeDigests } from './pin-release/digests.ts';
 import { recordEncryptedMainStore } from './pin-release/encrypted-main-store.ts';
+import { signRequestByHand } from './pin-release/hand-written-request.ts';
 import {
   API_TOKEN,
   commit,
@@ -83,6 +85,10 @@ async function deployAndBackUp(): Promise<Archives> {
   await exec(ROOT, 'docker', ['exec', 'pin-queue-web-1', 'sh', '-c', script]);
   const archives: Record<string, string> = { 'pin-shop': await windlass('backup', 'pin-shop') };
   if (!IS_SMALL) await backUpOtherStacks(archives);
+  // This update of a client backs up its database. It comes late, because the tests take the oldest archive for pin-shop's.
+  await commit({ 'stacks/pin-client/compose.yaml': composeOfClient(2) });
+  await windlass('apply', 'pin-client', '--yes');
+  archives['pin-store'] = JSON.parse(await windlass('backups', 'list', 'pin-store', '-o', 'json'))[0].id;
   // The archive then holds both the deployed value and the one that waits.
   writeFiles(ROOT, { 'secrets/queue-key': 'the waiting key' });
   await Promise.all(
@@ -90,7 +96,7 @@ async function deployAndBackUp(): Promise<Archives> {
       archives[stack] = await windlass('backup', stack);
     }),
   );
-  writeFiles(ROOT, { 'secrets/queue-key': QUEUE_KEY });
+  writeFiles(ROOT, { 'secrets/queue-key': QUEUE_KEY, 'secrets/store-key': 'a newer key' });
   for (const stack of ['pin-shop', 'pin-queue']) await writeNote(stack, 'damaged');
   return archives;
 }
@@ -156,11 +162,24 @@ async function recordController(archives: Archives): Promise<void> {
   await restore('pin-queue', 'part', '--only', 'data', '--approve');
   await restore('pin-shop', 'pending-hooks', '--only', 'data', '--hooks', 'run', '--no-approve');
   await restore('pin-notes', 'pending-secrets', '--keep-secret', 'stacks/pin-notes/app.env', '--no-approve');
+  await restore('pin-shop', 'pending-cautious', '--only', 'data', '--hooks', 'cautious', '--no-approve');
+  await restore('pin-notes', 'pending-blocked', '--target', 'pin-copy', '--allow-blocked', '--no-approve');
+  await signRequestByHand({ stack: 'pin-queue', archive: archives['pin-queue'], only: ['spool'], stays: ['data'] });
+  await restore('pin-store', 'database', '--approve');
   const controller = spawn(program, ['run'], { cwd: ROOT, env: ENVIRONMENT, stdio: ['ignore', 'inherit', 'pipe'] });
   const exited = once(controller, 'exit');
   let log = '';
   controller.stderr.on('data', (chunk) => (log += chunk)).pipe(process.stderr);
   try {
+    await waitFor('the stopped client', async () => {
+      if (/request database (succeeded|failed|refused)/.test(log)) throw new Error('the client was not seen stopped');
+      const values = readClientStop();
+      if (values) writeJson('client-stop.json', values);
+      return values !== null;
+    });
+    await waitFor('the restore of the database', async () => /request database (succeeded|failed)/.test(log));
+    if (!log.includes('request database succeeded')) throw new Error('the restore of the database has not succeeded');
+    await waitFor("the client's hook", async () => hasClientHookFailed());
     await waitFor('the partial restore', async () => /request part (succeeded|failed|refused)/.test(log));
     if (!log.includes('request part succeeded')) throw new Error('the partial restore has not succeeded');
     if (!IS_SMALL) await awaitOtherWork();
@@ -204,6 +223,7 @@ async function recordApi(address: string, archives: Archives): Promise<void> {
     `/backups/${archives['pin-queue']}?store=offsite`,
     '/requests',
     '/requests/part',
+    '/requests/database',
     ...(IS_SMALL ? [] : ['/requests/undo', '/requests/postgres-18', '/stacks?node=attic']),
     '/cli/addresses/pin-edge',
     '/cli/requests/part/receipt',
@@ -229,6 +249,7 @@ async function recordCommands(archives: Archives): Promise<void> {
     'get-left-behind': ['get', 'pin-wiki'],
     'get-removed': ['get', 'pin-gone', '--removed'],
     'get-schedules': ['get', 'pin-jobs'],
+    'get-client': ['get', 'pin-client'],
     'get-held': ['get', 'pin-held'],
     'get-upgraded': ['get', 'pin-db'],
     'history-rehearsal': ['history', 'pin-wiki'],
@@ -245,9 +266,12 @@ async function recordCommands(archives: Archives): Promise<void> {
     'backups-show-restic-node': show('pin-album@attic'),
     'backups-show-dump': show('pin-db'),
     'backups-show-restic-caveat': show('pin-queue'),
+    'backups-show-absolute': show('pin-store'),
     'backups-show-partial': ['backups', 'show', safety.id],
     requests: ['requests'],
     'request-partial': ['requests', 'part'],
+    'request-database': ['requests', 'database'],
+    'request-by-hand': ['requests', 'by-hand'],
     ...(!IS_SMALL && { 'request-upgrade': ['requests', 'postgres-18'], request: ['requests', 'undo'] }),
     'trust-status': ['trust', 'status'],
     'vault-list': ['vault', 'list'],

@@ -9,6 +9,8 @@ import { KIT_PASSPHRASE, RECORDED_FOLDER } from '../../test/compat/release.ts';
 import type { Host } from '../../test/hosts/host.ts';
 import { POSTGRES } from '../../test/integration/app-images/postgres-images.ts';
 import { CLIENT } from '../../test/server/test-provider.ts';
+import { removeKeepTags } from '../test/keep-tags.ts';
+import { DATABASE_FILES } from './database-client.ts';
 
 export const ROOT = RECORDED_FOLDER;
 export const FLEET = join(ROOT, 'fleet');
@@ -32,9 +34,12 @@ const LOCAL_STACKS = [
   'library',
   'queue',
   'gone',
+  // The client comes first, because it is on the network of the store.
+  'client',
+  'store',
 ];
 export const IS_SMALL = process.argv[4] === '--small';
-const SMALL_STACKS = ['shop', 'notes', 'site', 'queue', 'gone', 'new'];
+const SMALL_STACKS = ['shop', 'notes', 'site', 'queue', 'gone', 'new', 'store', 'client'];
 
 /** Whether the recording has all stacks that a path or command names. */
 export const isRecorded = (text: string): boolean =>
@@ -118,6 +123,8 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-edge/compose.yaml': composeWithVolume('data'),
     'stacks/pin-edge/stack.yaml': `${STACK}node: attic\nhooks: { post_install: [{ sleep: 1s }] }\n`,
     'stacks/pin-notes/compose.yaml': `services: { web: { ${SERVICE}, env_file: app.env, volumes: ["./data:/data"] } }\n`,
+    'stacks/pin-notes/stack.yaml': `${STACK}hooks: { post_install: [{ job: warn }] }\n`,
+    'stacks/pin-notes/warn.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: 'echo "::windlass:set kept-warning=no index::"'\n`,
     'stacks/pin-site/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["./www:/www:ro"] } }\n`,
     'stacks/pin-db/compose.yaml': composeWithPostgres(15),
     'stacks/pin-db/stack.yaml': `${STACK}databases: { db: postgres }\n`,
@@ -129,13 +136,14 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-library/stack.yaml': `${STACK}${RESTIC_BACKUP}`,
     'stacks/pin-album/compose.yaml': composeWithVolume('data'),
     'stacks/pin-album/stack.yaml': `${STACK}node: attic\n${RESTIC_BACKUP}`,
-    'stacks/pin-queue/compose.yaml': `services: { web: { ${SERVICE}, environment: { KEY: "\${KEY}" }, volumes: ["data:/data", "spool:/spool"] } }\nvolumes: { data: {}, spool: {} }\n`,
+    'stacks/pin-queue/compose.yaml': `services: { web: { ${SERVICE}, environment: { KEY: "\${KEY}" }, volumes: ["data:/data", "spool:/spool"] }, spooler: { ${SERVICE}, volumes: ["spool:/spool"] } }\nvolumes: { data: {}, spool: {} }\n`,
     'stacks/pin-queue/stack.yaml': `${STACK}${stringify({
       vars: { KEY: 'ref+file://queue-key' },
       backup: { restic: ['spool'], quiesce: 'auto' },
-      hooks: { post_restore: [{ sleep: '1s' }] },
+      hooks: { post_restore: [{ sleep: '1s' }, { exec: { service: 'spooler', command: 'touch /spool/loaded' } }] },
     })}`,
     'stacks/pin-gone/compose.yaml': composeWithVolume('data'),
+    ...DATABASE_FILES,
     ...Object.fromEntries(pages),
   });
 }
@@ -160,6 +168,7 @@ export async function createInstallation(
     'overlay/stacks/pin-notes/app.env': 'TOKEN=not-in-git\n',
     'overlay/stacks/pin-notes/data/note': 'in the overlay\n',
     'secrets/queue-key': QUEUE_KEY,
+    'secrets/store-key': 'the archived key',
     'api-token': API_TOKEN,
     'client-secret': CLIENT.secret,
     'restic-password': 'the password of the pinned repository',
@@ -201,11 +210,20 @@ export function retireResticRepository(): void {
 export async function removeStacks(): Promise<void> {
   const docker = (...args: string[]): Promise<string> => exec(ROOT, 'docker', args);
   // `compose down` leaves the container of a job's last run, and with it the volume.
-  const jobs = await docker('ps', '--all', '--quiet', '--filter', 'label=dev.windlass.job=pin-jobs/job/cleanup');
-  if (jobs !== '') await docker('rm', '--force', ...jobs.split('\n'));
+  for (const filter of ['label=dev.windlass.job=pin-jobs/job/cleanup', 'name=^pin-notes-post_install-warn-']) {
+    const jobs = await docker('ps', '--all', '--quiet', '--filter', filter);
+    if (jobs !== '') await docker('rm', '--force', ...jobs.split('\n'));
+  }
   for (const name of LOCAL_STACKS)
     if (isRecorded(`pin-${name}`)) await docker('compose', '-p', `pin-${name}`, 'down', '--volumes', '--timeout', '1');
   // The restores, the upgrade, the rename and the prune left these volumes, and no container names them any more.
-  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-(shop|wiki|db|queue|gone)_data');
+  const retained = await docker(
+    'volume',
+    'ls',
+    '--quiet',
+    '--filter',
+    'name=^pin-(shop|wiki|db|queue|gone|store)_data',
+  );
   if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
+  removeKeepTags(join(ROOT, 'state'));
 }

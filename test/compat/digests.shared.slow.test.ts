@@ -14,6 +14,7 @@ import {
   SECOND_FLEET,
 } from './digest-inputs.ts';
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FIRST_RELEASE,
   FOURTH_RELEASE,
@@ -70,6 +71,6 @@ describe.each([
 
 it('has the digests of the releases since 8752a3cb for new stacks, which get the corrected templates of the bundled apps', async () => {
   const digests = await computeDeployDigests(CURRENT, SECOND_FLEET, (bundled) => bundled);
-  for (const release of [FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE])
+  for (const release of [FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE])
     expect(digests).toEqual(release.readJson('digests.json').correctedDeploy);
 });

@@ -3,6 +3,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
 import { sweep } from '../sweep.ts';
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   Installation,
@@ -14,8 +15,8 @@ import {
 
 it.each(
   sweep(
-    [THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE],
-    [THIRD_RELEASE, SEVENTH_RELEASE],
+    [THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE],
+    [THIRD_RELEASE, EIGHTH_RELEASE],
   ),
 )('restores the controller of release $name from its kit', { timeout: 240_000 }, async (release) => {
   await using installation = await Installation.unpack(release);

@@ -18,6 +18,7 @@ import { openStoreMemory } from '../../src/state/store-memory.ts';
 import { getStorePlace } from '../../src/state/store-places.ts';
 import { sweep } from '../sweep.ts';
 import {
+  EIGHTH_RELEASE,
   ENGINE_GOLDENS,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
@@ -79,6 +80,7 @@ describe.each([
   { release: FIFTH_RELEASE, versions: [6, 6] },
   { release: SIXTH_RELEASE, versions: [6, 6] },
   { release: SEVENTH_RELEASE, versions: [6, 6] },
+  { release: EIGHTH_RELEASE, versions: [6, 6] },
 ])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
     await using installation = await Installation.unpack(release);
