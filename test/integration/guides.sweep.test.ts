@@ -11,6 +11,9 @@ import { Terminal } from './guides/terminal.ts';
 const TRIAL = 'getting-started.md#Create a trial repository';
 const NOTES = 'guides/back-up.md#Deploy a stack with data';
 const POLICY = ['guides/restore.md#Create a policy', 'guides/restore.md#Give the controller the anchor'];
+const RESTORE = ['Request the restore', 'Let the controller run it', 'Check the result', 'Follow git again'].map(
+  (heading) => `guides/restore.md#${heading}`,
+);
 const TEAM = ['Give everyone a key and a clone', 'Create the policy', 'Give the controller the anchor'].map(
   (heading) => `guides/restore-as-a-team.md#${heading}`,
 );
@@ -28,7 +31,8 @@ const BACKUP = 'guides/back-up.md#Take a backup';
 
 /** Each guide, after the pages or sections that it asks for. The longest come first. */
 const PATHS: readonly (readonly string[])[] = [
-  [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', 'guides/restore.md'],
+  [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', ...POLICY, ...RESTORE],
+  [TRIAL, ...POLICY, 'guides/restore.md#After a failed restore'],
   [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
   [TRIAL, NOTES, ...TEAM, 'guides/sign-with-plain-git.md'],
   [TRIAL, ...POLICY, 'guides/upgrade-postgresql.md'],
@@ -49,7 +53,7 @@ const PATHS: readonly (readonly string[])[] = [
 
 const SAMPLE = /getting-started|restore\.md/;
 /** These guides need no settle time in which a service could crash or a database could start. */
-const QUICK = /as-a-team|left-behind|remove-a-stack|keep-secrets|run-a-job|apps-repository/;
+const QUICK = /failed restore|as-a-team|left-behind|remove-a-stack|keep-secrets|run-a-job|apps-repository/;
 
 describe('a reader can follow', () => {
   // No guide of the sample runs PostgreSQL.
@@ -58,7 +62,7 @@ describe('a reader can follow', () => {
   // The sample's guides mostly wait for their deploys to settle. Those with databases would starve each other of CPU.
   const options = { concurrent: bySuite({ ci: true, release: false }) };
   const guides = PATHS.map(
-    (path) => [path.filter((page) => !page.includes('#')).join(', ') || path.at(-1)!.split('#')[0], path] as const,
+    (path) => [[...path.slice(0, -1).filter((page) => !page.includes('#')), path.at(-1)].join(', '), path] as const,
   );
   const rows = sweep(guides, ([, path]) => SAMPLE.test(path.at(-1)!));
   it.for(rows)('%s', options, async ([, path], { onTestFinished }) => {
