@@ -18,6 +18,10 @@ export function toHookResult(state: HookState): HookResult {
   return { outcome, isSuccessful: outcome === 'succeeded' || outcome === 'halted', state, fault: toFault(state) };
 }
 
+/** Whether a hook has failed and left nothing behind that other work must wait for, such as a job that may still run. */
+export const hasHookFailed = (fault: Fault | null): boolean =>
+  fault?.code === 'HOOK_FAILED' || fault?.data['isStartRefused'] === true;
+
 /** How many log lines of the failed action the error includes. The stored log has the rest. */
 const ERROR_LOG_LINES = 10;
 
@@ -46,10 +50,9 @@ function toFault(state: HookState): Fault | null {
       });
     case 'restoreFailed': {
       const services = unrestored.map((failure) => `${failure.service}=${failure.captured}`);
-      if (isCleanupDue(state))
-        return new Fault('RESTORE_FAILED', `${label}: ${message}`, { data: { ...data, services } });
       const cure = 'remove the cause, on the host or with a commit, and run `windlass apply`';
-      return new Fault('HOOK_FAILED', `${label}: ${message}`, { data: { ...data, services, cure } });
+      const refused = isCleanupDue(state) ? {} : { isStartRefused: true, cure };
+      return new Fault('RESTORE_FAILED', `${label}: ${message}`, { data: { ...data, services, ...refused } });
     }
   }
 }

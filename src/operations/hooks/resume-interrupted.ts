@@ -6,7 +6,7 @@ import { isPrePhase } from '../../core/hook/phase.ts';
 import { type HookRun, type HookState, runKey } from '../../core/hook/run-state.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
-import type { HookResult } from '../../hooks/result.ts';
+import { type HookResult, hasHookFailed } from '../../hooks/result.ts';
 import { type HookHandle, type ResumeOptions, resumeHooks, type StopDecision } from '../../hooks/run.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -128,7 +128,7 @@ export async function resumeInterruptedHooks(
     unfinished.filter(({ ended }) => ended?.outcome === 'restoreFailed').map(({ run }) => runKey(run)),
   );
   const resumed = results.map((result): ResumedHookRun => {
-    const isUnreportedFailure = result.fault?.code === 'HOOK_FAILED' && !alreadyReported.has(runKey(result.state.run));
+    const isUnreportedFailure = hasHookFailed(result.fault) && !alreadyReported.has(runKey(result.state.run));
     return { ...result, isUnreportedFailure };
   });
   const kept: HookResult[] = [];

@@ -102,8 +102,8 @@ export async function uninstallUndeclared(
  */
 function suggestSkip(applied: Applied, { code, data }: Fault): string | null {
   const phase = UNINSTALL_PHASES.find((name) => name === data['phase']);
-  // After RESTORE_FAILED, a job of the hook may still be running.
-  if (phase === undefined || code === 'CANCELLED' || code === 'RESTORE_FAILED') return null;
+  const mayJobRun = code === 'RESTORE_FAILED' && !data['isStartRefused'];
+  if (phase === undefined || code === 'CANCELLED' || mayJobRun) return null;
   return `remove it without that hook with \`windlass prune ${applied.stack} --skip-hook ${phase} --confirm ${digestPruneList([applied])}\``;
 }
 

@@ -29,8 +29,10 @@ export function adviseOnFailedHooks(ctx: OperationContext, id: string, work: Req
 function hasFailedOnHook(record: RestoreRecord | null | undefined): boolean {
   // A `backup.restore` job fails with the code of a hook too, but before the switch, and `hooks: skip` still runs it.
   if (!record?.fault || !Object.hasOwn(record.items, 'reference')) return false;
+  // After the switch, RESTORE_FAILED comes from a hook that could not scale a service back.
+  if (record.fault.code === 'HOOK_FAILED' || record.fault.code === 'RESTORE_FAILED') return !record.plan.skipsHooks;
   // The stack may have needed a client that was kept down for the sake of a hook.
-  return record.fault.code === 'HOOK_FAILED' || (record.mayLoadRows === true && Boolean(record.clients?.length));
+  return record.mayLoadRows === true && Boolean(record.clients?.length);
 }
 
 function adviseOnRecovery(

@@ -157,7 +157,7 @@ it('a suspended stack is not Ready while a hook cannot restore its replicas', as
   Object.assign(sim.deps.engine, { start: refuse, up: refuse });
   await run('suspend shop');
   const { code, err } = await run('hooks run shop post_backup');
-  expect(err).toContain('error[HOOK_FAILED]');
+  expect(err).toContain('error[RESTORE_FAILED]');
   expect(err).toMatch(/cure .*`windlass apply`/);
   expect(code).toBe(1);
   const down = [

@@ -202,7 +202,7 @@ describe('the restart after a backup', () => {
   it('lets a fix through after a hook has stopped a service that cannot start again', async () => {
     await deploy(`\n  db: { ${WRITER} }`, withSettings('{}\nhooks: { pre_backup: [{ scale: { db: 0 } }] }'));
     sim.world.setBehaviour('shop/db', { kind: 'refuse', message: 'no such device' });
-    await expect(backUp()).rejects.toMatchObject({ code: 'HOOK_FAILED', data: { services: ['db=1'] } });
+    await expect(backUp()).rejects.toMatchObject({ code: 'RESTORE_FAILED', data: { services: ['db=1'] } });
     expect(sim.deps.state.hookJournal.all()).toEqual([]);
     sim.source.push({
       'stacks/shop/compose.yaml': `services: { fixed: { ${WRITER} } }\nvolumes: { data: {} }\n`,

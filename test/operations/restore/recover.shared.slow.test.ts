@@ -373,7 +373,7 @@ describe('a partly failed recovery', () => {
     const work = () => world.sim.run(recover(world.ctx, plan, { signal: never, backup, id: 'q1' }));
     const fault = await faultOf(work());
     expect(fault.code).toBe('RESTORE_FAILED');
-    expect(fault.message).toMatch(/mail: done .*; pg: done .*; api: failed \(no\); site: blocked \(.*api/);
+    expect(fault.message).toMatch(/mail: done .*; pg: done .*; api: failed \(no; .*\); site: blocked \(.*api/);
     expect(statesOf(world)).toEqual({ mail: 'done', pg: 'done', api: 'failed', site: 'blocked' });
     expect(world.readMount('pg-pg-1', '/data')).toBe('old pg');
     expect(world.readMount('mail-pg-1', '/data')).toBe('old mail');

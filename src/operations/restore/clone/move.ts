@@ -210,7 +210,8 @@ export async function uninstallSource(
   try {
     await uninstall(ctx, applied, trigger, signal);
   } catch (error) {
-    if (!(error instanceof Fault) || error.code !== 'HOOK_FAILED' || signal.aborted) throw error;
+    if (!(error instanceof Fault) || signal.aborted) throw error;
+    if (error.code !== 'HOOK_FAILED' && !error.data['isStartRefused']) throw error;
     const { hooks: _hooks, ...withoutHooks } = applied;
     await uninstall(ctx, withoutHooks, trigger, signal);
   }
