@@ -17,6 +17,9 @@ const COMMAND = /`windlass ([^`]+)`|(?<=^ *|: | {2})windlass ([^`\n]+)$/gm;
 const ACTS = /^(?:request|apply|backup|backups check|stack (?:start|restart))\b(?! +--help)/;
 const NEEDS_A_DECISION = /--without-data|--skip-rehearsal|--help|\b[A-Z]{2,}\b/;
 
+/** The undo of an update would bring back the very data that a restore is to replace. */
+const UNDOES = /--reason "undo /;
+
 const listCommands = (text: string): readonly string[] =>
   [...text.matchAll(COMMAND)].map(([, quoted, bare]) => (quoted ?? bare)!);
 
@@ -79,7 +82,9 @@ export class Operator {
 
   async #runPrinted(messages: string, kind: RegExp): Promise<boolean> {
     const isUsable = (command: string): boolean =>
-      kind.test(command) && !NEEDS_A_DECISION.test(command.replace(/"[^"]*"/g, ''));
+      kind.test(command) &&
+      !NEEDS_A_DECISION.test(command.replace(/"[^"]*"/g, '')) &&
+      !(this.#operation.replacesData && UNDOES.test(command));
     const command = listCommands(messages).find((printed) => isUsable(printed) && this.#isNew(printed));
     if (command === undefined) return false;
     const [name = '', ...args] = splitCommand(command);

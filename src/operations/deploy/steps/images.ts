@@ -42,7 +42,7 @@ function addLostImageHelp(error: unknown, { applied, index }: EvaluatedStack, im
   const pin = Object.values(applied?.images ?? {}).find(({ digest }) => digest === image);
   const isPullFault = error instanceof Fault && ['IMAGE_MISSING', 'IMAGE_PULL_FAILED'].includes(error.code);
   if (!isPullFault || !pin || !findObservedImage(index, pin.reference)) return error;
-  const help = `if that image is lost for good, ${formatLostImageHelp(pin.reference)}`;
+  const help = `if the registry no longer has that image, ${formatLostImageHelp(pin.reference)}`;
   return new Fault(error.code, `${error.message}; ${help}`, { data: error.data, cause: error });
 }
 
