@@ -102,8 +102,9 @@ export class Judge {
     await this.waitForStatus('G6', 'the crash is reported', (status) =>
       ['Ready', 'Healthy'].every((type) => findCondition(status, type)?.status === 'False'),
     );
+    // The stack need not be idle, because a failed heal is retried for as long as the service crashes.
     await this.waitForStatus('G8', 'no operation holds the stack', (status) => {
-      return isIdle(status) && findCondition(status, 'Ready')?.reason !== 'Held';
+      return status.lastRun?.outcome !== 'running' && findCondition(status, 'Ready')?.reason !== 'Held';
     });
     await this.records.checkOnDisk();
     requireNoDeployHooks(this.#jobs.takeRuns());
