@@ -96,7 +96,7 @@ async function runUninstall(
   /** Hooks that cannot be loaded, for example without one of their secrets, keep the stack as a failing one does. */
   function handleLoadError(error: unknown): { readonly lost: string } {
     if (!(error instanceof Fault) || signal.aborted || isEngineUnavailable(error.code)) throw error;
-    if (skipped) return { lost: deps.redact(error.message) };
+    if (skipped === 'pre_uninstall') return { lost: deps.redact(error.message) };
     throw new Fault(error.code, error.message, { data: { ...error.data, phase: 'pre_uninstall' }, cause: error });
   }
 

@@ -11,6 +11,9 @@ import type { OperationContext } from '../context.ts';
 import { readReceiptRequest } from './read-receipt.ts';
 import { listAttempts } from './request-progress.ts';
 
+/** After the switch, RESTORE_FAILED comes from a hook that could not scale a service back. */
+const HOOK_CODES: readonly string[] = ['HOOK_FAILED', 'RESTORE_FAILED'];
+
 /** Returns remarks for the failure of request `id`. There are none if skipping the hooks would not help. */
 export function adviseOnFailedHooks(ctx: OperationContext, id: string, work: RequestOperation): readonly string[] {
   const { trust, state } = ctx.deps;
@@ -18,22 +21,26 @@ export function adviseOnFailedHooks(ctx: OperationContext, id: string, work: Req
   const request = receipt && readReceiptRequest(receipt);
   if (request?.kind === 'Recover' && work.operation === 'recover')
     return adviseOnRecovery(ctx, id, request, listRecoverSteps(work.plan));
-  if (request?.kind !== 'Restore' || !hasFailedOnHook(state.request.restores.get(id))) return [];
+  const record = state.request.restores.get(id);
+  if (request?.kind !== 'Restore' || !hasFailedOnHook(record)) return [];
   const command = formatRepeatedRestore(
     { ...request, hooks: 'skip', reason: `a hook failed in ${id}` },
     { namesNodes: ctx.nodeNames.length > 1 },
   );
-  return [`to restore without the hooks, run \`${command}\``];
+  return [`${describeCondition(record)}to restore without the hooks, run \`${command}\``];
 }
 
 function hasFailedOnHook(record: RestoreRecord | null | undefined): boolean {
   // A `backup.restore` job fails with the code of a hook too, but before the switch, and `hooks: skip` still runs it.
   if (!record?.fault || !Object.hasOwn(record.items, 'reference')) return false;
-  // After the switch, RESTORE_FAILED comes from a hook that could not scale a service back.
-  if (record.fault.code === 'HOOK_FAILED' || record.fault.code === 'RESTORE_FAILED') return !record.plan.skipsHooks;
+  if (HOOK_CODES.includes(record.fault.code)) return !record.plan.skipsHooks;
   // The stack may have needed a client that was kept down for the sake of a hook.
   return record.mayLoadRows === true && Boolean(record.clients?.length);
 }
+
+/** If no hook has failed, the archive itself may be the cause, and skipping the hooks then does not help. */
+const describeCondition = (record: RestoreRecord | null | undefined): string =>
+  record?.fault && !HOOK_CODES.includes(record.fault.code) ? 'only if it failed for lack of its clients: ' : '';
 
 function adviseOnRecovery(
   ctx: OperationContext,
@@ -60,7 +67,7 @@ function adviseOnRecovery(
     // A stack that has taken the place of its old copy cannot do so again.
     if (isRestored && step.replaces) continue;
     const command = formatRetry(ctx, { ...request, hooks: 'skip' }, steps, [step], `a hook failed in ${id}`);
-    remarks.push(`to recover ${target} without its hooks, run \`${command}\``);
+    remarks.push(`${describeCondition(restore)}to recover ${target} without its hooks, run \`${command}\``);
   }
   if (waiting.length === 0) return remarks;
   const command = formatRetry(ctx, request, steps, waiting, `the rest of ${id}`);
