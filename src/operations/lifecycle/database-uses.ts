@@ -93,8 +93,8 @@ export async function findDatabasesOfCopy(
 }
 
 /**
- * Lists the long-running services that use one of the `servers` of their own stack: those that name it, and those that
- * depend on it or on such a service. A service whose settings cannot be read counts if it can reach the server.
+ * Lists the long-running services that use one of the `servers` of their own stack: those that name or depend on it, or
+ * on such a service. A service whose settings cannot be read counts if it can reach the server.
  */
 export async function findOwnDatabaseClients(
   ctx: OperationContext,
@@ -111,12 +111,15 @@ export async function findOwnDatabaseClients(
   for (const server of provider.servers.filter(({ name }) => servers?.includes(name) ?? true)) {
     const others = desired.services.filter((service) => service !== server && !isOneShot(applied, service.name));
     const used = [server];
-    for (const service of others) {
-      const owner = findNetworkOwner(desired.services, service);
-      if (!sharesNetwork(owner, findNetworkOwner(desired.services, server))) continue;
-      const names = await client.loadNames(service.name);
-      if (!names || listServerNames(desired, server).some((name) => names.words.has(name))) used.push(service);
-    }
+    // The loop also visits the services that it adds, because a client such as a connection pool has clients too.
+    for (const host of used)
+      for (const service of others.filter((other) => !used.includes(other))) {
+        const owner = findNetworkOwner(desired.services, service);
+        if (!sharesNetwork(owner, findNetworkOwner(desired.services, host))) continue;
+        const names = await client.loadNames(service.name);
+        const mentioned = host === server ? names?.words : names?.hosts;
+        if (!mentioned || listServerNames(desired, host).some((name) => mentioned.has(name))) used.push(service);
+      }
     // A server does not use what it depends on, such as the sidecar whose network it joins.
     const needed = listDependencies(desired, server.name);
     for (const service of others.filter((other) => !needed.includes(other)))

@@ -23,6 +23,7 @@ import { getRevisionVerification } from '../source/verify-revision.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { createEarlyStart } from './clients/early-start.ts';
+import { withOwnClientRetries } from './clients/retry-own-clients.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
 import { finishRestore } from './finish-restore.ts';
@@ -247,9 +248,9 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   }
   if (journal.record.phase === 'switched') {
     await releaseProviders(journal, commit, signal);
-    const after = only
-      ? await restartDeployed(journal, only, signal)
-      : await deployArchivedVersion(journal, options, isResumedDeploy);
+    const after = await withOwnClientRetries(journal, signal, () =>
+      only ? restartDeployed(journal, only, signal) : deployArchivedVersion(journal, options, isResumedDeploy),
+    );
     await dropDeployedUsers(journal);
     await nameDroppedData(journal, after);
     updateStackStatus(journal.ctx.deps, target, {

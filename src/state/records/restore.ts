@@ -44,8 +44,10 @@ export interface RestoreRecord {
    * kept, for the request's outcome.
    */
   readonly replaces?: { readonly id: string; readonly lock: SwitchLock | null; readonly remarks?: readonly string[] };
-  /** The services that did not work before a partial restore, and that it leaves alone. They do not make it fail. */
+  /** The services that do not make the restore fail: its `refusedClients`, and those that were down before a partial one. */
   readonly brokenServices?: readonly string[];
+  /** The clients in the restored stack that the switch has stopped, and that the engine refuses to start again. */
+  readonly refusedClients?: readonly string[];
   /** Set if the restored stack differs from its archive, as in an image, or could not be compared with it. */
   readonly mayDiffer?: true;
   readonly safetyArchive: string | null;

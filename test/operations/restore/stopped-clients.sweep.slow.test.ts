@@ -336,6 +336,52 @@ describe("a client in the database's own stack", () => {
     expect(world.sim.world.container('shop-cache-1').state).toBe('running');
   });
 
+  const listDependents = (world: RestoreWorld) =>
+    ['cache', 'static'].map((name) => world.sim.world.container(`shop-${name}-1`));
+
+  it('starts anew if it reaches the server through a pool', async () => {
+    const pool = `pool: { ${IMAGE}, environment: { DB_HOST: db } }`;
+    const { world, archive } = await deployPair({
+      services: `${services.replace('DB_HOST: db', 'DB_HOST: pool')}\n  ${pool}`,
+    });
+    const before = listDependents(world).map(({ startedAtMs }) => startedAtMs);
+    await run(world, { archive, safety: 'none' });
+    const [cache, other] = listDependents(world);
+    expect(cache.startedAtMs).toBeGreaterThan(before[0]);
+    expect(other.startedAtMs).toBe(before[1]);
+  });
+
+  it.each([{}, { only: ['db'] }])(
+    'may crash until its server has loaded the rows, in the restore %j',
+    async (fields) => {
+      const { world, archive } = await deployPair({ services });
+      world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
+      void world.sim.clock.sleep(20_000).then(() => world.sim.world.setBehaviour('shop/cache', null));
+      await run(world, { archive, safety: 'none', ...fields });
+      expect(world.data.get('shop_rows')).toBe('old');
+      expect(world.sim.world.container('shop-cache-1').state).toBe('running');
+    },
+  );
+
+  it('fails the restore if it keeps crashing', async () => {
+    const { world, archive } = await deployPair({ services });
+    world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
+    expect((await faultOf(run(world, { archive, safety: 'none' }))).code).toBe('SERVICE_CRASHED');
+    expect(world.data.get('shop_rows')).toBe('new');
+  });
+
+  it('does not fail the restore if the engine refuses to start it again, and is healed later', async () => {
+    const { world, archive } = await deployPair({ services });
+    world.sim.world.setBehaviour('shop/cache', { kind: 'refuse', message: 'no such device' });
+    expect(await run(world, { archive, safety: 'none', only: ['db'] })).toContain('no such device');
+    expect(world.data.get('shop_rows')).toBe('old');
+    expect(world.sim.world.container('shop-cache-1').resources.restart).toBe('always');
+    expect(world.sim.deps.store.applied('shop')?.roles['cache']).toBe('running');
+    world.sim.world.setBehaviour('shop/cache', null);
+    await deploy(world, {});
+    expect(world.sim.world.container('shop-cache-1').state).toBe('running');
+  });
+
   it('is named to the signer of a partial restore', async () => {
     const { world, archive } = await deployPair({ services });
     const lines = await world.sim.run(describeRequestClients(world.ctx, toRequest({ archive, only: ['db'] }), never));

@@ -9,6 +9,7 @@ import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { stopUntilReplaced } from '../../hooks/stopped-services.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -111,11 +112,14 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
         run.worker?.acquire(signal, payload.stack),
       );
       try {
+        const { refusedClients = [] } = findUnfinishedRestore(run.deps, payload.stack) ?? {};
         let hasBegun = false;
         for (let round = 1; ; round++) {
           const fresh = hasBegun || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack));
           const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack);
-          const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
+          const changes = evaluated.diff.changes.filter(
+            (change) => isRepeatable(change) || (round === 1 && !refusedClients.includes(change.service)),
+          );
           confirmStorage(run.deps, evaluated);
           if (changes.length === 0 && !hasOwnerCorrections(evaluated)) break;
           if (!hasBegun) await beginChanges(run, ctx, evaluated, changes);
