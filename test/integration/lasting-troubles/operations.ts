@@ -141,6 +141,8 @@ export function createBackup(): Operation {
       archive = code === 0 ? out.trim() : null;
     },
     hasWorked: async (scene) => archive !== null && (await scene.run('backups', 'verify', archive)).code === 0,
+    // Only a controller brings the status up to date.
+    finish: (scene) => scene.pass(),
   };
 }
 
