@@ -207,6 +207,11 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       'last run',
       `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(quote(lastRun.message))}` : ''}`,
     ]);
+  if (isFailingUnchanged(status))
+    rows.push([
+      'next',
+      `push a fix, or if the data is damaged, restore it from \`windlass backups list ${status.name}\``,
+    ]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
@@ -217,6 +222,15 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
     ...(lastRun?.output ? ['', 'the database printed:', ...lastRun.output.map((line) => `| ${oneLine(line)}`)] : []),
   ].join('\n');
 }
+
+/** Whether a service fails although no update is under way. A failed update has its own advice. */
+const isFailingUnchanged = ({ conditions, attempt, request }: StackStatus): boolean =>
+  (attempt?.operation ?? 'heal') === 'heal' &&
+  !request &&
+  conditions.some(
+    ({ type, status, reason }) =>
+      type === 'Healthy' && status === 'False' && (reason === 'CrashLoop' || reason === 'Unhealthy'),
+  );
 
 function formatSwarm(io: Painter, { services, error }: SwarmStatus): [string, string][] {
   if (error) return [['tasks', io.paint('yellow', `unknown: ${oneLine(error.message)}`)]];
