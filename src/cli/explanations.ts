@@ -68,7 +68,8 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   SECRET_INVALID: 'a generated secret must have the form `@secret!` or `@secret(32,alnum)!`',
   SECRET_IN_CLEAR: 'a variable that is declared secret has a plaintext value in git',
   HOOK_CALL_INVALID: 'the URL or a header of an HTTP hook is invalid after rendering',
-  HOOK_CALLS_STOPPED_STACK: 'an HTTP action in `pre_restore` calls its own stack, which a restore has stopped by then',
+  HOOK_CALLS_STOPPED_STACK:
+    'an HTTP action in `pre_restore` calls its own stack, which a restore may have stopped by then',
   NETWORK_UNKNOWN: 'a hook job refers to a network that the stack does not have',
   ONE_SHOT_SCALED: 'a hook would scale, and so rerun, a one-shot service such as a migration',
   VOLUME_UNKNOWN: 'a hook job refers to a volume that the stack does not have',

@@ -1,6 +1,6 @@
 // Says what a rollback that could not end is waiting for, and which request gets past it.
 
-import { formatRestoreCommand } from '../../core/request/commands.ts';
+import { formatRequestCommand } from '../../core/request/commands.ts';
 import { isInPlaceRequest, listRequestTargets, type Request } from '../../core/spec/kinds/request.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
@@ -19,13 +19,14 @@ export function describeStuckRollback(record: RestoreRecord): { readonly why: st
   if (why === undefined) return null;
   const retry = 'remove the cause and keep the controller running, which tries again';
   if (!isReplaceable(record) || record.isHandover) return { why, cure: retry };
-  const { safetyArchive, plan } = record;
-  const target = { stack: plan.target };
-  const request =
-    safetyArchive === null || plan.only
-      ? `restore an archive from \`windlass backups list ${plan.target}\` with \`--safety none\``
-      : `run \`${formatRestoreCommand({ archive: safetyArchive, target, reason: 'recovery', publish: '--push' })} --safety none\``;
-  return { why, cure: `${retry}; if the previous data is lost, ${request}` };
+  const { safetyArchive, plan, fault } = record;
+  // The safety archive holds the hooks of the deployed version, which are usually those that have just failed.
+  const hooks = plan.skipsHooks || fault?.code === 'HOOK_FAILED' ? 'skip' : undefined;
+  const flags = { archive: safetyArchive ?? '', safety: 'none', hooks, reason: 'recovery' };
+  const ofSafetyArchive =
+    safetyArchive === null || plan.only ? '' : `run \`${formatRequestCommand(['restore', plan.target], flags)}\`, or `;
+  const ofOtherArchive = `restore another archive from \`windlass backups list ${plan.target}\` with \`--safety none\``;
+  return { why, cure: `${retry}; if the previous data is lost, ${ofSafetyArchive}${ofOtherArchive}` };
 }
 
 /**

@@ -1,4 +1,4 @@
-// Warns of the HTTP actions in `pre_restore` that call their own stack, which a restore has stopped by then.
+// Warns of the HTTP actions in `pre_restore` that call their own stack, which a restore may have stopped by then.
 import { flattenActions, isHttpAction } from '../../core/hook/action.ts';
 import { findCalledService } from '../../core/hook/own-calls.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
@@ -29,8 +29,9 @@ export async function validateRestoreCalls(
     diagnostics.push({
       severity: 'warning',
       code: 'HOOK_CALLS_STOPPED_STACK',
-      summary: `action ${action.id} of ${PHASE} calls the stack's own service \`${service}\`, which a restore has stopped by then`,
-      detail: 'every archive that holds this action can only be restored with `--hooks skip`',
+      summary: `action ${action.id} of ${PHASE} calls the stack's own service \`${service}\`, which a restore may have stopped by then`,
+      detail:
+        'the service is down if it uses the restored data or has crashed, and the archive then needs `--hooks skip`',
       help: 'move the action to post_restore, or give it `on_failure: continue`',
       place: (await locateHookField(deps, stack, snapshot, field)) ?? stack.place,
       stack: stack.name,

@@ -8,6 +8,7 @@ import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { listRecoverSteps } from '../../state/request-subjects.ts';
 import type { OperationContext } from '../context.ts';
+import { isReplaceable } from '../guards/stuck-rollback.ts';
 import { readReceiptRequest } from './read-receipt.ts';
 import { listAttempts } from './request-progress.ts';
 
@@ -24,7 +25,7 @@ export function adviseOnFailedHooks(ctx: OperationContext, id: string, work: Req
   const record = state.request.restores.get(id);
   if (request?.kind !== 'Restore' || !hasFailedOnHook(record)) return [];
   const command = formatRepeatedRestore(
-    { ...request, hooks: 'skip', reason: `a hook failed in ${id}` },
+    { ...request, ...withoutSafetyIfStuck(record), hooks: 'skip', reason: `a hook failed in ${id}` },
     { namesNodes: ctx.nodeNames.length > 1 },
   );
   return [`${describeCondition(record)}to restore without the hooks, run \`${command}\``];
@@ -37,6 +38,10 @@ function hasFailedOnHook(record: RestoreRecord | null | undefined): boolean {
   // The stack may have needed a client that was kept down for the sake of a hook.
   return record.mayLoadRows === true && Boolean(record.clients?.length);
 }
+
+/** Only a request without a safety archive gets past a rollback that has not put the previous data back. */
+const withoutSafetyIfStuck = (record: RestoreRecord | null | undefined): { readonly safety?: 'none' } =>
+  record && isReplaceable(record) ? { safety: 'none' } : {};
 
 /** If no hook has failed, the archive itself may be the cause, and skipping the hooks then does not help. */
 const describeCondition = (record: RestoreRecord | null | undefined): string =>
@@ -66,7 +71,8 @@ function adviseOnRecovery(
     if (isRestored) remarks.push(`${target} runs on its restored data, and only its post_recover has failed`);
     // A stack that has taken the place of its old copy cannot do so again.
     if (isRestored && step.replaces) continue;
-    const command = formatRetry(ctx, { ...request, hooks: 'skip' }, steps, [step], `a hook failed in ${id}`);
+    const retry = { ...request, ...withoutSafetyIfStuck(restore), hooks: 'skip' as const };
+    const command = formatRetry(ctx, retry, steps, [step], `a hook failed in ${id}`);
     remarks.push(`${describeCondition(restore)}to recover ${target} without its hooks, run \`${command}\``);
   }
   if (waiting.length === 0) return remarks;

@@ -28,7 +28,7 @@ import type { RestoreJournal } from './restore-journal.ts';
 import { listProjectVolumes, reinstateStack } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
-import { removeArchivedVersion, startPreviousVersion } from './start-previous.ts';
+import { keepStartingIfSuspended, removeArchivedVersion, startPreviousVersion } from './start-previous.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
 import { holdsUndoneData, keepUsedData, listStagedCopies, retainUndoneData } from './switch/undone-data.ts';
@@ -136,10 +136,12 @@ async function tryPreviousVersion(journal: RestoreJournal, applied: Applied): Pr
   const problem = await tryStep(journal, () => startPreviousVersion(journal, applied, signal));
   if (problem === null) return suggestNextSteps(journal, false);
   await removeArchivedVersion(journal, applied, signal);
+  const isSuspended = await keepStartingIfSuspended(journal, problem);
   journal.report(target, `has its previous data, but did not start on it: ${problem}`);
   return [
     `${target} has its previous data again, but did not start on it either (${problem})`,
     ...suggestNextSteps(journal, true),
+    ...(isSuspended ? [`it is suspended, so heals and commits wait for \`windlass resume ${target}\``] : []),
   ];
 }
 

@@ -3,15 +3,19 @@
 
 import type { Cause } from '../../core/diff/change.ts';
 import { listPreStartNames } from '../../core/diff/compose-hooks.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { toStoppedSpec } from '../../core/swarm/stopped.ts';
+import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import { toDeployedVersion } from '../deploy/version-history.ts';
+import { isSuspended } from '../hooks/supersede.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
+import { observeStack } from '../lifecycle/replaced-copies.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
 import { stopServices } from '../runtime/swarm/data/stop-services.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { createEarlyStart } from './clients/early-start.ts';
 import { leaveRecovery } from './clients/start-clients.ts';
@@ -47,6 +51,24 @@ export async function startPreviousVersion(
   if (needsWork(evaluated))
     await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, createEarlyStart(journal));
   journal.report(target, 'rolled back to its previous data');
+}
+
+/**
+ * Nothing heals a suspended stack, so crash recovery is left to start the containers that the engine has refused.
+ * Returns true if the stack is suspended.
+ */
+export async function keepStartingIfSuspended({ ctx, plan }: RestoreJournal, refusal: string): Promise<boolean> {
+  const { target } = plan;
+  const applied = ctx.deps.store.applied(target);
+  const declared = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks.get(target);
+  if (!applied || !declared || !isSuspended(ctx, declared)) return false;
+  const unstarted = (plan.volumeNodes ? [] : await observeStack(ctx, target))
+    .filter(({ service, state, oneOff }) => !oneOff && state === 'created' && applied.roles[service] === 'running')
+    .map(({ id }): QuiescedContainer => ({ id, how: 'stop', by: 'restore', refusal }));
+  // Only a deploy can tell whether the one-shots have done their work, and which server may run after an upgrade.
+  const isSafe = !Object.values(applied.roles).includes('completed') && !findUnrecordedUpgrade(ctx.deps, target);
+  if (unstarted.length > 0 && isSafe) ctx.deps.state.stack.quiesced.put(target, unstarted);
+  return true;
 }
 
 /** The causes which say that a container or Swarm service belongs to another version. */

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { listOwedPhases } from '../../../src/core/hook/owed-phases.ts';
 import { findBlocker } from '../../../src/operations/guards/find-blocker.ts';
+import { resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
 import { createRestoreRecord } from '../../../src/operations/restore/restore-record.ts';
 import { removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import type { DatabaseUpgrade } from '../../../src/state/records/restore-plan.ts';
@@ -19,6 +20,7 @@ import {
   NEW,
   OLD,
   plan,
+  RUNNING,
   readDeclared,
   resume,
   run,
@@ -96,6 +98,19 @@ it('leaves no container of the archived version if the previous image is lost', 
   expect(listImages(world)).toEqual(['shop-same-1 windlass-test/busybox:1']);
   await apply(world, { [COMPOSE]: withServices(`  api: { image: "windlass-test/web:1" }\n  same: { ${idle} }`) });
   expect(listImages(world)).toHaveLength(3);
+});
+
+it('keeps trying to start a suspended stack, which nothing heals', async () => {
+  const { world, archive } = await deployShop();
+  const recover = () => world.sim.run(resumeInterruptedWork(world.ctx, 'shop', { signal: never, onResumed() {} }));
+  world.sim.deps.store.putHold('shop', { kind: 'suspended', reason: 'incident', sinceMs: 1, untilMs: 0, service: '' });
+  world.sim.world.setBehaviour('shop/web', { kind: 'refuse', message: 'no such device' });
+  expect((await faultOf(run(world, await plan(world, { archive })))).message).toContain('windlass resume shop');
+  await recover();
+  expect(findBlocker(world.sim.deps, 'restore', { stack: 'shop' })).toBeNull();
+  world.sim.world.setBehaviour('shop/web', null);
+  await recover();
+  expect(listUsers(world)).toEqual(RUNNING);
 });
 
 it('still owes the post hooks of a deploy that had failed before', async () => {
