@@ -10,6 +10,7 @@ import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import { multiplex } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { StreamCall } from '../call.ts';
 import { leaveBackupsToController } from '../self-backup/after-command.ts';
 import { findController } from './controller-link.ts';
@@ -72,6 +73,7 @@ export async function runControllerOnce(
   // The first logged error of each stack is kept, because some failures, such as those of a request or a prune, leave
   // no trace in a stack's conditions.
   const firstErrors = new Map<string, PassProblem>();
+  const rollbacks = listUnfinishedRestores(ctx.deps);
   const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
     const { level, reason = 'Failed', message } = entry;
     const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
@@ -94,6 +96,9 @@ export async function runControllerOnce(
   controller.replaced.throwIfAborted();
   if (problems === null) throw new Fault('CANCELLED', 'the pass was stopped before it finished');
   for (const { stack, kind } of problems) if (kind === 'failed' || kind === 'refused') firstErrors.delete(stack);
+  // The error of a stuck rollback advises a restore, which must not be repeated once another has taken its place.
+  for (const { phase, replaces, plan } of ctx.deps.state.request.restores.list())
+    if (phase === 'done' && rollbacks.some(({ id }) => id === replaces?.id)) firstErrors.delete(plan.target);
   return [...problems, ...firstErrors.values()];
 }
 
