@@ -22,6 +22,9 @@ export function suggestNextSteps({ ctx, plan, record }: RestoreJournal, isDown: 
   // The copy of a drill or rehearsal has its own verdict.
   if (plan.made.enclosed) return [];
   const anotherArchive = `another archive from \`windlass backups list ${stack}\``;
+  // The damage may be in the archive that is restored, or in one that the safety archive builds on.
+  if (record.fault?.code === 'ARCHIVE_DAMAGED')
+    return [`once \`windlass backups check\` has run, try again, or restore ${anotherArchive}`];
   const isCopy = live === null && stack !== target && ctx.deps.store.applied(stack) !== null;
   if (isCopy && (hasFailedToStart || record.fault?.code === 'HOOK_FAILED'))
     return [`push a fix for ${stack} and copy that version, or use ${anotherArchive}`];

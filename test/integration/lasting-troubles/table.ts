@@ -16,7 +16,7 @@ const TABLE = {
   clone: ['stops', 'stops', 'stops', 'stops', 'stops', 'stops'],
   move: ['stops', 'stops', 'stops', 'stops', 'stops', 'stops'],
   upgrade: ['stops', 'stops', 'works', 'works', 'stops', 'stops'],
-  backup: ['works', 'stops', READS_NO_DATA, 'works', 'stops', 'works'],
+  backup: ['works', 'stops', READS_NO_DATA, 'stops', 'stops', 'works'],
   'hooked update': ['stops', 'stops', 'works', 'works', 'stops', 'works'],
 } as const satisfies Record<string, readonly [Cell, Cell, Cell, Cell, Cell, Cell]>;
 

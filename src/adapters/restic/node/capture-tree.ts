@@ -266,7 +266,7 @@ class ResticCapture implements TreeCapture {
       TREE_ROOT,
     ];
     let hasHarmlessError = false;
-    const result = await helper.runRestic(args, {
+    const running = helper.runRestic(args, {
       ...run,
       files,
       onReport: (report) => onBytes(Number(report['bytes_done'] ?? report['total_bytes_processed']) || 0),
@@ -277,6 +277,12 @@ class ResticCapture implements TreeCapture {
         hasHarmlessError ||= isHarmless;
         return isHarmless;
       },
+    });
+    const result = await running.catch((error: unknown) => {
+      if (!(error instanceof Fault) || error.code !== 'ARCHIVE_DAMAGED') throw error;
+      // The damage is in an earlier snapshot. A check drops it from the index, so that the next backup stores it anew.
+      const cure = 'run `windlass backups check`, and then back up again';
+      throw new Fault(error.code, error.message, { data: { ...error.data, cure }, cause: error });
     });
     const { exitCode, errors } = result;
     const snapshot = files.readNewSnapshot();
