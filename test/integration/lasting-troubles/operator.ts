@@ -6,6 +6,7 @@ import type { Scene } from './scene.ts';
 import type { Trouble } from './troubles.ts';
 
 const ASKS_FOR_FLAG = /(?:request|one) with (--images current|--safety none|--hooks skip)/g;
+const ASKS_TO_DROP_FLAG = /request without --images current/;
 const ASKS_FOR_ARCHIVE = /(?:another|an older|an earlier) (?:archive|backup)/;
 const ASKS_FOR_COMMIT = /push a fix|fix the (?:action|cause|stack)|with a commit/;
 const ASKS_FOR_WHOLE = /restore the whole stack/;
@@ -54,6 +55,7 @@ export class Operator {
       (await this.#chooseAgain(messages)) ||
       (await this.#pushFix(messages)) ||
       (await this.#runPrinted(messages, ACTS)) ||
+      (await this.#dropImagesFlag(messages)) ||
       (await this.#changeScope(messages))
     );
   }
@@ -105,6 +107,14 @@ export class Operator {
     if (flag !== undefined) choices.flags.push(...flag.split(' '));
     else if (hasOlder && ASKS_FOR_ARCHIVE.test(messages) && this.#isNew('an older archive')) choices.archive = good;
     else return false;
+    await this.attempt();
+    return true;
+  }
+
+  async #dropImagesFlag(messages: string): Promise<boolean> {
+    const { flags } = this.#choices;
+    if (!flags.includes('--images') || !ASKS_TO_DROP_FLAG.test(messages) || !this.#isNew('no --images')) return false;
+    flags.splice(flags.indexOf('--images'), 2);
     await this.attempt();
     return true;
   }

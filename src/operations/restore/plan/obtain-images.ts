@@ -47,7 +47,16 @@ export async function obtainArchivedImages(
   if (archived || deps.settings.plansQuickly) return;
   for (const [image, platform] of listRequiredImages({ desired, diff, pins: images.pins }, index, pulled).pull)
     if (!findObservedImage(index, image))
-      await pullImage(deps, image, AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]), { platform });
+      await pullImage(deps, image, AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]), { platform }).catch(
+        addCurrentImageHelp,
+      );
+}
+
+/** Only the archived images are copied from another node, so a tag that cannot be pulled may still have a way there. */
+function addCurrentImageHelp(error: unknown): never {
+  if (!(error instanceof Fault) || !['IMAGE_MISSING', 'IMAGE_PULL_FAILED'].includes(error.code)) throw error;
+  const help = "load it on the stack's node with `docker load`, or create a request without --images current";
+  throw new Fault(error.code, `${error.message}; ${help}`, { data: error.data, cause: error });
 }
 
 const createMissingFault = (service: DesiredService, pin: ImagePin, why: string): Fault =>

@@ -143,7 +143,7 @@ function recordFailure(journal: UpgradeJournal, fault: Fault): void {
   const { code } = fault;
   // The result of a request is published, so it must not include a rehearsal's message, which may quote data.
   const message = isGateCode(code)
-    ? `its rehearsal did not pass; see \`windlass history ${journal.plan.target}\``
+    ? `its rehearsal did not pass; see \`windlass history ${journal.plan.target}\`, and push a fix before the next request`
     : fault.message;
   const { phase } = journal.record;
   const { redact } = journal.ctx.deps;
