@@ -30,7 +30,7 @@ function findHold({
   };
   const deps = {
     settings: { stateDir: '/state' },
-    source: {},
+    source: { variant: () => null },
     state: { request: { restores: { list: () => [] } } },
     engine: {
       readSettings: async () => ({ container: {}, image: {} }),
