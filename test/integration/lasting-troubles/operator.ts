@@ -9,6 +9,7 @@ const ASKS_FOR_FLAG = /(?:request|one) with (--images current|--safety none|--ho
 const ASKS_TO_DROP_FLAG = /request without --images current/;
 const ASKS_FOR_ARCHIVE = /(?:another|an older|an earlier) (?:archive|backup)/;
 const ASKS_FOR_COMMIT = /push a fix|fix the (?:action|cause|stack)|with a commit/;
+const ASKS_FOR_REVERT = /revert the commit and repair/;
 const ASKS_FOR_WHOLE = /restore the whole stack/;
 const ASKS_FOR_PART = /the data with --only/;
 
@@ -28,6 +29,7 @@ export class Operator {
   readonly #scene: Scene;
   readonly #trouble: Trouble;
   readonly #choices: Choices;
+  readonly #declaredAtFirst: Scene['declared'];
   readonly #taken = new Set<string>();
   #operation: Operation;
   /** Whether a step has changed something since the last try. */
@@ -37,6 +39,7 @@ export class Operator {
     this.#scene = scene;
     this.#operation = operation;
     this.#trouble = trouble;
+    this.#declaredAtFirst = structuredClone(scene.declared);
     const archive = operation.replacesData || trouble.spoilsArchive ? scene.archives.at(-1) : undefined;
     this.#choices = { archive, flags: [] };
   }
@@ -54,6 +57,7 @@ export class Operator {
       (await this.#runPrinted(messages, /^request/)) ||
       (await this.#chooseAgain(messages)) ||
       (await this.#pushFix(messages)) ||
+      (await this.#revertCommit(messages)) ||
       (await this.#runPrinted(messages, ACTS)) ||
       (await this.#dropImagesFlag(messages)) ||
       (await this.#changeScope(messages))
@@ -108,6 +112,15 @@ export class Operator {
     else if (hasOlder && ASKS_FOR_ARCHIVE.test(messages) && this.#isNew('an older archive')) choices.archive = good;
     else return false;
     await this.attempt();
+    return true;
+  }
+
+  async #revertCommit(messages: string): Promise<boolean> {
+    const scene = this.#scene;
+    if (!ASKS_FOR_REVERT.test(messages) || !this.#isNew('a revert')) return false;
+    Object.assign(scene.declared, this.#declaredAtFirst);
+    scene.push('Revert the change');
+    await scene.pass();
     return true;
   }
 

@@ -80,8 +80,9 @@ const failingHook: Trouble = {
   fix: ({ declared }) => void delete declared.failingPhases,
 };
 
-/** Nothing listens at this registry. */
-const getOwnTag = ({ name }: Scene): string => `127.0.0.1:1/${name}:1`;
+/** Nothing listens at this registry. As with the official image, a database's tag names its version. */
+const getOwnTag = ({ name, declared }: Scene): string =>
+  `127.0.0.1:1/${name}${declared.database ? '/postgres:15' : ':1'}`;
 
 /** Points the row's own tag to a new image that works like `base`, and returns the image's ID. */
 function buildOwnImage(scene: Scene, base: string, build: number): string {

@@ -44,7 +44,11 @@ export async function inspectLiveServer(
 ) {
   const server = await findServer(ctx, desired, { service, kind: 'postgres' }, signal);
   const container = (await observeProjectContainers(ctx, desired.project)).find(({ id }) => id === server?.containerId);
-  if (!server || !container) throw refuseUpgrade(service, 'its old version must be running, in exactly one container');
+  if (!server || !container)
+    throw refuseUpgrade(
+      service,
+      'its old version must be running, in exactly one container; if it cannot start, revert the commit and repair that version first',
+    );
   const found = await server.inspect();
   if ('obstacle' in found) throw refuseUpgrade(service, found.obstacle);
   return { server, container, ...found.facts };
