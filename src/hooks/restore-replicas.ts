@@ -35,6 +35,9 @@ const MAX_REMOVE_ATTEMPTS = 3;
 /** With the delays between them, these attempts take about half a minute. */
 const MAX_REFUSALS = 7;
 
+/** An unexpected error is no answer of the engine, so the counts must stay on record. */
+const isRefusal = (error: unknown): boolean => error instanceof Fault && !isEngineOutage(error);
+
 /** Removes the stopped containers that the hook added. A refused removal is only logged, as the count is correct. */
 async function removeAddedContainers(
   session: HookSession,
@@ -108,13 +111,13 @@ async function restoreService(
         try {
           if (await reconcileCount(signal)) return;
           if (await reconcileCount(signal)) return;
-          failure = new Error(`the replica count does not stay at ${count}`);
+          failure = new Fault('HOOK_FAILED', `the replica count does not stay at ${count}`);
         } catch (error) {
           if (isEngineOutage(error)) session.outages.markUnreachable(error);
           if (signal.aborted) throw error;
           failure = error;
         }
-        if (!isEngineOutage(failure) && ++refusals === MAX_REFUSALS) throw failure;
+        if (isRefusal(failure) && ++refusals === MAX_REFUSALS) throw failure;
         await clock.sleep(computeRetryDelayMs(tries), signal);
       }
     });
@@ -122,7 +125,7 @@ async function restoreService(
   } catch (error) {
     const message = session.deps.redact(getErrorMessage(failure ?? error));
     // Slow refusals reach the deadline before their limit.
-    const isRefused = failure !== null && !isEngineOutage(failure);
+    const isRefused = isRefusal(failure);
     return { service, captured: count, found, message, ...(isRefused && { isRefused }) };
   }
 }

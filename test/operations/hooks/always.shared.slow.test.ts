@@ -146,7 +146,7 @@ it.each(['shop', 'copy'])('`always` in post_restore runs after a failed restore 
   if (result.kind === 'wait') throw new Error(result.why);
   app.failing.add('dump');
   const fault = await faultOf(world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup })));
-  expect(fault.message).toMatch(/post_restore: ping$/);
+  expect(fault.message).toMatch(/post_restore: ping(?:$|; push a fix)/);
   expect(app.calls).toEqual(['on', 'dump', 'off']);
   expect(listOpen()).toEqual([]);
 });

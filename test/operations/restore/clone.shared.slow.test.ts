@@ -619,8 +619,8 @@ volumes: { include: [dump] }
     expect(liftHolds(withRequestState('executing'), 'shop2')).toEqual([]);
   });
 
-  it('reports a source that fails to restart and leaves it recorded as quiesced', async () => {
-    const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
+  it('reports a source that fails to restart, and leaves it recorded as quiesced if nothing heals it', async () => {
+    const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': `${STACK}drift: warn\n` });
     const plan = await planned(world, request);
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     world.sim.world.failNext('start', new Fault('ENGINE_REFUSED', 'not now'), 1);
@@ -629,7 +629,7 @@ volumes: { include: [dump] }
     });
     expect(getSourceState(world)).toBe('exited');
     expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
-      /still stopped.*not now/,
+      /cannot be started again.*not now/,
     );
     expect(listQuiescedStacks(world.ctx)).toEqual(['shop']);
     await world.sim.run(unquiesceStack(world.ctx, 'shop', never));

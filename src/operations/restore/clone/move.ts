@@ -136,7 +136,7 @@ export async function restartSource(
   const { signal } = new AbortController();
   let state = 'restarted unchanged';
   try {
-    const fault = await unquiesceStack(ctx, stack, signal, id);
+    const fault = await unquiesceStack(ctx, stack, signal, id, { mayRetry: true });
     if (fault) state = `is unchanged, but ${deps.redact(fault.message)}`;
   } catch (error) {
     state = `is still stopped because its restart failed: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
