@@ -1,12 +1,23 @@
 // The releases' goldens that need Compose and an engine. The others are in test/compat.
-import { describe, expect, it } from 'vitest';
-import { ENGINE_GOLDENS, FIRST_RELEASE, Installation, RELEASES } from '../compat/release.ts';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { ENGINE_GOLDENS, FIRST_RELEASE, Installation, RECORDED_FOLDER, RELEASES } from '../compat/release.ts';
 import { sweep } from '../sweep.ts';
+
+/** A recorded stack mounts a secret by its absolute path, and `validate` warns if the host lacks that file. */
+function provideHostSecret(): void {
+  const path = join(RECORDED_FOLDER, 'secrets/store-key');
+  const created = mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, 'only a test');
+  onTestFinished(() => rmSync(created ?? path, { recursive: true, force: true }));
+}
 
 describe.each(sweep(RELEASES, [FIRST_RELEASE, RELEASES.at(-1)!]))('release $name', (release) => {
   it.each(ENGINE_GOLDENS)('gave the same JSON for %s', async (name) => {
     await using installation = await Installation.unpack(release);
     const { args, output } = release.readGolden(name);
+    if (name === 'validate') provideHostSecret();
     // The state names the engine of the machine that recorded it.
     if (name === 'plan') await installation.run(['nodes', 'accept', 'local', '--yes']);
     // A plan's digest covers the id of the locally built image; test/compat/digests.shared.slow.test.ts pins it on the simulator.
