@@ -17,7 +17,12 @@ const UNSAFE_IN_YAML = /[\u007f-\u009f\u2028\u2029\ufeff\ufffe\uffff]/g;
 export function toComposeInput(model: string, dialect: ComposeDialect): string {
   const text = dialect === 'compose5' ? stringifyRawJson(toLaterDialect(parseRawJson(model))) : model;
   const project: Draft<ComposeProject> = JSON.parse(text, unescapeKeys);
-  for (const service of Object.values(project.services ?? {})) repairService(service);
+  for (const service of Object.values(project.services ?? {})) {
+    repairService(service);
+    // The output omits the services of disabled profiles, but keeps the optional dependencies on them.
+    for (const [name, rule] of Object.entries(service.depends_on ?? {}))
+      if (rule?.required === false && !Object.hasOwn(project.services, name)) delete service.depends_on?.[name];
+  }
   for (const config of Object.values(project.configs ?? {}))
     if (!config.file && !config.environment && !config.external) config.content ??= '';
   return JSON.stringify(project).replace(

@@ -29,6 +29,14 @@ describe('create_host_path', () => {
 });
 
 describe('toComposeInput', () => {
+  it('drops only the optional dependencies on services that the model lacks', () => {
+    const optional = { condition: 'service_started', required: false };
+    const required = { condition: 'service_started', required: true };
+    const services = { web: { depends_on: { db: optional, cache: optional, queue: required } }, cache: {} };
+    const input = JSON.parse(toComposeInput(JSON.stringify({ services }), 'compose2'));
+    expect(input.services.web.depends_on).toEqual({ cache: optional, queue: required });
+  });
+
   it.each([
     [
       { ulimits: { core: {}, nofile: { hard: 9 }, memlock: -1 } },
