@@ -145,7 +145,7 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   WaitingForJob: 'changes wait until a running job of the stack has ended',
   OutsideWindow: "changes wait for the stack's next deploy window",
   Removed:
-    'the stack is gone, and `windlass get --removed` lists it until you purge its data or run `windlass stack acknowledge STACK`',
+    'the stack is gone, and `windlass get --removed` lists it until you purge its data or run `windlass stack acknowledge STACK`, and while a file that it included is skipped',
   UninstallFailed: 'the stack has left git, but its removal fails; fix the cause and run `windlass prune STACK`',
   PruneGuarded: 'too many stacks were removed from git at once; review and confirm with `windlass prune`',
   HookFailed: 'a hook action failed',

@@ -7,6 +7,7 @@ import { FLEET } from '../core/state/stack-id.ts';
 import { bindRestoreHolds } from '../operations/reconcile/bound-holds.ts';
 import { acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
 import { checkRevision } from '../operations/source/check-revision.ts';
+import { recordAcceptedFiles } from '../operations/source/file-roles.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../operations/source/verify-revision.ts';
 import { withSteps } from '../state/current-steps.ts';
@@ -187,6 +188,7 @@ export class SourceReconciler {
     revision.verified = getRevisionVerification(deps, rejection, tip);
     if (snapshot) {
       await acceptRevision(deps, tip);
+      recordAcceptedFiles(deps, snapshot.fleet);
       await this.#activate(snapshot);
       return null;
     }

@@ -11,6 +11,7 @@ const READ_METHODS: readonly PropertyKey[] = [
   'written',
   'holds',
   'allHolds',
+  'runs',
 ];
 
 export function createScratchStore(store: StateStore): StateStore {

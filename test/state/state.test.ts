@@ -89,6 +89,8 @@ const KEYS = {
     verifiedCommits: 'signer/',
     statementIndexes: 'trust-words/',
     nameRecords: 'project-name/',
+    fileRoles: 'file-role/',
+    acceptedFiles: 'accepted-files',
     envOutlines: 'env-outline/',
     pullRequests: 'pull-request/',
     pullRequestScans: 'pull-request-scan/',

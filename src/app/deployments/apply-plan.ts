@@ -18,6 +18,7 @@ import type { Handover } from '../../operations/reconcile/handover.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
+import { recordAcceptedFiles } from '../../operations/source/file-roles.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import { findFollowUpWork } from './follow-up.ts';
@@ -284,6 +285,7 @@ async function recoverStack(
 
 async function acceptSnapshot(ctx: OperationContext, { snapshot, evaluations }: PlanView): Promise<void> {
   await acceptRevision(ctx.deps, snapshot.revision.commit);
+  recordAcceptedFiles(ctx.deps, snapshot.fleet);
   bindRestoreHolds(ctx.deps, snapshot);
   for (const { name, kind } of evaluations) if (kind === 'evaluated') await endBoundHold(ctx, name, snapshot);
 }

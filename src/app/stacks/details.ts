@@ -127,6 +127,7 @@ export async function getStack(
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),
     ...withUpdates(summary.availableUpdates),
+    ...(summary.droppedIncludes && { droppedIncludes: summary.droppedIncludes }),
     ...withJobs(summary.jobs),
     ...withActivities(summary.activities),
     ...(steps.length > 0 && { steps }),

@@ -2,6 +2,8 @@
 
 import { type DeployedImage, listDeployedImages } from '../../core/images/deployed-images.ts';
 import type { RequestActivity } from '../../core/request/activity.ts';
+import { describeDroppedInclude } from '../../core/spec/load/dropped-includes.ts';
+import type { DroppedInclude } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { FLEET, getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Activity } from '../../core/status/activity.ts';
@@ -27,6 +29,7 @@ import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
 import { findRemovedData } from '../../operations/storage/removed-data.ts';
 import { listDataNotices } from '../../operations/storage/vanished-data.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { listStackRequests } from '../requests/activity.ts';
@@ -67,6 +70,8 @@ export interface StackSummary {
   readonly leftBehind?: readonly LeftBehind[];
   /** The new images that `imageUpdates` has found and that are not deployed yet. Absent if there are none. */
   readonly availableUpdates?: readonly AvailableUpdate[];
+  /** The Compose files that the stack used to include, and that are not deployed now. Absent if there are none. */
+  readonly droppedIncludes?: readonly { readonly file: string; readonly message: string }[];
 }
 
 export const identifyStack = (name: string) => ({ name, project: getProjectName(name), node: getNodeName(name) });
@@ -110,7 +115,8 @@ export function listManagedStackIds(ctx: OperationContext): readonly string[] {
 /** Returns the sorted IDs of the stacks that have a status. Throws if `node` is unknown. */
 export function listStackIds(ctx: OperationContext, { node, removed }: StackFilter): readonly string[] {
   const withKeptData = removed ? ctx.deps.state.stack.removedData.entries().keys() : [];
-  const names = new Set([...listManagedStackIds(ctx), ...withKeptData]);
+  const withDroppedIncludes = removed ? groupDroppedIncludes(ctx).keys() : [];
+  const names = new Set([...listManagedStackIds(ctx), ...withKeptData, ...withDroppedIncludes]);
   const selected = [...names].filter(
     (name) => node === undefined || (getNodeName(name) === node && !isPseudoStack(name)),
   );
@@ -124,6 +130,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
   const unrestored = findUnrestoredReplicas(ctx);
   const requests = listStackRequests(ctx.deps);
   const steps = listCurrentSteps(ctx.deps);
+  const dropped = groupDroppedIncludes(ctx);
   const summarize = (name: string): StackSummary => ({
     ...identifyStack(name),
     conditions: withHookWarning(ctx.deps, name, withLiveState(ctx, name, conditions.get(name) ?? [], unrestored)),
@@ -136,8 +143,18 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...withActivities(listRunningWork(ctx.deps, name)),
     ...withLeftBehind(listDataNotices(ctx.deps, name)),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
+    ...(dropped.has(name) && { droppedIncludes: dropped.get(name)!.map(reportDroppedInclude) }),
   });
   return names.map((name) => withRequest(summarize(name), requests.get(name)));
+}
+
+const groupDroppedIncludes = ({ deps }: OperationContext): ReadonlyMap<string, readonly DroppedInclude[]> =>
+  Map.groupBy(deps.state.source.acceptedFiles.get()?.dropped ?? [], ({ includedBy }) => includedBy);
+
+function reportDroppedInclude(dropped: DroppedInclude): { readonly file: string; readonly message: string } {
+  const { reason, help } = describeDroppedInclude(dropped);
+  const message = `${dropped.file} is skipped: ${reason}; ${help}; otherwise list it under \`leftOut\` in fleet.yaml`;
+  return { file: dropped.file, message };
 }
 
 export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =>
@@ -189,6 +206,11 @@ export function withLiveState(
   if (removed) {
     const message = 'the stack was removed, and its data is kept';
     return [{ type: 'Ready', status: 'Unknown', reason: 'Removed', message, revision: '', sinceMs: removed.sinceMs }];
+  }
+  if (previous.length === 0 && groupDroppedIncludes(ctx).has(stack) && !isInInventory(ctx.deps, stack)) {
+    const sinceMs = ctx.deps.store.runs({ stack, limit: 1 })[0]?.startedAtMs ?? 0;
+    const message = 'the stack was removed';
+    return [{ type: 'Ready', status: 'Unknown', reason: 'Removed', message, revision: '', sinceMs }];
   }
   if (ctx.deps.disks?.isStateFull()) return withFullDisk(ctx, previous);
   const failure = unrestored.get(stack);

@@ -81,6 +81,7 @@ export function formatStatuses(
       ...formatActivities(status, nowMs),
       ...formatSteps(status, nowMs),
       ...formatLeftBehind(io, status),
+      ...formatDroppedIncludes(status),
       ...formatUpdates(status, nowMs),
       ...formatJobProblems(io, status, nowMs),
     ].map((line) => `${isRemoved(status) ? 'removed stack ' : ''}${status.name}: ${line}`),
@@ -124,6 +125,9 @@ function formatLeftBehind(io: Painter, { name, leftBehind }: Pick<StackSummary, 
     `once you have dealt with that data, run \`${formatAcknowledge(name)}\``,
   ];
 }
+
+const formatDroppedIncludes = ({ droppedIncludes = [] }: Pick<StackSummary, 'droppedIncludes'>): string[] =>
+  droppedIncludes.map(({ message }) => oneLine(message));
 
 function formatUpdates(
   { name, availableUpdates }: Pick<StackSummary, 'name' | 'availableUpdates'>,
@@ -188,6 +192,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   for (const { path, change } of status.serviceFiles ?? [])
     rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
   for (const line of formatLeftBehind(io, status)) rows.push(['data', line]);
+  for (const line of formatDroppedIncludes(status)) rows.push(['include', line]);
   for (const line of formatUpdates(status, nowMs)) rows.push(['update', line]);
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));

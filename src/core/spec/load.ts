@@ -7,6 +7,7 @@ import type { Reading } from './load/batch-reads.ts';
 import { getCandidate } from './load/candidate.ts';
 import { type LoadCache, LoadContext } from './load/context.ts';
 import { discoverStacks } from './load/discover.ts';
+import { listStackFiles } from './load/dropped-includes.ts';
 import { findTracked } from './load/file-names.ts';
 import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
@@ -32,7 +33,8 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
     changedNameRecords,
   } = yield* keepDeployedNames(ctx, yield* discoverStacks(ctx));
   reportUndiscoveredProjects(ctx, found);
-  const declarations = claimDeployedStacks(ctx, dropIncludedProjects(ctx, found));
+  const { kept, droppedIncludes } = dropIncludedProjects(ctx, found);
+  const declarations = claimDeployedStacks(ctx, kept);
   reportDeclaredLeftOut(ctx, declarations);
   const hidden = yield* findHiddenStacks(ctx, declarations);
   const hiddenNames = hidden.map(({ name }) => name);
@@ -45,8 +47,11 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
 
   const rootStack = declarations.find(({ folder }) => folder === '')?.name;
   const freezes = resolveWindows({ windows: [] }, ctx.fleet?.value ?? null);
+  const fleet = assembleFleet(ctx, [...candidates, ...hidden]);
   return {
-    ...assembleFleet(ctx, [...candidates, ...hidden]),
+    ...fleet,
+    stackFiles: listStackFiles(declarations, (stack) => fleet.broken.has(stack)),
+    ...(droppedIncludes.length > 0 ? { droppedIncludes } : {}),
     ...(copies.size > 0 ? { copies } : {}),
     ...(rootStack ? { rootStack } : {}),
     ...(freezes.length > 0 ? { freezes } : {}),

@@ -172,6 +172,33 @@ export interface LoadedFleet {
   readonly rootStack?: string;
   /** Records that differ from `LoadInput.nameRecords`. The caller stores them for the next load. */
   readonly changedNameRecords?: ReadonlyMap<string, NameRecord>;
+  /** The Compose files of each plain Compose stack, from which the caller derives `LoadInput.fileRoles`. */
+  readonly stackFiles?: ReadonlyMap<string, StackFiles>;
+  readonly droppedIncludes?: readonly DroppedInclude[];
+}
+
+export interface StackFiles {
+  /** The first Compose file. */
+  readonly main: string;
+  /** The files that are included or merged into it, except those that are discovered as stacks too. */
+  readonly included: readonly string[];
+}
+
+/** How a Compose file has been deployed, and with which stack. */
+export interface FileRole {
+  readonly role: 'main' | 'included';
+  readonly stack: string;
+}
+
+/** A Compose file that is not deployed, because a stack used to include it and nothing declares it as a stack. */
+export interface DroppedInclude {
+  readonly file: string;
+  /** The ID that it would have as a stack. */
+  readonly name: string;
+  /** The last stack that included it. */
+  readonly includedBy: string;
+  /** Set if fleet.yaml lists the file under `leftOut`. */
+  readonly isLeftOut?: true;
 }
 
 export interface DeployedStack {
@@ -212,4 +239,6 @@ export interface LoadInput {
   readonly secretSchemes?: readonly string[] | undefined;
   readonly deployed?: readonly DeployedStack[];
   readonly nameRecords?: ReadonlyMap<string, NameRecord>;
+  /** By repository path. */
+  readonly fileRoles?: ReadonlyMap<string, FileRole>;
 }

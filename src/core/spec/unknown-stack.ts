@@ -3,6 +3,7 @@
 import { Fault } from '../fault.ts';
 import { formatRevision, type Revision } from '../state/revision.ts';
 import { hasErrors, summarizeDiagnostics } from './diagnostic.ts';
+import { describeDroppedInclude } from './load/dropped-includes.ts';
 import type { LoadedFleet } from './loaded.ts';
 import { findClosestMatch } from './suggest.ts';
 
@@ -19,6 +20,12 @@ export function unknownStackFault(name: string, fleet: LoadedFleet, revision: Re
     return new Fault('NOT_FOUND', `cannot find stack ${name} at ${formatRevision(revision)}: ${error}`, {
       data: { cure: 'correct that file; `windlass validate` shows the details' },
     });
+  const dropped = fleet.droppedIncludes?.find((include) => include.name === name);
+  if (dropped) {
+    const { reason, help } = describeDroppedInclude(dropped);
+    const message = `there is no stack ${name} at ${formatRevision(revision)}; ${dropped.file} is skipped: ${reason}`;
+    return new Fault('NOT_FOUND', message, { data: { cure: help } });
+  }
   const known = [...fleet.stacks.keys(), ...fleet.broken.keys()].sort();
   const suggestion =
     findClosestMatch(name, known) ?? known.find((candidate) => candidate.includes(name) || name.includes(candidate));

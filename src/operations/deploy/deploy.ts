@@ -43,6 +43,7 @@ import { canDoWithDeployed } from '../reconcile/outages.ts';
 import { getGuardedOperation } from '../reconcile/remedies.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
+import { expireAcceptedFiles, recordFileRoles } from '../source/file-roles.ts';
 import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
 import { storeWatchUpdate } from '../storage/vanished-data.ts';
 import { planDeploy } from './deploy-plan.ts';
@@ -444,7 +445,10 @@ function recordStart(
   const changedBy = findUnfinishedChange(before);
   const oneShotFailures = countOneShotFailures(isRetry ? before : null, evaluated.snapshot.revision.commit, digest);
   storeWatchUpdate(run.deps, evaluated);
+  const { origin, fleet } = evaluated.snapshot;
+  if (origin === 'git') recordFileRoles(state, fleet, [evaluated.name]);
   if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
+  if (origin === 'archive' && !evaluated.applied && !evaluated.resolved.desired.sandbox) expireAcceptedFiles(state);
   // If the record of the last deploy lists no images, fill them in from the containers before this deploy replaces
   // those.
   const applied = store.applied(evaluated.name);

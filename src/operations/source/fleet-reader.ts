@@ -2,14 +2,16 @@
 
 import { addMountedCopies } from '../../core/archive/mounted-copies.ts';
 import { awaitAll } from '../../core/async/concurrency.ts';
+import { ignoreCodes } from '../../core/fault.ts';
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import { type LoadCache, load } from '../../core/spec/load.ts';
-import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../../core/spec/loaded.ts';
+import type { FileRole, LoadedFleet, LoadInput, LoadRequest, Text } from '../../core/spec/loaded.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { Revision } from '../../core/state/revision.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ComposeQueries } from './compose-queries.ts';
+import { listEarlierDeploys, recordAcceptedFiles, recordFileRoles } from './file-roles.ts';
 import { RequestReader } from './request-reader.ts';
 import { getRepositoryName, listDeployedStacks, storeNameRecords } from './stack-names.ts';
 import { SubmoduleReader } from './submodule-reader.ts';
@@ -18,6 +20,9 @@ import { SubmoduleReader } from './submodule-reader.ts';
 export const MAX_SPEC_BYTES = 1024 * 1024;
 
 const MAX_CACHED_SNAPSHOTS = 3;
+
+/** An old commit that can never be read again must not keep a new one out. */
+const ignoreLostCommit = ignoreCodes('GIT_OBJECT_MISSING', 'GIT_TOO_LARGE', 'GIT_REFUSED');
 
 export interface FleetSnapshot {
   /**
@@ -38,6 +43,7 @@ export class FleetReader {
   readonly #cache: LoadCache = new Map();
   readonly #snapshots = new Map<string, FleetSnapshot>();
   readonly #readers = new WeakMap<FleetSnapshot, RequestReader>();
+  #catchingUp: Promise<void> | undefined;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
@@ -46,7 +52,19 @@ export class FleetReader {
 
   async read(commit: string): Promise<FleetSnapshot> {
     const cached = this.#snapshots.get(commit);
-    return cached && (await this.#readers.get(cached)?.isCurrent()) ? cached : this.#load(commit);
+    if (cached && (await this.#readers.get(cached)?.isCurrent())) return cached;
+    if (!this.#deps.source.variant(commit)) {
+      this.#catchingUp ??= this.#catchUpOnFileRoles().finally(() => {
+        this.#catchingUp = undefined;
+      });
+      await this.#catchingUp;
+    }
+    const snapshot = await this.#load(commit, this.#deps.state.source.fileRoles.entries());
+    storeNameRecords(this.#deps.state, snapshot.fleet);
+    this.#snapshots.set(commit, snapshot);
+    const [oldest] = this.#snapshots.keys();
+    if (this.#snapshots.size > MAX_CACHED_SNAPSHOTS && oldest !== undefined) this.#snapshots.delete(oldest);
+    return snapshot;
   }
 
   /** Whether the same commit now declares something else, for example because an untracked `.env` selects other profiles. */
@@ -64,7 +82,27 @@ export class FleetReader {
     return false;
   }
 
-  async #load(commit: string, earlier?: SubmoduleReader): Promise<FleetSnapshot> {
+  /** Records the roles of Compose files that an earlier release, or a process that crashed, has not recorded. */
+  async #catchUpOnFileRoles(): Promise<void> {
+    const { source, state } = this.#deps;
+    const { acceptedCommits, acceptedFiles, fileRoles } = state.source;
+    const accepted = acceptedCommits.get(source.spec.name);
+    const recorded = acceptedFiles.get();
+    if (accepted === null || recorded?.commit === accepted) return;
+    for (const [commit, stacks] of recorded ? [] : listEarlierDeploys(this.#deps)) {
+      const earlier = await this.#load(commit, new Map()).catch(ignoreLostCommit);
+      if (earlier) recordFileRoles(state, earlier.fleet, stacks);
+    }
+    const current = await this.#load(accepted, fileRoles.entries()).catch(ignoreLostCommit);
+    // Another process may have accepted and recorded a newer commit in the meantime.
+    if (current && acceptedCommits.get(source.spec.name) === accepted) recordAcceptedFiles(this.#deps, current.fleet);
+  }
+
+  async #load(
+    commit: string,
+    fileRoles: ReadonlyMap<string, FileRole>,
+    earlier?: SubmoduleReader,
+  ): Promise<FleetSnapshot> {
     const { source, state, settings, hostFiles, nodePorts } = this.#deps;
     const facts = await source.commit(commit);
     const origin = source.variant(commit) ? 'archive' : 'git';
@@ -89,6 +127,7 @@ export class FleetReader {
       secretSchemes: settings.secretSchemes,
       deployed: listDeployedStacks(this.#deps),
       nameRecords: state.source.nameRecords.entries(),
+      ...(origin === 'git' ? { fileRoles } : {}),
     };
     const loading = load(input, this.#cache);
     let step = loading.next();
@@ -101,8 +140,7 @@ export class FleetReader {
       for (const request of step.value) if (!mayHang(request)) await read(request);
       step = loading.next(texts);
     }
-    if (submodules.listing !== listing) return this.#load(commit, submodules);
-    storeNameRecords(state, step.value);
+    if (submodules.listing !== listing) return this.#load(commit, fileRoles, submodules);
     const snapshot: FleetSnapshot = {
       origin,
       revision: {
@@ -119,9 +157,6 @@ export class FleetReader {
       fleet: origin === 'archive' ? addMountedCopies(step.value, listing) : step.value,
     };
     this.#readers.set(snapshot, reader);
-    this.#snapshots.set(commit, snapshot);
-    const [oldest] = this.#snapshots.keys();
-    if (this.#snapshots.size > MAX_CACHED_SNAPSHOTS && oldest !== undefined) this.#snapshots.delete(oldest);
     return snapshot;
   }
 }

@@ -1,6 +1,6 @@
 // The values that are stored about git sources. The ID is the source's name unless a comment gives another.
 
-import type { NameRecord } from '../../core/spec/loaded.ts';
+import type { DroppedInclude, FileRole, NameRecord } from '../../core/spec/loaded.ts';
 import type { SourceSpec } from '../../ports/source.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { EnvOutline } from '../records/env-outline.ts';
@@ -23,6 +23,16 @@ export function defineSourceScope(store: StateStore) {
     statementIndexes: new Repository<StatementIndex>(store, 'trust-words/'),
     /** The names of discovered stacks, by their key in `LoadedFleet.changedNameRecords`. */
     nameRecords: new Repository<NameRecord>(store, 'project-name/'),
+    /**
+     * How each Compose file has been deployed, by its repository path. A role is never deleted, because it must outlast
+     * the stack, and a revert can bring the file back.
+     */
+    fileRoles: new Repository<FileRole>(store, 'file-role/'),
+    /** The accepted commit that `fileRoles` covers, and the dropped includes of that commit, which the status shows. */
+    acceptedFiles: new SingleValue<{ readonly commit: string | null; readonly dropped: readonly DroppedInclude[] }>(
+      store,
+      'accepted-files',
+    ),
     /**
      * What a preview may know about each env file. The ID is the path of an encrypted file in the repository, or of a
      * file on the host, with its node if it is on one.

@@ -43,6 +43,14 @@ it('plans the changed, added and removed stacks only', async () => {
   expect(report?.stacks[2]?.warnings).toEqual([expect.stringContaining('blog_data')]);
 });
 
+it('plans no stack for a file that is no longer included, and says so', async () => {
+  const part = `services: { blog: { image: "${IMAGE}" } }`;
+  const { open } = await deployFleet({ [SHOP]: `include: [../blog/compose.yaml]\n${compose()}`, [BLOG]: part });
+  const report = await previewMerge(await open({ [SHOP]: compose() })());
+  expect(report?.stacks.map(({ name }) => name)).toEqual(['shop']);
+  expect(report?.diagnostics).toMatchObject([{ code: 'PROJECT_SKIPPED', place: { file: BLOG } }]);
+});
+
 it('has no section for a change outside the stacks', async () => {
   const { open } = await deployFleet({ [SHOP]: compose() });
   expect(await createSpecSection()(await open({ 'README.md': 'hello' })())).toBeNull();

@@ -1,5 +1,5 @@
 // Simulates `docker compose config` for the subset of the Compose format that tests use. Unknown keys are rejected.
-import { isAbsolute, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { Fault } from '../../../src/core/fault.ts';
 
@@ -97,12 +97,24 @@ const serviceKeys = new Set([
 const topKeys = new Set(['name', 'version', 'services', 'networks', 'volumes', 'configs', 'secrets']);
 const replacedKeys = new Set(['command', 'entrypoint']);
 
+/** Follows the short form of `include`. An included file gets the variables of the project, but not those of its `.env`. */
+function loadFile(name: string, text: string, input: ProjectInput): Tree {
+  const { include = [], ...own } = interpolate(readYaml(name, text), input.variables, '');
+  let included: Tree = {};
+  for (const written of include as unknown[]) {
+    const path = typeof written === 'string' ? absolute(written, input.directory) : null;
+    const part = path === null ? null : input.readFile(path);
+    if (path === null || part === null) throw invalidProjectFault(`${name}: cannot include ${JSON.stringify(written)}`);
+    included = mergeFile(included, loadFile(path, part, { ...input, directory: dirname(path) }));
+  }
+  const file = normalizeFile(own, name, input);
+  return include.length === 0 ? file : mergeFile(included, file);
+}
+
 /** Returns the resolved model as JSON. Throws COMPOSE_INVALID if the project is invalid. */
 export function resolveProject(input: ProjectInput): string {
   let merged: Tree = {};
-  for (const { name, text } of input.texts) {
-    merged = mergeFile(merged, normalizeFile(interpolate(readYaml(name, text), input.variables, ''), name, input));
-  }
+  for (const { name, text } of input.texts) merged = mergeFile(merged, loadFile(name, text, input));
   const everyService: Tree = merged['services'] ?? {};
   const services: Tree = {};
   for (const name of Object.keys(everyService).sort()) {

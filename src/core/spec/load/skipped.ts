@@ -1,10 +1,12 @@
 // Reports every Compose project that does not become a stack.
 import { isWithin } from '../../paths.ts';
 import { matchGlob } from '../glob.ts';
+import type { DroppedInclude } from '../loaded.ts';
 import { basename, dirname } from '../repository-path.ts';
 import type { LoadContext } from './context.ts';
 import type { Declaration } from './declaration.ts';
 import { wholeFile } from './diagnostics.ts';
+import { describeDroppedInclude, findDroppedInclude, findFileRole } from './dropped-includes.ts';
 import { findComposeFile } from './file-names.ts';
 
 /** Also matches `docker-compose.prod.yml` and `wiki.compose.yaml`. */
@@ -29,8 +31,11 @@ export function reportSkipped(ctx: LoadContext, file: string, reason: string, he
   });
 }
 
-/** Drops the projects without a Stack document that are part of another stack. */
-export function dropIncludedProjects(ctx: LoadContext, declarations: readonly Declaration[]): Declaration[] {
+/** Drops the projects without a Stack document that are part of another stack, or were when it was deployed. */
+export function dropIncludedProjects(
+  ctx: LoadContext,
+  declarations: readonly Declaration[],
+): { readonly kept: readonly Declaration[]; readonly droppedIncludes: readonly DroppedInclude[] } {
   const includers = declarations.filter(
     ({ project, listedFiles }) =>
       listedFiles.length > 0 || project?.includes.length || project?.variableIncludes.length,
@@ -47,8 +52,18 @@ export function dropIncludedProjects(ctx: LoadContext, declarations: readonly De
       return isUsed && (!ctx.isDeployed(part.name) || owner.name === part.name);
     });
   };
-  return declarations.filter((declaration) => {
-    const owner = findOwners(declaration).find((other) => findOwners(other).length === 0);
+  const droppedIncludes: DroppedInclude[] = [];
+  const kept = declarations.filter((declaration) => {
+    const owners = findOwners(declaration).filter((other) => findOwners(other).length === 0);
+    const isInStack = owners.some((other) => !findDroppedInclude(ctx, other, declarations));
+    const dropped = isInStack ? null : findDroppedInclude(ctx, declaration, declarations);
+    if (dropped) {
+      const { reason, help } = describeDroppedInclude(dropped);
+      reportSkipped(ctx, dropped.file, reason, help);
+      droppedIncludes.push(isLeftOut(ctx, dropped.file) ? { ...dropped, isLeftOut: true } : dropped);
+      return false;
+    }
+    const [owner] = owners;
     if (!owner) return true;
     ctx.diagnostics.push({
       severity: 'warning',
@@ -60,6 +75,7 @@ export function dropIncludedProjects(ctx: LoadContext, declarations: readonly De
     });
     return false;
   });
+  return { kept, droppedIncludes };
 }
 
 export function reportUndiscoveredProjects(ctx: LoadContext, declarations: readonly Declaration[]): void {
@@ -93,13 +109,14 @@ export function reportUndiscoveredProjects(ctx: LoadContext, declarations: reado
     const main = findComposeFile(tree, folder);
     if (main !== null && main !== path) continue;
     if (exclusions.some((glob) => matchGlob(glob.slice(1), folder))) continue;
+    const andDeclare = findFileRole(ctx, path)?.role === 'included' ? ' and put a stack.yaml beside it' : orInit;
     if (main === null) reportUnlisted(path);
     else
       reportSkipped(
         ctx,
         path,
         '`discover` does not match its folder',
-        `to deploy it, add "${folder || '.'}/" to \`discover\` in fleet.yaml${orInit}`,
+        `to deploy it, add "${folder || '.'}/" to \`discover\` in fleet.yaml${andDeclare}`,
       );
   }
 }
