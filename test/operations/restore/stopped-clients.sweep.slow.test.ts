@@ -1,6 +1,8 @@
 // Tests that no client in another stack runs across the switch of its database, and that none is left down.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ignoreFault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { DatabaseServer } from '../../../src/operations/databases/server.ts';
 import { runJob } from '../../../src/operations/jobs/run-job.ts';
 import { listInterruptedStacks, resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
 import { accountForRequest } from '../../../src/operations/requests/request-account.ts';
@@ -368,6 +370,24 @@ describe("a client in the database's own stack", () => {
     world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
     expect((await faultOf(run(world, { archive, safety: 'none' }))).code).toBe('SERVICE_CRASHED');
     expect(world.data.get('shop_rows')).toBe('new');
+  });
+
+  it.each([
+    ['from the start', 0, 'new'],
+    ['later', 60_000, 'old'],
+  ])('gets little more time once its server answers, %s', async (_name, loadingMs, rows) => {
+    const { world, archive } = await deployPair({ services });
+    const stack = toDocument('Stack', { app: 'server', databases: { db: 'mariadb' } });
+    const { store } = world.sim.deps;
+    store.putApplied({ ...store.applied('shop'), revision: world.sim.source.push({ 'stacks/shop.yaml': stack }) });
+    const { clock, world: engine } = world.sim;
+    const ready = clock.sleep(loadingMs);
+    const asked = vi.spyOn(DatabaseServer.prototype, 'waitUntilReady').mockReturnValue(ready);
+    onTestFinished(() => asked.mockRestore());
+    engine.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
+    void clock.sleep(60_000).then(() => engine.setBehaviour('shop/cache', null));
+    await run(world, { archive, safety: 'none', only: ['db'] }).catch(ignoreFault);
+    expect(world.data.get('shop_rows')).toBe(rows);
   });
 
   it('does not fail the restore if the engine refuses to start it again, and is healed later', async () => {

@@ -3,7 +3,7 @@
 
 import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { catchRefusal } from '../../../core/engine-availability.ts';
-import { Fault, type FaultCode } from '../../../core/fault.ts';
+import { Fault, type FaultCode, ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { mayMountPath } from '../../../core/state/service-mounts.ts';
 import { getLocationName } from '../../../ports/data-mover.ts';
@@ -11,11 +11,14 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { evaluateForRestore } from '../deploy-restored.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { findOwnClients, stopOwnServices } from './own-clients.ts';
+import { waitForServers } from './start-clients.ts';
 import { reportClient } from './stop-clients.ts';
 
 const FIRST_DELAY_MS = 2_000;
 /** Clients get this long to find their server, unless the stack's `timeout` is shorter. */
 const PATIENCE_MS = 120_000;
+/** Once the servers answer, a client may still have to wait for another client, such as a connection pool. */
+const READY_PATIENCE_MS = 10_000;
 const START_CODES: ReadonlySet<FaultCode> = new Set(['COMPOSE_FAILED', 'ENGINE_REFUSED']);
 const CRASH_CODES: ReadonlySet<FaultCode> = new Set([
   'SERVICE_CRASHED',
@@ -32,7 +35,7 @@ export async function withOwnClientRetries<T>(
 ): Promise<T> {
   const { ctx, plan } = journal;
   const { clock, settings } = ctx.deps;
-  let firstFailureMs: number | undefined;
+  let untilMs = Infinity;
   for (let delayMs = FIRST_DELAY_MS; ; delayMs *= 2)
     try {
       return await deploy();
@@ -43,12 +46,14 @@ export async function withOwnClientRetries<T>(
       const evaluated = await evaluateForRestore(ctx, plan.target, plan.commit).catch(() => Promise.reject(error));
       const failed = listFailedClients(journal, evaluated, clients, error);
       if (START_CODES.has(error.code) && (await excuseRefusedClients(journal, evaluated, failed, signal))) continue;
-      firstFailureMs ??= clock.nowMs();
-      const patienceMs = Math.min(PATIENCE_MS, evaluated.stack.timeoutMs ?? settings.timeoutMs);
-      if (failed.length === 0 || clock.nowMs() + delayMs > firstFailureMs + patienceMs) throw error;
+      const { stack, resolved } = evaluated;
+      untilMs = Math.min(untilMs, clock.nowMs() + Math.min(PATIENCE_MS, stack.timeoutMs ?? settings.timeoutMs));
+      if (failed.length === 0 || clock.nowMs() + delayMs > untilMs) throw error;
       journal.note(`starting ${failed.join(', ')} again, because the database may not have been ready`);
       // A new start ends the backoff of a restart loop, and the verdict of a healthcheck.
       await stopOwnServices(journal, failed, signal);
+      if (await waitForServers(ctx.unrouted, stack, resolved.desired, signal).catch(ignoreFault))
+        untilMs = Math.min(untilMs, clock.nowMs() + READY_PATIENCE_MS);
       await clock.sleep(delayMs, signal);
     }
 }

@@ -3,6 +3,7 @@
 
 import { awaitAll } from '../../../core/async/concurrency.ts';
 import { listDatabases } from '../../../core/databases/declared.ts';
+import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { Desired } from '../../../core/state/desired.ts';
@@ -38,15 +39,22 @@ async function waitForDeployedServers(ctx: OperationContext, provider: string, s
   await waitForServers(ctx, stack, applied.desired, signal);
 }
 
-/** A server without a healthcheck may still be recovering its files when it counts as healthy. */
+/**
+ * A server without a healthcheck may still be recovering its files when it counts as healthy. Only declared databases
+ * can be asked. Returns true if every server of the stack has answered.
+ */
 export async function waitForServers(
   ctx: OperationContext,
   stack: LoadedStack,
   desired: Desired,
   signal: AbortSignal,
-): Promise<void> {
-  for (const database of listDatabases(stack))
-    await (await findServer(ctx, desired, database, signal))?.waitUntilReady(READY_WAIT_MS).catch(ignoreFault);
+): Promise<boolean> {
+  const ready: string[] = [];
+  for (const database of listDatabases(stack)) {
+    const server = await findServer(ctx, desired, database, signal);
+    await server?.waitUntilReady(READY_WAIT_MS).then(() => ready.push(database.service), ignoreFault);
+  }
+  return listDatabaseServers(desired, stack).every(({ name }) => ready.includes(name));
 }
 
 /** The version that a recovery replaces must never meet the restored rows. */
