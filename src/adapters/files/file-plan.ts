@@ -57,6 +57,7 @@ async function planFile(input: PlanInput, file: FileToWrite, state: PathState): 
       return keepOrConflict(file, known, file.path, 'is in a folder that Windlass has no permission to read');
     case 'blocked':
       if (await isRemovable(input, state.obstacle)) return create;
+      if (await replacesMountPoint(input, file, known, state.obstacle)) return { ...create, obstacle: state.obstacle };
       return planObstacle(
         state.obstacle,
         state.isLink
@@ -68,6 +69,7 @@ async function planFile(input: PlanInput, file: FileToWrite, state: PathState): 
       if (await staysDeleted(input, file, known)) return keep(file, known);
       // The engine creates an empty folder in place of a missing mount source.
       if (await holdsOnlyRemovable(input, file.path, state.location)) return create;
+      if (await replacesMountPoint(input, file, known, file.path)) return { ...create, obstacle: file.path };
       return planObstacle(file.path, 'is a non-empty folder, but git has a file at this path');
   }
 }
@@ -87,6 +89,8 @@ async function planExisting(
       : { ...replace, modeOnly: true };
   if ((oid === known.oid && hasKind(stats, known.mode)) || known.pending.includes(oid ?? '')) return replace;
   if (force) return { ...replace, savesCopy: true };
+  if (stats.size === 0n && (await replacesMountPoint(input, file, known, file.path)))
+    return file.inPlace ? replace : { action: 'write', file, existing: null, obstacle: file.path };
   if (file.keepsEdits && (known.facts !== '' || file.winsConflicts))
     return keepOrConflict(file, known, file.path, 'was changed both on disk and in git since Windlass wrote it');
   if (file.isDeclaration && !file.keepsEdits) return { ...replace, savesCopy: true };
@@ -120,6 +124,36 @@ function keepOrConflict(file: FileToWrite, known: KnownFile, obstacle: string, r
 async function staysDeleted({ view }: PlanInput, file: FileToWrite, known: KnownFile): Promise<boolean> {
   if (file.mountFolder === undefined || known.facts === '' || known.pending.length > 0) return false;
   return known.oid === file.oid && known.chosen !== file.oid && view.exists(file.mountFolder);
+}
+
+/**
+ * Whether a file that is new to the folder may replace `obstacle`. For a mount inside a mounted folder, the engine
+ * creates an empty file or folder there, with its parents, and leaves it behind. Nothing marks such a mount point, so
+ * any untracked entry without content counts as one.
+ */
+async function replacesMountPoint(
+  input: PlanInput,
+  file: FileToWrite,
+  known: KnownFile,
+  obstacle: string,
+): Promise<boolean> {
+  if (known.facts !== '' || known.declined.includes(file.oid) || (file.keepsEdits && file.winsConflicts)) return false;
+  return isWithoutContent(input, obstacle).catch((error: unknown) =>
+    isAccessDenied(error) ? false : Promise.reject(error),
+  );
+}
+
+async function isWithoutContent(input: PlanInput, path: string): Promise<boolean> {
+  // A service has emptied this file from git, or it is one that git still has.
+  if (parseLine(input.before[path] ?? '').facts !== '') return false;
+  const [isEmpty = false] = await input.view.inspect([{ path }], async (_item, state) => {
+    if (state.kind !== 'present') return false;
+    if (!state.stats.isDirectory()) return state.stats.isFile() && state.stats.size === 0n;
+    for (const { name } of await input.view.list(state.location))
+      if (!(await isWithoutContent(input, `${path}/${name}`))) return false;
+    return true;
+  });
+  return isEmpty;
 }
 
 /** Whether the path is an unmodified file of the previous revision. */

@@ -5,11 +5,13 @@ import { isWithin } from '../../core/paths.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getRealSource } from '../../core/state/desired.ts';
 import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
+import { listContainerMounts } from '../../core/state/service-mounts.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasBlob } from '../overlay/local-data.ts';
 import { filesToWrite, getTreeDir } from '../stack-paths.ts';
+import { listMountPoints } from './mount-points.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
@@ -49,6 +51,7 @@ export async function describeFiles(deps: Dependencies, subject: ResolvedStack):
   const isFromArchive = snapshot.origin === 'archive';
   const isDeployedHere = store.applied(stack.name)?.desired.projectDir === resolved.desired.projectDir;
   const mounts = resolved.desired.services.flatMap((service) => service.mounts);
+  const mountPoints = resolved.desired.services.flatMap((service) => listMountPoints(listContainerMounts(service)));
 
   const tracked = filesToWrite(stack).map((file) => ({
     ...file,
@@ -63,12 +66,14 @@ export async function describeFiles(deps: Dependencies, subject: ResolvedStack):
     const isChosen = parseLine(before[file.path] ?? '').chosen === file.oid;
     const keepsWrites =
       rules.keepsEdits === true && file.mode === '100644' && reactions.some((kind) => kind === 'ignore' || !isChosen);
-    // Renaming over a mount point detaches the mount, and the running container would see the ciphertext.
+    // Renaming over a mount point detaches the mount, and the running container would see the ciphertext, or
+    // whatever else the mount hides.
     const isUnderPlaintext = resolved.desired.decrypted?.some(({ oid }) => oid === file.oid) ?? false;
+    const isMountPoint = file.mode === '100644' && mountPoints.some(({ path }) => path === hostPath);
     return {
       ...file,
       ...rules,
-      inPlace: isUnderPlaintext || keepsWrites || reactions.includes('signal'),
+      inPlace: isUnderPlaintext || isMountPoint || keepsWrites || reactions.includes('signal'),
       isDeclaration: file.path === stack.place.file,
       winsConflicts:
         isFromArchive || replacedByRestore.some((folder) => file.path !== folder && isWithin(file.path, folder)),

@@ -316,3 +316,43 @@ describe('owners and modes', () => {
     expect(existsSync(join(sim.dir, 'stacks/shop/saved'))).toBe(false);
   });
 });
+
+describe('the mount point that Docker made inside a mounted folder', () => {
+  const withInner = (mount: string): string => compose([...MOUNTS, mount]);
+
+  it.each([
+    ['a file', 'data/extra', 'data/extra'],
+    ['a folder', 'data/extra', 'data/extra/inner'],
+    ['a file in place of its parent', 'data/extra/deep/file', 'data/extra'],
+  ])('makes way for %s from git, unless it has content', async (_title, point, added) => {
+    await deploy({ 'acme.json': '{}', extra: 'one', 'compose.yaml': withInner(`./extra:/${point}:ro`) });
+    mkdirSync(join(hostPath(point), '..'), { recursive: true });
+    write(point, 'rows');
+    push({ extra: null, [added]: 'one', 'compose.yaml': compose() });
+    await expectConflict(added);
+    write(point, '');
+    await deploy();
+    expect(read(added)).toBe('one');
+    expect(await listOwned()).toEqual([]);
+  });
+
+  it('keeps its inode while the mount stays', async () => {
+    await deploy({ extra: 'one', 'compose.yaml': withInner('./extra:/data/extra:ro') });
+    write('data/extra', '');
+    const { ino } = statSync(hostPath('data/extra'));
+    await deploy({ 'data/extra': 'default' });
+    expect(statSync(hostPath('data/extra')).ino).toBe(ino);
+  });
+
+  it('is removed when the mount changes between a file and a folder', async () => {
+    await deploy({ extra: 'one', 'compose.yaml': withInner('./extra:/data/extra:ro') });
+    write('data/extra', '');
+    await deploy({ 'compose.yaml': withInner('./conf:/data/extra:ro') });
+    expect(existsSync(hostPath('data/extra'))).toBe(false);
+    mkdirSync(hostPath('data/extra'));
+    await deploy({ 'conf/c': '2' });
+    expect(existsSync(hostPath('data/extra'))).toBe(true);
+    await deploy({ 'compose.yaml': withInner('./extra:/data/extra:ro') });
+    expect(existsSync(hostPath('data/extra'))).toBe(false);
+  });
+});

@@ -9,6 +9,7 @@ import type { State } from '../../../state/state.ts';
 import type { OperationContext } from '../../context.ts';
 import { assertUnblocked } from '../../guards/find-blocker.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
+import { listReplacedMountPoints } from '../../mounted-files/mount-points.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { planRetention } from '../../mounted-files/retention.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
@@ -148,7 +149,11 @@ async function writeFiles(
   const { kept, emptied, folders, lost } = planRetention(deps, evaluated, hasOldContainers);
   const input = await describeFiles(deps, evaluated);
   // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
-  const edits = [...(await evaluator.listEditedFiles(evaluated)), ...lost.map((path) => join(input.directory, path))];
+  const edits = [
+    ...(await evaluator.listEditedFiles(evaluated)),
+    ...lost.map((path) => join(input.directory, path)),
+    ...listReplacedMountPoints(evaluated, input),
+  ];
   if (edits.length > 0) state.stack.editedFiles.put(name, edits);
   const before = Object.fromEntries(Object.entries(input.before).filter(([path]) => !Object.hasOwn(kept, path)));
   const writable = [
