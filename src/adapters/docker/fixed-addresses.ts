@@ -6,6 +6,7 @@ import { isIP } from 'node:net';
 import { Semaphore } from '../../core/async/concurrency.ts';
 import { getResourceName, parseProject } from '../../core/compose/project.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
+import { parseAddress } from '../../core/subnets.ts';
 import type { UpInput } from '../../ports/container-engine.ts';
 import type { ApiClient } from './api/client.ts';
 import { type ApiContainer, type ApiInspect, composeLabel } from './api/objects.ts';
@@ -42,17 +43,6 @@ interface NetworkDetail {
 
 /** The networks on which no container can have a fixed address. */
 const BUILT_IN_NETWORKS = new Set(['bridge', 'host', 'none']);
-
-/** Returns the address as a number, because an IPv6 address has many spellings. It ignores a prefix length. */
-function parseAddress(text: string): bigint | null {
-  const [address = ''] = text.split('/');
-  if (isIP(address) === 4) return address.split('.').reduce((sum, part) => (sum << 8n) + BigInt(part), 0n);
-  const groups = URL.parse(`http://[${address}]`)?.hostname.slice(1, -1).split('::');
-  if (!groups) return null;
-  const [head = [], tail = []] = groups.map((half) => (half ? half.split(':') : []));
-  const all = [...head, ...Array<string>(8 - head.length - tail.length).fill('0'), ...tail];
-  return all.reduce((sum, group) => (sum << 16n) + BigInt(`0x${group}`), 0n);
-}
 
 const listAttachments = ({ NetworkSettings }: Pick<ApiInspect, 'NetworkSettings'>): readonly Attachment[] =>
   Object.entries(NetworkSettings?.Networks ?? {})

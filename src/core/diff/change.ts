@@ -90,7 +90,10 @@ export interface Change {
   /** A short addition to the cause, such as the affected path. It may be empty. */
   readonly detail: string;
   readonly fields: readonly FieldChange[];
-  /** The network to connect or disconnect, the new name for a rename, or the signal to send. */
+  /**
+   * The network to connect or disconnect, the new name for a rename, the signal to send, or the network that takes the
+   * place of a removed one.
+   */
   readonly argument: string;
   /** The network aliases that a `connect` repair sets. */
   readonly aliases: readonly string[];

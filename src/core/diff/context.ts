@@ -4,7 +4,7 @@ import type { Applied } from '../state/applied.ts';
 import type { CreatedRecord } from '../state/created.ts';
 import type { Desired, MountedContent } from '../state/desired.ts';
 import type { ImageSelection } from '../state/image-pin.ts';
-import type { ObservedContainer } from '../state/observed.ts';
+import type { ObservedContainer, ObservedNetwork } from '../state/observed.ts';
 import type { Cause, Change, Repair } from './change.ts';
 import type { ObservedIndex } from './observed-index.ts';
 
@@ -63,6 +63,8 @@ export interface NetworkDiff {
   readonly changed: ReadonlySet<string>;
   /** The networks that have the expected hash label but different options. Compose does not detect this. */
   readonly altered: ReadonlySet<string>;
+  /** The old networks that must go before a new one can be created, each with the names of those new ones. */
+  readonly displaced: ReadonlyMap<ObservedNetwork, readonly string[]>;
   readonly idByName: ReadonlyMap<string, string>;
 }
 

@@ -83,7 +83,7 @@ export function diffStack(input: DiffInput): StackDiff {
 
   const declaredNetworks = new Set(desired.networks.map((network) => network.name));
   for (const network of index.networks.get(desired.project) ?? []) {
-    if (declaredNetworks.has(network.name)) continue;
+    if (declaredNetworks.has(network.name) || networkDiff.displaced.has(network)) continue;
     const [externalContainer] = listExternalUsers(index, network, managed);
     if (externalContainer)
       warnings.push(

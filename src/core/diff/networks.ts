@@ -1,6 +1,8 @@
 // Compares a stack's declared networks with those on the engine.
+
 import { matchesResourceHash } from '../render/desired-digest.ts';
-import type { Desired } from '../state/desired.ts';
+import type { Desired, DesiredNetwork } from '../state/desired.ts';
+import { claimsCollide } from '../state/network-claims.ts';
 import type { ObservedContainer, ObservedNetwork } from '../state/observed.ts';
 import { type AddChange, formatMissingExternal, type NetworkDiff } from './context.ts';
 import type { ObservedIndex } from './observed-index.ts';
@@ -91,5 +93,46 @@ export function diffNetworks(
       }
     }
   }
-  return { changed, altered, idByName };
+  const created = desired.networks.filter(
+    ({ name, external }) => !external && used.has(name) && (changed.has(name) || !idByName.has(name)),
+  );
+  const isLeaving = ({ name, project }: ObservedNetwork): boolean =>
+    project === desired.project && (changed.has(name) || desired.networks.every((network) => network.name !== name));
+  const displaced = findDisplaced(index, created, isLeaving);
+  for (const [network, [successor = '']] of displaced) {
+    const { name, id } = network;
+    const users = listExternalUsers(index, network, containers);
+    const detail = `${successor} takes its place`;
+    if (users.length === 0) {
+      const cause = changed.has(name) ? 'network-changed' : 'network-removed';
+      add('remove-network', cause, { name, id, argument: successor, detail: successor === name ? '' : detail });
+    } else if (!changed.has(name))
+      add('refuse', 'network-in-use', {
+        name,
+        detail: `${formatUsers(users)}; ${successor} needs its subnet or bridge, so take those containers off it first`,
+      });
+  }
+  return { changed, altered, displaced, idByName };
+}
+
+/**
+ * Finds the leaving networks that are in the way of the `created` ones. Compose itself replaces only a network that
+ * keeps both its name and its key.
+ */
+function findDisplaced(
+  index: ObservedIndex,
+  created: readonly DesiredNetwork[],
+  isLeaving: (network: ObservedNetwork) => boolean,
+): NetworkDiff['displaced'] {
+  const displaced = new Map<ObservedNetwork, readonly string[]>();
+  for (const { name, key, claims } of created) {
+    const obstacles = index.observed.networks.filter((existing) =>
+      existing.name === name ? existing.key !== key && isLeaving(existing) : claimsCollide(claims, existing.claims),
+    );
+    // The engine will refuse the network in any case, so nothing is stopped for it.
+    const hasRival = created.some((other) => other.name !== name && claimsCollide(claims, other.claims));
+    if (hasRival || !obstacles.every(isLeaving)) return new Map();
+    for (const obstacle of obstacles) displaced.set(obstacle, [...(displaced.get(obstacle) ?? []), name]);
+  }
+  return displaced;
 }

@@ -8,8 +8,12 @@ import { chooseRollout, declaresUpdateConfig, listUpdateWarnings } from './updat
 /** Replacing a network disconnects all its containers at once, whatever else the diff says about them. */
 export function listRecreatedNetworks({ desired, index }: Pick<DiffInput, 'desired' | 'index'>): ReadonlySet<string> {
   const containers = listProjectContainers(index, desired.project);
-  const { changed, altered } = diffNetworks(desired, index, containers, () => {}, []);
-  return new Set([...changed, ...altered]);
+  const { changed, altered, displaced } = diffNetworks(desired, index, containers, () => {}, []);
+  return new Set([
+    ...changed,
+    ...altered,
+    ...[...displaced].flatMap(([{ name }, successors]) => [name, ...successors]),
+  ]);
 }
 
 export function describeRollouts(input: DiffInput, diff: StackDiff): StackDiff {

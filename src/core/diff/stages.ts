@@ -30,6 +30,9 @@ export const startsContainer = ({ repair }: Change): boolean =>
 export const isReplacement = ({ repair, cause }: Change): boolean =>
   repair === 'recreate' || cause === 'service-removed';
 
+/** Whether the change removes a network that is in the way of a new one. */
+export const isDisplacement = ({ repair, argument }: Change): boolean => repair === 'remove-network' && argument !== '';
+
 /** Whether a one-shot is still to start, or still runs. */
 export const isDueToRun = (
   name: string,
@@ -95,17 +98,22 @@ export function planStages(input: StageInput): readonly Stage[] {
  * and the holders of host ports that are needed.
  */
 function addInseparable(
-  { desired, containers, recreatedNetworks }: StageInput,
+  { desired, changes, containers, recreatedNetworks }: StageInput,
   names: readonly string[],
 ): ReadonlySet<string> {
   const needed = new Set(names);
+  const displaced = changes.filter(isDisplacement);
+  const disconnected = containers
+    .filter(({ networks }) => networks.some(({ id }) => displaced.some((change) => change.id === id)))
+    .map(({ service }) => service);
   for (const name of needed)
     for (const service of listDependencies(desired, name)) {
       needed.add(service.name);
       for (const network of service.networks)
         if (recreatedNetworks.has(network.name))
           for (const other of desired.services)
-            if (other.networks.some((used) => used.name === network.name)) needed.add(other.name);
+            if (disconnected.includes(other.name) || other.networks.some((used) => used.name === network.name))
+              needed.add(other.name);
       for (const container of containers) if (holdsPortOf(container, service)) needed.add(container.service);
     }
   return needed;

@@ -79,7 +79,8 @@ function findObstacle(
   ];
   if (anonymous) return `a new container would not get the data of the anonymous volume at ${anonymous}`;
   if (hasPreStartHooks(service)) return 'Compose skips `pre_start` while a container of the service is running';
-  const network = service.networks.find(({ name }) => recreatedNetworks.has(name));
+  const attached = containers.flatMap((container) => (container.service === service.name ? container.networks : []));
+  const network = [...service.networks, ...attached].find(({ name }) => recreatedNetworks.has(name));
   return network ? `its network ${network.name} is recreated` : null;
 }
 

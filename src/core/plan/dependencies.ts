@@ -3,7 +3,7 @@
 import { getContainerName } from '../diff/containers.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import { listJoinedContainers } from '../diff/shared-mounts.ts';
-import { hashProject } from '../render/config-hash.ts';
+import { hasOptions } from '../render/config-hash.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
 import { findCycleThrough, sortIntoLayers } from './layers.ts';
@@ -99,12 +99,6 @@ function listReplacers(projects: readonly Desired[], index: ObservedIndex): read
   ]);
 }
 
-/** Whether the definition has more than a name, such as a subnet or driver options. */
-function hasOptions({ kind, resource: { name, hash } }: ResourceUse): boolean {
-  const bare = hashProject(JSON.stringify({ networks: { bare: { name, ipam: {} } }, volumes: { bare: { name } } }));
-  return hash !== bare[`${kind}s`].get('bare');
-}
-
 /**
  * Returns, by stack, the stacks that must create a network, volume or container first. Among several
  * declarations one with options wins, because the first definition is the one that takes effect. An edge that
@@ -128,7 +122,7 @@ export function inferDependencies(
     .filter((users) => users.length > 1)
     .flatMap((users) => {
       const creators = users.filter(({ resource }) => !resource.external);
-      const creator = (creators.find(hasOptions) ?? creators[0])?.stack;
+      const creator = (creators.find(({ kind, resource }) => hasOptions(kind, resource)) ?? creators[0])?.stack;
       if (creator === undefined) return [];
       return users.map(({ stack, resource: { external } }) => ({ stack, creator, external }));
     });

@@ -168,3 +168,12 @@ function asString(value: RawValue): string | null {
 function sha256(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
+
+/** Whether the definition of a network or volume has more than a name, such as a subnet or driver options. */
+export function hasOptions(
+  kind: 'network' | 'volume',
+  { name, hash }: { readonly name: string; readonly hash: string },
+): boolean {
+  const bare = hashProject(JSON.stringify({ networks: { bare: { name, ipam: {} } }, volumes: { bare: { name } } }));
+  return hash !== bare[`${kind}s`].get('bare');
+}

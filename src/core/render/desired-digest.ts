@@ -51,7 +51,8 @@ export function digestDesired({
           service.mounts.map((mount) => [mount.target, mount.digest, mount.onChange]),
           isScaled ? service.replicas : 0,
         ]),
-        networks.map(withFormerHash),
+        // A network's hash covers its claims.
+        networks.map(({ claims: _claims, ...network }) => withFormerHash(network)),
         volumes.map(withFormerHash),
         owners,
         ...(swarm ? [swarm.networks, swarm.files] : []),

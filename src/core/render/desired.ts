@@ -1,4 +1,5 @@
 // Builds a stack's desired state from the output of `docker compose config --format json`.
+
 import {
   type ComposeProject,
   type ComposeService,
@@ -15,9 +16,10 @@ import type {
   Resources,
 } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
+import { readClaims } from '../state/network-claims.ts';
 import { isSetting } from '../state/service-fields.ts';
 import { toLaterDialect } from './compose-dialect.ts';
-import { HASH_RECIPE, hashRawProject } from './config-hash.ts';
+import { HASH_RECIPE, hashRawProject, hasOptions } from './config-hash.ts';
 import { listMountedContent } from './content-digests.ts';
 import { digestDesired } from './desired-digest.ts';
 import type { ProjectContext, ServiceExtension } from './project-context.ts';
@@ -202,13 +204,17 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         ...flattenService(service, context.salt, secretValues),
       } satisfies DesiredService;
     });
-  const networks: DesiredNetwork[] = Object.entries(model.networks ?? {}).map(([key, network]) => ({
-    key,
-    name: getResourceName(model, 'networks', key),
-    external: Boolean(network?.external),
-    hash: network?.external ? '' : (hashes.networks.get(key) ?? ''),
-    internal: Boolean(network?.internal),
-  }));
+  const networks = Object.entries(model.networks ?? {}).map(([key, definition]): DesiredNetwork => {
+    const network = {
+      key,
+      name: getResourceName(model, 'networks', key),
+      external: Boolean(definition?.external),
+      hash: definition?.external ? '' : (hashes.networks.get(key) ?? ''),
+      internal: Boolean(definition?.internal),
+    };
+    const subnets = definition?.ipam?.config?.map(({ subnet }) => subnet);
+    return lacksClaims(network) ? { ...network, claims: readClaims(subnets, definition?.driver_opts) } : network;
+  });
   const volumes: DesiredVolume[] = Object.entries(model.volumes ?? {}).map(([key, volume]) => ({
     key,
     name: getResourceName(model, 'volumes', key),
@@ -240,3 +246,7 @@ function readPullPolicy(service: ComposeService): DesiredService['pullPolicy'] {
   if (policy === 'always' || policy === 'never' || policy === 'build') return policy;
   return 'missing';
 }
+
+/** Whether the network may name a subnet or bridge that it does not list, as in a record of an earlier release. */
+export const lacksClaims = (network: DesiredNetwork): boolean =>
+  !network.external && !network.claims && hasOptions('network', network);

@@ -6,12 +6,13 @@ import type { ObservedNetwork } from '../state/observed.ts';
 /**
  * Marks such networks as external. Otherwise Compose refuses a network that the other project declares under another key,
  * and recreates one whose options differ. Service hashes do not cover network definitions, so no container changes.
- * The same protects a network of this project whose hash differs only because Compose was upgraded.
+ * The same protects a network of this project whose hash differs only because Compose was upgraded, or whose key was
+ * renamed.
  */
 export function joinSharedNetworks(
   model: Model,
   project: string,
-  existing: readonly Pick<ObservedNetwork, 'name' | 'project' | 'configHash'>[],
+  existing: readonly Pick<ObservedNetwork, 'name' | 'project' | 'key' | 'configHash'>[],
 ): Model {
   const parsed = parseEscapedProject(model.text);
   const shared = Object.entries(parsed.networks ?? {}).flatMap(([key, definition]) => {
@@ -20,7 +21,10 @@ export function joinSharedNetworks(
     const isCurrent = existing.some(
       ({ name, configHash }) => name === definition?.name && configHash === model.formerNetworkHashes?.[name],
     );
-    return isShared || isCurrent ? [[key, { name: definition?.name, external: true }]] : [];
+    const hasOtherKey = existing.some(
+      (network) => network.name === definition?.name && network.project === project && network.key !== key,
+    );
+    return isShared || isCurrent || hasOtherKey ? [[key, { name: definition?.name, external: true }]] : [];
   });
   if (shared.length === 0) return model;
   const networks = { ...parsed.networks, ...Object.fromEntries(shared) };

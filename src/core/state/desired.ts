@@ -4,6 +4,7 @@
 import type { Candidates } from '../ask/candidates.ts';
 import type { MountSource } from '../render/mounts/mount-sources.ts';
 import type { DesiredSwarm, SwarmModel } from '../swarm/desired.ts';
+import type { NetworkClaims } from './network-claims.ts';
 
 /** A service's container, reduced to the values that are recorded after `up`. */
 export interface CreatedContainer {
@@ -67,6 +68,11 @@ export interface DesiredNetwork {
   /** The hash of the same definition under an earlier Compose version, if it differs. */
   readonly formerHash?: string;
   readonly internal: boolean;
+  /**
+   * Absent if the definition has only a name, and in older records.
+   * @hidden
+   */
+  readonly claims?: NetworkClaims;
 }
 
 export interface DesiredVolume {

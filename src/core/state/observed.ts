@@ -4,6 +4,7 @@ import type { Fault } from '../fault.ts';
 import type { VolumeBacking } from '../storage/location.ts';
 import type { NamedSpec, ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
+import type { NetworkClaims } from './network-claims.ts';
 import type { RetiredMark } from './retired-mark.ts';
 
 export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | 'removing' | 'exited' | 'dead';
@@ -85,6 +86,7 @@ export interface ObservedNetwork {
   readonly key: string;
   readonly configHash: string;
   readonly internal: boolean;
+  readonly claims?: NetworkClaims;
   /** The Engine API body that would create the network again. Only a network that was made by hand has it. */
   readonly spec?: NamedSpec;
 }

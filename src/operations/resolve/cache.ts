@@ -6,6 +6,7 @@ import { sharePending } from '../../core/async/concurrency.ts';
 import { isConfined, listGrants } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
+import { lacksClaims } from '../../core/render/desired.ts';
 import { countKeptServices } from '../../core/render/desired-digest.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import { hasUnknownSettings } from '../../core/state/service-fields.ts';
@@ -110,6 +111,7 @@ export class ResolveCache {
     const metadata = state.stack.resolveMetadata.get(name);
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
     if (desired.services.some(hasUnknownSettings) || mayLackAbsoluteFiles(metadata)) return null;
+    if (!desired.swarm && desired.networks.some(lacksClaims)) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
     if (desired.hasPrivateEnv) {

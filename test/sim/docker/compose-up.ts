@@ -107,6 +107,7 @@ function ensureNetworks(engine: SimEngine, project: Project): Map<string, SimNet
       engine.addNetwork({
         name,
         internal: Boolean(definition.internal),
+        subnets: (definition.ipam?.config ?? []).flatMap(({ subnet }: Loose) => subnet ?? []),
         labels: {
           ...(definition.labels ?? {}),
           [composeLabel.project]: input.project,

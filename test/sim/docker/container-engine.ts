@@ -257,8 +257,14 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             }
             return engine.observed(container, memory.wasStoppedManually(container.id), detail);
           }),
-          networks: [...engine.networks.values()].map(({ id, name, labels, internal }) =>
-            toObservedNetwork({ Id: id, Name: name, Labels: labels, Internal: internal }),
+          networks: [...engine.networks.values()].map(({ id, name, labels, internal, subnets = [] }) =>
+            toObservedNetwork({
+              Id: id,
+              Name: name,
+              Labels: labels,
+              Internal: internal,
+              ...(subnets.length > 0 && { IPAM: { Config: subnets.map((Subnet) => ({ Subnet })) } }),
+            }),
           ),
           volumes: [...engine.volumes.values()].map(({ name, labels, options, createdAt }) =>
             toObservedVolume({ Name: name, CreatedAt: createdAt, Labels: labels, Options: options ?? null }),
@@ -315,6 +321,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
               const networks = [...engine.networks.values()].map(({ name, labels }) => ({
                 name,
                 project: labels[composeLabel.project] ?? '',
+                key: labels[composeLabel.network] ?? '',
                 configHash: labels[composeLabel.configHash] ?? '',
               }));
               const model = joinSharedNetworks(input.model, input.project, networks);

@@ -1,9 +1,11 @@
 // Simulates a container engine without Compose. It is deterministic: the clock is injected and IDs come from a seed.
+
 import { createHash } from 'node:crypto';
 import { composeLabel } from '../../../src/adapters/docker/api/objects.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Resources } from '../../../src/core/state/desired.ts';
 import type { ContainerDetail, ContainerState, ObservedContainer } from '../../../src/core/state/observed.ts';
+import { subnetsOverlap } from '../../../src/core/subnets.ts';
 import type { ContainerSettings } from '../../../src/core/takeover/settings.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { LogLine } from '../../../src/ports/container-engine.ts';
@@ -66,6 +68,7 @@ export interface SimNetwork {
   readonly id: string;
   readonly name: string;
   readonly internal: boolean;
+  readonly subnets?: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
 }
 
@@ -174,6 +177,9 @@ export class SimEngine {
 
   addNetwork(network: Omit<SimNetwork, 'id'>): SimNetwork {
     assertValidName(network.name);
+    const taken = [...this.networks.values()].flatMap(({ subnets = [] }) => subnets);
+    if (network.subnets?.some((subnet) => taken.some((other) => subnetsOverlap(subnet, other))))
+      throw new Fault('COMPOSE_FAILED', 'invalid pool request: Pool overlaps with other one on this address space');
     const added = { ...network, id: this.nextId() };
     this.networks.set(added.id, added);
     this.#emit({

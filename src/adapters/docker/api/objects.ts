@@ -5,6 +5,7 @@ import { toNetworkSpec } from '../../../core/plan/externals.ts';
 import type { Endpoint } from '../../../core/render/endpoint.ts';
 import type { Resources } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
+import { readClaims } from '../../../core/state/network-claims.ts';
 import type {
   ContainerDetail,
   ContainerState,
@@ -41,7 +42,10 @@ export interface ApiNetwork {
   readonly Id: string;
   readonly Name: string;
   readonly Internal?: boolean;
-  readonly IPAM?: { readonly Config?: readonly { readonly Gateway?: string }[] | null } | null;
+  readonly IPAM?: {
+    readonly Config?: readonly { readonly Subnet?: string; readonly Gateway?: string }[] | null;
+  } | null;
+  readonly Options?: Labels | null;
   readonly Labels?: Labels | null;
 }
 
@@ -160,6 +164,10 @@ export function toObservedContainer(
 export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
   const labels = api.Labels ?? {};
   const spec = toNetworkSpec({ ...api, Labels: labels });
+  const claims = readClaims(
+    api.IPAM?.Config?.map(({ Subnet }) => Subnet),
+    api.Options,
+  );
   return {
     id: api.Id,
     name: api.Name,
@@ -167,6 +175,7 @@ export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
     key: labels[composeLabel.network] ?? '',
     configHash: labels[composeLabel.configHash] ?? '',
     internal: api.Internal ?? false,
+    ...((claims.subnets.length > 0 || claims.bridge !== '') && { claims }),
     ...(spec && { spec }),
   };
 }

@@ -12,7 +12,7 @@ import { type ApiContainer, composeLabel } from '../api/objects.ts';
 import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels } from './container-spec.ts';
 import { buildCreateRequest, packJobFiles } from './create-request.ts';
 import { toEngineMounts } from './mounts.ts';
-import { ensureNetwork, ensureVolume, getNetworkName, resolveNetworkMode } from './resources.ts';
+import { ensureNetwork, ensureVolume, resolveNetworkMode } from './resources.ts';
 import { connectTerminal, execOnTerminal } from './terminal.ts';
 
 export interface JobRunnerOptions {
@@ -123,10 +123,10 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
       ...toEngineMounts(spec.mounts, (await client.version()).api),
       VolumesFrom: await resolveVolumesFrom(input, spec, signal),
     };
-    for (const key of spec.networks) await ensureNetwork(client, input, spec, key, signal);
+    const declared: string[] = [];
+    for (const key of spec.networks) declared.push(await ensureNetwork(client, input, spec, key, signal));
     for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
     const { links = [] } = input;
-    const declared = spec.networks.map((key) => getNetworkName(input, spec, key));
     const [first, ...others] = new Set([...declared, ...links.map(({ network }) => network)]);
     const listLinks = (network: string): string[] =>
       links.flatMap((link) => (link.network === network ? link.names.map((name) => `${link.container}:${name}`) : []));

@@ -1,14 +1,12 @@
 // Finds or creates the networks and volumes that a job needs, possibly before its stack is deployed.
+
 import { Fault } from '../../../core/fault.ts';
+import { claimsCollide } from '../../../core/state/network-claims.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import type { ApiClient } from '../api/client.ts';
-import { type ApiContainer, composeLabel } from '../api/objects.ts';
+import { type ApiContainer, type ApiNetwork, composeLabel, toObservedNetwork } from '../api/objects.ts';
 import { chownVolumeRoot } from '../volume-owner.ts';
 import type { JobContainerMount, JobContainerSpec } from './container-spec.ts';
-
-export function getNetworkName(input: JobInput, spec: JobContainerSpec, key: string): string {
-  return spec.project.networks?.[key]?.name ?? `${input.desired.project}_${key}`;
-}
 
 export async function resolveNetworkMode(
   client: ApiClient,
@@ -30,26 +28,30 @@ export async function resolveNetworkMode(
   return `container:${found.Id}`;
 }
 
-/** Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. */
+/**
+ * Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. Returns the name of
+ * the network to join. Before the deploy has replaced a renamed network, that is the old one, which has the subnet and
+ * the running services.
+ */
 export async function ensureNetwork(
   client: ApiClient,
   input: JobInput,
   spec: JobContainerSpec,
   key: string,
   signal: AbortSignal,
-): Promise<void> {
-  const name = getNetworkName(input, spec, key);
-  const existing = await client.json<readonly { readonly Name: string }[]>({
-    method: 'GET',
-    path: '/networks',
-    query: { filters: JSON.stringify({ name: [name] }) },
-    signal,
-  });
-  if (existing.some((network) => network.Name === name)) return;
+): Promise<string> {
+  const name = spec.project.networks?.[key]?.name ?? `${input.desired.project}_${key}`;
+  const listed = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
+  const existing = listed.map(toObservedNetwork);
+  if (existing.some((network) => network.name === name)) return name;
   const definition = spec.project.networks?.[key] ?? {};
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
   const { desired } = input;
-  const hash = desired.networks.find((network) => network.key === key)?.hash ?? '';
+  const { hash = '', claims } = desired.networks.find((network) => network.key === key) ?? {};
+  const former = existing.find(
+    (network) => network.project === desired.project && claimsCollide(claims, network.claims),
+  );
+  if (former) return former.name;
   const ipam = definition.ipam ?? {};
   await client.send({
     method: 'POST',
@@ -74,6 +76,7 @@ export async function ensureNetwork(
     },
     signal,
   });
+  return name;
 }
 
 export async function ensureVolume(

@@ -5,6 +5,7 @@ import type { Change } from '../../../core/diff/change.ts';
 import { findFailedOneShotName } from '../../../core/diff/compose-hooks.ts';
 import { listReloadMounts } from '../../../core/diff/mounts.ts';
 import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
+import { isDisplacement } from '../../../core/diff/stages.ts';
 import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
@@ -37,7 +38,7 @@ const isRepeatable = (change: Change): boolean => change.repair !== 'start' || c
  */
 const isAffectedByOthers = (planned: EvaluatedStack | undefined): boolean =>
   planned !== undefined &&
-  (planned.diff.changes.some(({ cause }) => cause === 'network-changed') ||
+  (planned.diff.changes.some((change) => change.cause === 'network-changed' || isDisplacement(change)) ||
     planned.resolved.desired.services.some((service) => listJoinedContainers(service).length > 0));
 
 function createStillDiffersFault(changes: readonly Change[]): Fault {

@@ -7,9 +7,11 @@ import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { RUNNING } from '../../../core/diff/containers.ts';
 import { affectsProcess, planStages, type Stage, startsContainer } from '../../../core/diff/stages.ts';
 import { readUpdateConfig } from '../../../core/diff/update-config.ts';
+import { listUnfitMountPoints, removeMountPoint } from '../../mounted-files/mount-points.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import { createAndStart } from './compose-up.ts';
 import type { ConvergeRun } from './converge-run.ts';
+import { recreatesNetwork, removeDisplacedNetworks } from './displaced-networks.ts';
 import { splitAtFailingDependencies } from './failing-dependencies.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
 import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
@@ -30,6 +32,7 @@ export async function converge(run: ConvergeRun): Promise<void> {
   await removeContainers(run, removals.first);
   await repairInPlace(run, new Set(removals.first.map((change) => change.id)));
   const started = new Set<string>();
+  const networkStage = stages.find((stage) => recreatesNetwork(run, stage));
   for (const planned of stages)
     for (const [position, stage] of (await splitAtFailingDependencies(run, planned)).entries()) {
       const changes = run.changes.filter(
@@ -43,6 +46,8 @@ export async function converge(run: ConvergeRun): Promise<void> {
       if (planned === stages.at(-1) && position === 0) await removeContainers(run, removals.orphans);
       await stopForOneShots(run, stage);
       await stopPredecessors(run, stage);
+      if (planned === networkStage && position === 0) await removeDisplacedNetworks(run);
+      await removeUnfitMountPoints(run, changes);
       await convergeStage(run, stage, changes);
       for (const change of changes.filter(startsContainer)) started.add(change.service);
     }
@@ -70,6 +75,18 @@ async function waitForDependencies(
     ({ condition, service }) => condition === 'service_healthy' && (started.has(service) || wasStartedBefore(service)),
   );
   for (const name of new Set(awaited.map((rule) => rule.service))) await waitUntilHealthy(run, name);
+}
+
+/** The old containers stop first, because they would lose the mount and write to the folder around it. */
+async function removeUnfitMountPoints(run: ConvergeRun, changes: readonly Change[]): Promise<void> {
+  const { deps, evaluated } = run;
+  for (const name of new Set(changes.filter(startsContainer).map(({ service }) => service)))
+    for (const path of await listUnfitMountPoints(deps, evaluated.name, run.getService(name))) {
+      const replaced = changes.filter(({ service, repair }) => service === name && repair === 'recreate');
+      await run.makeWay(run.listContainersOf(replaced));
+      run.note(`removing the old mount point ${path}`);
+      await removeMountPoint(deps, evaluated.name, path);
+    }
 }
 
 async function convergeStage(run: ConvergeRun, stage: Stage, changes: readonly Change[]): Promise<void> {

@@ -2,6 +2,7 @@
 
 import type { Cause, Change } from '../../../core/diff/change.ts';
 import { getContainerName } from '../../../core/diff/containers.ts';
+import { isDisplacement } from '../../../core/diff/stages.ts';
 import { type Endpoint, readEndpoint } from '../../../core/render/endpoint.ts';
 import { hasField, readSetting } from '../../../core/state/service-fields.ts';
 import type { ConvergeRun } from './converge-run.ts';
@@ -74,7 +75,7 @@ export const removeUnusedNetworks = (run: ConvergeRun): Promise<void> =>
     run,
     'remove-network',
     (_change, id) => run.deps.engine.removeNetwork(id, run.signal),
-    ({ cause }) => !REMOVE_FIRST_CAUSES.has(cause),
+    (change) => !REMOVE_FIRST_CAUSES.has(change.cause) && !isDisplacement(change),
   );
 
 /** Gives a container a temporary name when another container of the same stack needs its current one. */
