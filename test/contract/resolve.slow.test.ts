@@ -191,6 +191,34 @@ describe('variables', () => {
   });
 });
 
+describe('secrets from variables', () => {
+  it('get the value of the project that declares them, even an empty one', async () => {
+    const included = (name: string): Files => ({
+      [`shop/${name}/compose.yaml`]: `services: { ${name}: { image: x, secrets: [${name}] } }\nsecrets: { ${name}: { environment: PASSWORD } }`,
+    });
+    const top = 'include: [a/compose.yaml, b/compose.yaml]\nsecrets: { empty: { environment: EMPTY } }';
+    sim.source.push({
+      ...app('secrets: [empty]', top),
+      ...included('a'),
+      ...included('b'),
+      'shop/.env': 'EMPTY=',
+      'shop/a/.env': "PASSWORD='a$b'",
+    });
+    writeHost({ 'shop/b/.env': 'PASSWORD=first-value' });
+    const before = await resolve();
+    const { text, environment = {} } = await before.model();
+    const { secrets } = JSON.parse(text);
+    expect(environment[secrets.a.environment]).toBe('a$b');
+    expect(environment[secrets.b.environment]).toBe('first-value');
+    expect(environment[secrets.empty.environment]).toBe('');
+
+    writeHost({ 'shop/b/.env': 'PASSWORD=a-second-value' });
+    const { services } = (await resolve()).desired;
+    const changed = services.filter(({ hash }) => !before.desired.services.some((service) => service.hash === hash));
+    expect(changed.map(({ name }) => name)).toEqual(['b']);
+  });
+});
+
 describe('host env files', () => {
   it('are found wherever Compose looks, but never replace a tracked file', async () => {
     sim.source.push({

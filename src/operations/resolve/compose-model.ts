@@ -25,6 +25,7 @@ import { describeComposeError, locateKey } from './compose-errors.ts';
 import type { Declaration } from './declaration.ts';
 import { digestInputs } from './digests/input-digests.ts';
 import { encloseModel } from './enclose.ts';
+import { type ModelWithVariables, readFileVariables } from './file-variables.ts';
 import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
@@ -40,7 +41,7 @@ export async function buildModel(
   resolution: Resolution,
   declaration: Declaration,
   context: ProjectContext,
-): Promise<string> {
+): Promise<ModelWithVariables> {
   warnAboutIgnoredVars(resolution, declaration.environment);
   const inputs = await stageInputs(resolution, declaration);
   refuseRemoteFiles(resolution, inputs);
@@ -51,10 +52,11 @@ export async function buildModel(
   const folder = await resolution.deps.files.scratch();
   try {
     const scratch = await fillScratch(resolution, folder.directory);
-    return await runCompose(resolution, staged, context, scratch).catch(async (error: unknown) => {
+    const labeled = await runCompose(resolution, staged, context, scratch).catch(async (error: unknown) => {
       if (!(error instanceof Fault && error.code === 'COMPOSE_INVALID')) throw error;
       throw resolution.invalid(await describeComposeError(resolution, error, scratch));
     });
+    return readFileVariables(labeled, staged);
   } finally {
     await folder.dispose();
   }

@@ -1,13 +1,12 @@
 // One uncached resolve: declaration → Compose model → opened secrets → desired state.
 
 import { createHash } from 'node:crypto';
-import { parseEscapedProject, unescapeDollars } from '../../core/compose/project.ts';
+import { parseEscapedProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { carryDigests } from '../../core/render/carry-digests.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import { buildDesired } from '../../core/render/desired.ts';
-import { extractEnvironment } from '../../core/render/label-override.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { maskFields } from '../../core/render/secrets/private-values.ts';
 import { REDACTED_EVERYWHERE } from '../../core/render/secrets/secret-names.ts';
@@ -56,9 +55,7 @@ export async function runPipeline(
     owners: declaration.owners,
     environment: declaration.environment,
   };
-  const { text: closed, environment: injected } = extractEnvironment(
-    await buildModel(resolution, declaration, declared),
-  );
+  const { text: closed, injected, supplied } = await buildModel(resolution, declaration, declared);
   const context = {
     ...declared,
     ...resolution.contextFields,
@@ -88,11 +85,7 @@ export async function runPipeline(
     { ...context, environment: openVariables(context.environment), secretValues: opened },
     text,
   );
-  // `up` runs in the project folder, which has no host or decrypted env file, so it needs the variables that secrets and configs name.
-  const supplied = Object.entries(injected).flatMap(([name, value]) =>
-    value === '' ? [] : [[name, unescapeDollars(String(value))]],
-  );
-  const model = { text, environment: openVariables({ ...Object.fromEntries(supplied), ...declaration.environment }) };
+  const model = { text, environment: openVariables({ ...supplied, ...declaration.environment }) };
   const translated =
     stack.runtime === 'swarm'
       ? await translateForSwarm(resolution, unmasked, model, { salt: identity.salt, secretValues: opened })
