@@ -16,6 +16,10 @@ import type { StoppedClients } from '../deploy/deploy-run.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { checkModel } from '../runtime/compose/check-model.ts';
+
+const REFUSED_MODEL_CURE =
+  'the archive is intact, but Compose refuses the project: restore another archive, or use the version of Compose that ran this one';
 
 /**
  * Reads which images the archive records for its services. If the request asked for the current images, it returns
@@ -81,9 +85,29 @@ export async function evaluateWithImages(
     'ARCHIVE_INVALID',
     `cannot restore stack ${stack}: ${diagnostic?.summary ?? 'its declaration is unreadable'}`,
     {
-      data: { stack, code: diagnostic?.code ?? '', detail: diagnostic?.detail ?? '' },
+      data: {
+        stack,
+        code: diagnostic?.code ?? '',
+        detail: diagnostic?.detail ?? '',
+        ...(diagnostic?.code === 'COMPOSE_INVALID' && { cure: REFUSED_MODEL_CURE }),
+      },
     },
   );
+}
+
+/** Throws COMPOSE_INVALID if Compose would refuse to start the stack after the switch. */
+export async function checkRestoredModel(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await checkModel(deps, evaluated, signal);
+  } catch (error) {
+    if (!(error instanceof Fault) || error.code !== 'COMPOSE_INVALID') throw error;
+    const message = `cannot restore stack ${evaluated.name}, because Compose would not start it: ${deps.redact(error.message)}`;
+    throw new Fault(error.code, message, { data: { stack: evaluated.name, cure: REFUSED_MODEL_CURE }, cause: error });
+  }
 }
 
 /** Returns the stored attempt if it is of the same version and operation, and otherwise a new one. */

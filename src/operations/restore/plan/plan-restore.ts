@@ -19,7 +19,7 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { getTreeDir } from '../../stack-paths.ts';
-import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
+import { checkRestoredModel, evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { selectArchivedFiles, selectVaultValues } from '../rotated-secrets.ts';
 import {
   assertRestoredPins,
@@ -88,6 +88,8 @@ export async function planRestore(
   const kept = request.images === 'current' ? await findKeptImages(ctx, evaluated, archive.manifest, signal) : [];
   const final = kept.length > 0 ? await renderStack(checked, plannedProviders, stopped, kept) : rendered;
   if (typeof final === 'string') return { kind: 'wait', why: final };
+  // Nothing stops for the copy of a drill or a rehearsal, and its deploy reports the same refusal.
+  if (!request.enclosed) await checkRestoredModel(ctx.deps, final.evaluated, signal);
   return completePlan(final, await draftPlan(final, members));
 }
 
