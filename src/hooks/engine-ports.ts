@@ -115,8 +115,9 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
     if (missing < 0) return stopSurplus(service, count, signal);
     const idle = existing.filter((container) => container.state === 'exited' || container.state === 'created');
     const definition = desired.services.find((candidate) => candidate.name === service);
-    // Only Compose runs `pre_start` and `post_start` hooks.
-    const startable = definition && hasComposeHooks(definition) ? [] : idle.slice(0, missing);
+    // Only Compose runs `pre_start` and `post_start` hooks, and copies inline configs into a container that never ran.
+    const needsCompose = definition && (hasComposeHooks(definition) || idle.some(({ state }) => state === 'created'));
+    const startable = needsCompose ? [] : idle.slice(0, missing);
     for (const container of startable) await runtime.start(container.id, signal);
     if (missing === startable.length) return;
     if (!definition) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });

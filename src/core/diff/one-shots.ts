@@ -5,7 +5,11 @@ import { isSameDefinition } from '../render/desired-digest.ts';
 import { type Applied, type Attempt, hasSameTarget, type Role } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { isAnonymous } from '../storage/location.ts';
+import { isVolume } from '../storage/record.ts';
+import type { Use } from '../storage/uses.ts';
 import { toPreStartName } from './compose-hooks.ts';
+import { listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { findImageChange } from './images.ts';
 
@@ -76,6 +80,31 @@ export function hasCompleted(
   );
 }
 
+/**
+ * Whether a server's containers are gone, and so is a volume that it took with `volumes_from`. `loadUses` returns the
+ * stack's last known mounts, which name the anonymous volumes.
+ */
+export function hasLostSharedData(
+  { applied, desired, index }: Pick<DiffInput, 'applied' | 'desired' | 'index'>,
+  loadUses: () => readonly Use[],
+): boolean {
+  const containers = listProjectContainers(index, desired.project);
+  const removed = desired.services.filter(
+    ({ name, replicas }) =>
+      replicas > 0 && applied?.roles[name] === 'running' && !containers.some(({ service }) => service === name),
+  );
+  const providers = new Set(removed.flatMap(({ parents }) => parents));
+  const volumes: string[] = [];
+  for (const name of providers) {
+    const provider = desired.services.find((service) => service.name === name);
+    for (const parent of provider?.parents ?? []) providers.add(parent);
+    volumes.push(...(provider?.volumes ?? []));
+    for (const { service, location } of loadUses())
+      if (service === name && isVolume(location) && isAnonymous(location)) volumes.push(location.name);
+  }
+  return volumes.some((volume) => !index.volumes.has(volume));
+}
+
 /** Whether the diff leaves the service alone. Any repair of a completed one-shot would run it again. */
 export function staysCompleted(
   context: ServiceContext,
@@ -88,8 +117,16 @@ export function staysCompleted(
   // While an unfinished deploy is undone, its version of the one-shot may have run last. The one-shot must then run
   // again to replace those results.
   if (context.isReverting && containers.length > 0 && !isExcused(context, service, containers)) return false;
+  if (containers.length > 0 && providesFormerVolumes(context, service)) return false;
   if (containers.length === 0 && context.images?.updates[service.name]) return false;
   return containers.every((container) => findImageChange(context, service, container) === null);
+}
+
+/** Whether the deploy gives a one-shot other volumes, while its container would pass the former ones on to a service. */
+function providesFormerVolumes({ applied, desired }: States, { name, volumes }: DesiredService): boolean {
+  const before = applied?.desired.services.find((service) => service.name === name);
+  if (!before || !desired.services.some(({ parents }) => parents.includes(name))) return false;
+  return volumes.some((volume) => !before.volumes.includes(volume));
 }
 
 /** After `docker compose down --volumes`, the servers start on empty volumes, which the one-shots must set up again. */

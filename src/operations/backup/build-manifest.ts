@@ -13,6 +13,7 @@ import {
 } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { archivedRefPath, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
+import { isOptionalOneShot } from '../../core/compose/optional-dependencies.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
 import { observeImages, readAppliedImages } from '../../core/images/pins.ts';
@@ -101,6 +102,10 @@ export async function prepareManifest(
   const origin = await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double' && !hasReplay);
   const vault = await sealVaultValues(deps, contents.running, writer.put);
   const otherValues = await sealOtherValues(deps, contents.running, contents.sealed, writer);
+  // An optional one-shot may fail in any deploy, so its failure is no sign of a failed release.
+  const failedOneShots: string[] = [];
+  for (const name of applied?.failedOneShots ?? [])
+    if (desired.swarm || !isOptionalOneShot(await resolved.project(), name)) failedOneShots.push(name);
   const date = takeNextOrder(deps);
   const describe = (records: readonly PayloadRecord[], project: StoredProject): Omit<Manifest, 'madeAtMs'> => ({
     format: 'windlass-archive',
@@ -132,7 +137,7 @@ export async function prepareManifest(
       };
     }),
     volumes: listVolumes(records),
-    ...(applied?.failedOneShots && { failedOneShots: [...applied.failedOneShots] }),
+    ...(failedOneShots.length > 0 && { failedOneShots }),
     ...(unfinishedDeploy && { unfinishedDeploy }),
     ...(capture.only && { only: capture.only.map(({ name }) => name) }),
     mounts: [...capture.mounts],

@@ -1,7 +1,9 @@
 // Lets a rollback go on when a one-shot of the old version fails. The one-shots run again, because they may copy
 // assets. But an old migration tool usually refuses a newer schema, and that must not keep the old version down. The
-// same holds for the restore of an archive that was made after a failed release.
+// same holds for the restore of an archive that was made after a failed release. Any deploy gets past a one-shot
+// that the other services wait for only with `required: false`, as Compose does.
 
+import { isOptionalOneShot } from '../../core/compose/optional-dependencies.ts';
 import { findFailedOneShotName, listPreStartNames } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
@@ -31,6 +33,24 @@ export const mayFail = (deps: Dependencies, evaluated: EvaluatedStack, service: 
     (deps.store.attempt(evaluated.name)?.operation === 'rollback' || bringsNewValues(evaluated)) &&
     listProvenOneShots(deps, evaluated).includes(service));
 
+/** Says why the deploy goes on although the service has failed, or returns null if it must not. */
+async function findExcuse(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  service: string,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { resolved, rolledBackFrom } = evaluated;
+  if (mayFail(deps, evaluated, service))
+    return rolledBackFrom
+      ? 'the rollback goes on, because this one-shot has completed for that version before'
+      : 'the restore goes on, because the data may be newer than this one-shot';
+  const { swarm, services } = resolved.desired;
+  if (swarm || !services.some(({ name, oneShot }) => name === service && oneShot)) return null;
+  const isOptional = isOptionalOneShot(await resolved.project(signal), service);
+  return isOptional ? 'the deploy goes on, because no service requires this one-shot' : null;
+}
+
 /**
  * Records and reports the failed one-shots that the deploy may ignore. Returns whether there were any, in which case
  * the caller must check the stack's health again.
@@ -47,8 +67,9 @@ export async function excuseFailedOneShots(
   for (const { service, code, message } of problems) {
     const attempt = deps.store.attempt(stack);
     const hasFailed = code === 'ONE_SHOT_FAILED' || code === 'SERVICE_CRASHED';
-    if (!attempt || !hasFailed || attempt.failedOneShots?.includes(service) || !mayFail(deps, evaluated, service))
-      continue;
+    if (!attempt || !hasFailed || attempt.failedOneShots?.includes(service)) continue;
+    const excuse = await findExcuse(deps, evaluated, service, step.signal);
+    if (excuse === null) continue;
     // A restart policy would otherwise repeat the one-shot for ever.
     const index = await observer.observeStacks([resolved.desired]);
     const running = listProjectContainers(index, resolved.desired.project).filter(
@@ -56,9 +77,6 @@ export async function excuseFailedOneShots(
     );
     await stopService({ deps, signal: step.signal }, running, 'halt');
     deps.store.putAttempt({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] });
-    const excuse = evaluated.rolledBackFrom
-      ? 'the rollback goes on, because this one-shot has completed for that version before'
-      : 'the restore goes on, because the data may be newer than this one-shot';
     const warning = `${deps.redact(message)}; ${excuse}`;
     const revision = snapshot.revision.commit;
     step.note(`warning: ${warning}`);

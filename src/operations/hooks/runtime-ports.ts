@@ -1,6 +1,8 @@
 // Selects the hook ports of a stack's runtime, and connects them to the stack's node.
 
+import { withInheritedMounts } from '../../core/compose/inherited-mounts.ts';
 import { ignoreCodes } from '../../core/fault.ts';
+import type { Model } from '../../core/state/desired.ts';
 import type { RuntimeKind } from '../../core/state/placement.ts';
 import { createHookPorts, type HookAdapters, type HookStack } from '../../hooks/engine-ports.ts';
 import type { HookDeps } from '../../hooks/run.ts';
@@ -13,6 +15,15 @@ import { stopService } from '../runtime/compose/stop-service.ts';
 import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
 import { returnServicesToNode } from '../runtime/swarm/data/return-to-node.ts';
 import { createHookService, placeJob } from './swarm-services.ts';
+
+/** Loads the model with which a hook creates containers, although a service in `volumes_from` may have none. */
+async function loadUpModel({ deps }: OperationContext, stack: HookStack, signal: AbortSignal): Promise<Model> {
+  const { desired } = stack;
+  const model = await stack.model(signal);
+  if (desired.services.every(({ parents }) => parents.length === 0)) return model;
+  const containers = (await deps.engine.observeProject(desired.project, signal)).filter(({ oneOff }) => !oneOff);
+  return withInheritedMounts(model, containers, deps.state.stack.storage.get(desired.stack)?.uses);
+}
 
 export function createRuntimePorts(
   ctx: OperationContext,
@@ -33,7 +44,7 @@ export function createRuntimePorts(
         stop: (containers, reason, signal) =>
           stopService({ deps: ctx.deps, signal, note, stopSettings }, containers, reason),
       },
-      stack,
+      { ...stack, model: (signal) => loadUpModel(ctx, stack, signal) },
     );
     return {
       ...ports,

@@ -3,7 +3,7 @@
 import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
-import { listFailedOneShots } from '../../core/diff/one-shots.ts';
+import { hasLostSharedData, listFailedOneShots } from '../../core/diff/one-shots.ts';
 import { joinsOtherContainers, lacksContainersForDiff } from '../../core/diff/other-containers.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import { asFault, Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
@@ -385,6 +385,10 @@ export class StackEvaluator {
     const images = dropRecordedUpdates(selection, applied);
     const isReverting = hasPartialDeploy(attempt, desired.digest, images.updates);
     const failedOneShots = listFailedOneShots({ applied, desired, images, isReverting }, attempt);
+    const isEmptied = hasLostSharedData(
+      { applied, desired, index },
+      () => state.stack.storage.get(stack.name)?.uses ?? [],
+    );
     const input: DiffInput = {
       images,
       desired,
@@ -395,7 +399,7 @@ export class StackEvaluator {
       attempted: attempt !== null,
       isReverting,
       failedOneShots,
-      dueOneShots: attempt?.dueOneShots,
+      dueOneShots: isEmptied ? desired.services.map(({ name }) => name) : attempt?.dueOneShots,
       declaredServices: stack.declaredServices,
       stopsForOneShots: (service) => renderDeclaration(stack, snapshot).extensions[service]?.stopForOneShots,
       edited: await this.listEditedFiles({ stack, snapshot, resolved, index }),

@@ -1,4 +1,5 @@
 // Decides which named, external and anonymous volumes a backup reads.
+
 import { isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isAnonymousKey } from '../../../core/render/private-data.ts';
@@ -9,6 +10,7 @@ import {
   matchesAnyGlob,
 } from '../../../core/spec/backup-selection.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
+import { isVolume } from '../../../core/storage/record.ts';
 import type { Use } from '../../../core/storage/uses.ts';
 import type { VolumeFacts } from '../../../ports/payloads.ts';
 import { describeAnonymousVolume } from '../data-locations.ts';
@@ -94,8 +96,18 @@ function selectNamed(input: CaptureInput, { key, name, external, facts, isUndecl
 function selectAnonymous(input: CaptureInput, name: string): DataLocation {
   const mounts = listMountsOf(input, name);
   const order = sortByStartOrder(input.subject.resolved.desired.services).map((service) => service.name);
-  // With `volumes_from`, several services mount the volume. It belongs to the one that starts first.
-  const { service, target } = order.flatMap((first) => mounts.filter((m) => m.service === first))[0] ?? mounts[0]!;
+  // With `volumes_from`, several services mount the volume. It belongs to the one that starts first, even if that is a
+  // one-shot whose container was pruned.
+  const { stack, services } = input.subject.resolved.desired;
+  const pruned = (input.deps.state.stack.storage.get(stack)?.uses ?? []).filter(
+    (use) =>
+      isVolume(use.location) &&
+      use.location.name === name &&
+      services.some(({ parents }) => parents.includes(use.service)) &&
+      !input.mounts.some((m) => m.service === use.service),
+  );
+  const users = [...mounts, ...pruned];
+  const { service, target } = order.flatMap((first) => users.filter((m) => m.service === first))[0] ?? mounts[0]!;
   const location: BackupDataSource = { kind: 'anonymous', name: `${service}:${target}` };
   const base = { type: 'anonymous-volume', location, source: name, mounts } as const;
   const subject = describeAnonymousVolume(service, target);

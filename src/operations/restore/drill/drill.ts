@@ -6,6 +6,7 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import type { Evidence } from '../../../core/ask/evidence.ts';
 import { summarizeEvidence } from '../../../core/ask/summary.ts';
+import { isOptionalOneShot } from '../../../core/compose/optional-dependencies.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { isCircumstance } from '../../../core/status/circumstance.ts';
@@ -23,6 +24,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withActivity } from '../../guards/with-activity.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { describeLostMetadata } from '../lost-metadata.ts';
 import { explainArchivedHooks } from './archived-hooks.ts';
@@ -142,7 +144,7 @@ async function runDrill(
     const asked = await askRestoredCopy(ctx, copy, { ...options, note: onStep });
     evidence = { hasTests, healthchecks, answers: asked.answers };
     if (asked.fault) throw asked.fault;
-    const oneShots = reviewFailedOneShots(deps, toCopyName(ctx, stack), manifest);
+    const oneShots = await reviewFailedOneShots(deps, evaluated, manifest);
     const summary = [
       `restored, and ${summarizeEvidence(evidence)}`,
       ...oneShots.explained,
@@ -192,16 +194,17 @@ async function runDrill(
  * Describes the one-shots that the copy got past. A failed release explains such a failure, and a real restore ends the
  * same way. Without that explanation, the one-shot may have found damage in the data.
  */
-function reviewFailedOneShots(
+async function reviewFailedOneShots(
   deps: Dependencies,
-  copy: string,
+  copy: EvaluatedStack,
   manifest: Manifest,
-): { readonly explained: readonly string[]; readonly unexplained: readonly string[] } {
+): Promise<{ readonly explained: readonly string[]; readonly unexplained: readonly string[] }> {
   const revision = findUnfinishedRevision(deps, manifest);
   const [explained, unexplained]: [string[], string[]] = [[], []];
-  for (const service of deps.store.applied(copy)?.failedOneShots ?? []) {
+  for (const service of deps.store.applied(copy.name)?.failedOneShots ?? []) {
     const failure = `one-shot ${service} failed on the archived data`;
     if (manifest.failedOneShots?.includes(service)) explained.push(`${failure}, as it had in a rollback`);
+    else if (isOptionalOneShot(await copy.resolved.project(), service)) explained.push(`${failure}, but is optional`);
     else if (revision === null) unexplained.push(failure);
     else explained.push(`${failure}, which is from the unfinished deploy of ${revision.slice(0, 7)}`);
   }

@@ -11,7 +11,7 @@ import type { StopSettings } from './stop-service.ts';
 export interface ComposeHookInput {
   /** The services with `pre_start`, `post_start` or `pre_stop` hooks. */
   readonly hooked: ReadonlySet<string>;
-  /** The input for Compose. Null if no service has such hooks, or if the deployed model cannot be loaded. */
+  /** The input for Compose. Null if no service needs it, or if the deployed model cannot be loaded. */
   readonly up: Omit<UpInput, 'services' | 'forceRecreate'> | null;
   /** Why the deployed model cannot be loaded. The stack can still be stopped and started, without the hooks. */
   readonly loadError: string | null;
@@ -21,9 +21,11 @@ export async function loadComposeHookInput(
   ctx: OperationContext,
   applied: Applied | null,
   signal: AbortSignal,
+  /** Set if the model is needed even for a stack without hooks. */
+  isNeeded = false,
 ): Promise<ComposeHookInput> {
   const hooked = new Set(applied?.desired.services.filter(hasComposeHooks).map((service) => service.name));
-  if (!applied || hooked.size === 0) return { hooked, up: null, loadError: null };
+  if (!applied || (hooked.size === 0 && !isNeeded)) return { hooked, up: null, loadError: null };
   const skipHooks = (reason: string): ComposeHookInput => ({ hooked, up: null, loadError: reason });
   const commit = applied.revision.slice(0, 12);
   try {

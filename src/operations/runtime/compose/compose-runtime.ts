@@ -110,7 +110,7 @@ export class ComposeRuntime implements StackRuntime {
     signal: AbortSignal,
   ): AsyncIterable<ScaledService> {
     const { engine } = this.#deps;
-    const { project, projectDir } = stack.resolved.desired;
+    const { project } = stack.resolved.desired;
     // Observe again, because a pre hook may have changed the replica count since the stack was evaluated.
     const index = await this.observeHealth(stack);
     const run = new ConvergeRun(this.#deps, this.#observer, stack, { signal, note: () => {} });
@@ -121,16 +121,8 @@ export class ComposeRuntime implements StackRuntime {
         .sort((a, b) => a.number - b.number);
       await stopService(run, containers.slice(after), 'retire');
       if (containers.length < after) {
-        const model = withReplicas(await stack.resolved.model(signal), service, after);
-        await engine.up({
-          project,
-          projectDir,
-          model,
-          services: [service],
-          forceRecreate: false,
-          noRecreate: true,
-          signal,
-        });
+        const up = await run.buildUpInput([service]);
+        await engine.up({ ...up, model: withReplicas(up.model, service, after) });
       }
       yield { service, before: containers.length, after };
     }

@@ -6,6 +6,7 @@ import { hasComposeHooks, hasPreStartHooks } from '../../../core/diff/compose-ho
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { startsContainer } from '../../../core/diff/stages.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
+import { checkFileVariables } from './check-model.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
 import { reattachVolumes } from './reattach-volumes.ts';
@@ -33,6 +34,7 @@ export async function createAndStart(run: ConvergeRun, changes: readonly Change[
 
   // Load the model before anything stops, because that can fail.
   const up = await run.buildUpInput([]);
+  await checkFileVariables(run.evaluated, services, run.signal);
   const forced = new Set(await reattachVolumes(run, services, up));
   for (const name of services) {
     const outdated = created.filter(({ repair, service }) => repair === 'recreate' && service === name);
@@ -124,7 +126,10 @@ function canReplaceSingly(run: ConvergeRun, name: string): boolean {
   );
 }
 
-/** Lists the stopped services that Compose must start, because they have hooks or must start in dependency order. */
+/**
+ * Lists the stopped services that Compose must start, because they have hooks, must start in dependency order or have
+ * never run. Compose copies inline configs and secrets into a container only when it starts it.
+ */
 function listComposeStarts(run: ConvergeRun, changes: readonly Change[]): readonly string[] {
   const pending = new Set(changes.filter(startsContainer).map((change) => change.service));
   const listPredecessors = (name: string): readonly string[] => {
@@ -134,11 +139,12 @@ function listComposeStarts(run: ConvergeRun, changes: readonly Change[]): readon
   const needed = new Set([...pending].flatMap(listPredecessors));
   return changes
     .filter((change) => change.repair === 'start')
-    .map((change) => change.service)
     .filter(
-      (name) =>
+      ({ service: name, cause }) =>
+        cause === 'never-started' ||
         hasComposeHooks(run.getService(name)) ||
         needed.has(name) ||
         listPredecessors(name).some((other) => pending.has(other)),
-    );
+    )
+    .map((change) => change.service);
 }

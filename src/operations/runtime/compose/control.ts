@@ -1,8 +1,10 @@
 // Stops, starts and restarts the containers of a Compose project, and reads their logs.
+
 import { hasPreStartHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
+import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
@@ -27,13 +29,16 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
     action,
   );
   if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
-  const selected =
+  const affected =
     only === undefined
       ? containers.filter((container) =>
           isAffected(action, container, applied?.roles[container.service] === 'completed'),
         )
       : selectRestarted(deps, stack, only, containers);
-  const compose = await loadComposeHookInput(ctx, applied, signal);
+  const compose = await loadComposeHookInput(ctx, applied, signal, affected.some(mayLackFiles));
+  // The deployed model has the wrong files for a container of an unfinished deploy, so that deploy has to start it.
+  const hasFiles = compose.up !== null && (deps.store.attempt(stack)?.operation ?? 'heal') === 'heal';
+  const selected = affected.filter((container) => hasFiles || !mayLackFiles(container));
   const gated = new Set(applied?.desired.services.filter(hasPreStartHooks).map((service) => service.name));
   if (action !== 'stop' && compose.up === null && gated.size > 0)
     throw new Fault(
@@ -47,7 +52,7 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
   const change = async (service: string, replicas: readonly ObservedContainer[]): Promise<void> => {
     signal.throwIfAborted();
     if (action === 'stop') await stopService(scope, replicas, 'interrupt');
-    else if (compose.up === null || !compose.hooked.has(service))
+    else if (compose.up === null || !(compose.hooked.has(service) || replicas.some(mayLackFiles)))
       for (const { id } of replicas) await startAtFixedAddresses(scope, () => deps.engine[action](id, signal));
     else {
       const up = selectService(compose.up, service, containers);
@@ -70,6 +75,9 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
     problems.push(compose.loadError);
   return { containers: selected.map(({ name }) => name), unhooked: problems.join('; ') || null };
 }
+
+/** Compose copies inline configs and secrets into a container only when it starts it. The content label covers them. */
+const mayLackFiles = ({ state, labels }: ObservedContainer): boolean => state === 'created' && LABELS.content in labels;
 
 /** A container that shares another's namespaces must start after it and stop before it. */
 function orderContainers(

@@ -2,9 +2,11 @@
 
 import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import { withoutPreStartHooks } from '../../../core/compose/edit-model.ts';
+import { withInheritedMounts } from '../../../core/compose/inherited-mounts.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
+import { startsContainer } from '../../../core/diff/stages.ts';
 import { formatActivity } from '../../../core/plan/format.ts';
 import { listStoppedServices } from '../../../core/state/applied.ts';
 import type { Desired, DesiredService } from '../../../core/state/desired.ts';
@@ -109,9 +111,10 @@ export class ConvergeRun {
   async buildUpInput(services: Iterable<string>): Promise<UpInput> {
     const { project, projectDir } = this.desired;
     const { signal, note } = this;
-    const model = withoutPreStartHooks(
-      await this.evaluated.resolved.model(signal),
-      this.evaluated.failedOneShots ?? [],
+    const model = withInheritedMounts(
+      withoutPreStartHooks(await this.evaluated.resolved.model(signal), this.evaluated.failedOneShots ?? []),
+      [...this.containers, ...this.changes.filter(startsContainer)],
+      this.deps.state.stack.storage.get(this.evaluated.name)?.uses,
     );
     return {
       project,

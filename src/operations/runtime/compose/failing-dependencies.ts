@@ -1,5 +1,6 @@
 // Enforces `service_healthy` for a dependency that is failing already, and that the deploy leaves running. Compose waits
 // only for the services of its own call, which in a retry no longer include that dependency.
+import { isOptionalDependency } from '../../../core/compose/optional-dependencies.ts';
 import { listDependencies, type Stage, startsContainer } from '../../../core/diff/stages.ts';
 import { isSameDefinition } from '../../../core/render/desired-digest.ts';
 import type { ConvergeRun } from './converge-run.ts';
@@ -50,8 +51,8 @@ async function listFailingDependencies(run: ConvergeRun, name: string): Promise<
     // A running service may be what overloads a dependency that was healthy before, so its fix must not wait.
     .filter((service) => !(isRunning && isAsDeployed(run, service)));
   if (failing.length === 0) return [];
-  const rules = (await resolved.project(run.signal)).services[name]?.depends_on;
-  return failing.filter((service) => rules?.[service]?.required !== false);
+  const project = await resolved.project(run.signal);
+  return failing.filter((service) => !isOptionalDependency(project, name, service));
 }
 
 function isAsDeployed(run: ConvergeRun, name: string): boolean {

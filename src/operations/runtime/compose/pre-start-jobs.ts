@@ -12,7 +12,7 @@ import type { UpInput } from '../../../ports/container-engine.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { readLogTail } from '../log-tail.ts';
 import type { ConvergeRun } from './converge-run.ts';
-import { waitUntilCompleted, waitUntilHealthy } from './wait.ts';
+import { waitForDependency } from './wait.ts';
 
 export const needsPreStartJobs = (run: ConvergeRun, { services, noStart }: UpInput): boolean =>
   run.desired.sandbox !== undefined && !noStart && services.some((name) => hasPreStartHooks(run.getService(name)));
@@ -24,10 +24,7 @@ export async function upWithPreStartJobs(run: ConvergeRun, input: UpInput): Prom
   const project = await run.evaluated.resolved.project(run.signal);
   const services = sortByStartOrder(run.desired.services).filter(({ name }) => input.services.includes(name));
   for (const { name, dependsOn } of services) {
-    for (const { service, condition } of dependsOn.filter(({ service }) => input.services.includes(service))) {
-      if (condition === 'service_healthy') await waitUntilHealthy(run, service);
-      if (condition === 'service_completed_successfully') await waitUntilCompleted(run, service);
-    }
+    for (const rule of dependsOn) if (input.services.includes(rule.service)) await waitForDependency(run, name, rule);
     const containers = await run.observeService(name);
     const isExcused = run.evaluated.failedOneShots?.includes(toPreStartName(name));
     if (!isExcused && containers.length > 0 && !containers.some(({ state }) => RUNNING.has(state)))

@@ -1,5 +1,7 @@
 // Selects the containers that the restart of one Compose service affects.
+
 import { withReplicas } from '../../../core/compose/edit-model.ts';
+import { withInheritedMounts } from '../../../core/compose/inherited-mounts.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
@@ -64,6 +66,6 @@ export function selectService(
 ): UpInput {
   // Compose does not count containers that it did not create.
   const replicas = containers.filter((container) => container.service === service && container.configHash !== '');
-  const model = withReplicas(up.model, service, replicas.length);
+  const model = withReplicas(withInheritedMounts(up.model, containers), service, replicas.length);
   return { ...up, model, services: [service], forceRecreate: false, noRecreate: true };
 }

@@ -2,9 +2,10 @@
 // and a newer commit ends them.
 
 import { createSupersededFault } from '../../../core/async/superseded.ts';
+import { isOptionalDependency } from '../../../core/compose/optional-dependencies.ts';
 import { parseGoDuration } from '../../../core/diff/update-config.ts';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
-import type { Desired } from '../../../core/state/desired.ts';
+import type { Desired, DesiredService } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { readSetting } from '../../../core/state/service-fields.ts';
 import { formatHealthCheck } from '../health-check-output.ts';
@@ -17,6 +18,8 @@ const MAX_RESTARTING_MS = 60_000;
 
 /** How often a one-shot is restarted before a rollback goes on without it. */
 const MAX_ROLLBACK_RESTARTS = 3;
+
+const CONTAINER_FAILURES: readonly FaultCode[] = ['SERVICE_CRASHED', 'SERVICE_UNHEALTHY', 'ONE_SHOT_FAILED'];
 
 const hasExited = ({ state }: ObservedContainer): boolean => state === 'exited' || state === 'dead';
 
@@ -80,6 +83,22 @@ export async function waitUntilHealthy(run: ConvergeRun, service: string, graceM
     if (clock.nowMs() >= judgedFromMs) for (const container of containers) await assertNotFailed(run, container);
     if (containers.every(isReady)) return;
     await run.sleep(POLL_MS);
+  }
+}
+
+/** Waits until a dependency of the service meets its condition. As in Compose, an optional one may fail instead. */
+export async function waitForDependency(
+  run: ConvergeRun,
+  dependent: string,
+  { service, condition }: DesiredService['dependsOn'][number],
+): Promise<void> {
+  try {
+    if (condition === 'service_healthy') await waitUntilHealthy(run, service);
+    if (condition === 'service_completed_successfully') await waitUntilCompleted(run, service);
+  } catch (error) {
+    if (!(error instanceof Fault) || !CONTAINER_FAILURES.includes(error.code)) throw error;
+    if (!isOptionalDependency(await run.evaluated.resolved.project(run.signal), dependent, service)) throw error;
+    run.note(`${dependent} starts without its optional dependency: ${error.message}`);
   }
 }
 

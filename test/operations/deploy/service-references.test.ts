@@ -1,0 +1,104 @@
+// Services that refer to one that has failed, is disabled or has no container, and containers that never ran.
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { apply, DATA, listRunning, oneShot, server, trace, waitsFor } from './migration-fixture.ts';
+
+let sim: SimEnvironment;
+beforeEach(() => {
+  sim = new SimEnvironment();
+});
+afterEach(() => sim.dispose());
+
+const optional = (service: string, condition: string) => ({
+  depends_on: { [service]: { condition, required: false } },
+});
+
+describe('an optional one-shot that fails', () => {
+  const release = (version: number, others = {}) => ({
+    services: {
+      warm: oneShot(version, 'sleep 1; exit 1'),
+      app: server(version, optional('warm', 'service_completed_successfully')),
+      ...others,
+    },
+  });
+
+  it('is reported, blocks neither an install nor an update, and does not run again', async () => {
+    expect(await apply(sim, release(1))).toBe('+warm1 -warm1 +app1');
+    expect(await apply(sim, release(2))).toBe('+warm2 -warm2 -app1 +app2');
+    expect(sim.deps.store.applied('shop')?.failedOneShots).toEqual(['warm']);
+    expect(await sim.apply()).toBeNull();
+  });
+
+  it('still fails the deploy if another service requires it', async () => {
+    await apply(sim, release(1, { worker: server(1, waitsFor('warm')) }), 'ONE_SHOT_FAILED');
+    expect(listRunning(sim)).toEqual([]);
+  });
+});
+
+describe('volumes_from a completed one-shot', () => {
+  const release = (version: number) => ({
+    services: {
+      store: oneShot(1, 'sleep 1', { ...DATA, 'x-windlass': { oneShot: true } }),
+      app: server(version, { volumes_from: ['store'] }),
+    },
+  });
+  beforeEach(async () => {
+    await apply(sim, release(1));
+    sim.world.remove('shop-store-1');
+  });
+
+  it('updates the service on the same volume after a prune, and does not run the one-shot', async () => {
+    expect(await apply(sim, release(2))).toBe('-app1 +app2');
+    expect(sim.world.container('shop-app-1').spec.mounts).toMatchObject([{ name: 'shop_data', destination: '/data' }]);
+    expect(await sim.apply()).toBeNull();
+  });
+
+  it('heals the service after a prune, and does not run the one-shot', async () => {
+    sim.world.remove('shop-app-1');
+    expect(await apply(sim, release(1))).toBe('+app1');
+    expect(await sim.apply()).toBeNull();
+  });
+
+  it('runs the one-shot again if the volume is gone too', async () => {
+    sim.world.remove('shop-app-1');
+    sim.world.engine.removeVolume('shop_data');
+    const read = trace(sim);
+    await sim.apply();
+    expect(read()).toContain('+store1');
+    expect(listRunning(sim)).toEqual(['app1']);
+  });
+});
+
+describe('inline files', () => {
+  const push = (version: number, secrets: object) =>
+    sim.source.push({
+      'shop/compose.yaml': JSON.stringify({ services: { app: server(version, { secrets: ['key'] }) }, secrets }),
+      'shop/.env': 'KEY=correct-horse\n',
+    });
+
+  it.each([
+    ['a deploy', ['apply', '--yes']],
+    ['`stack start`', ['stack', 'start', 'shop']],
+  ])('reach a container that never ran, because %s lets Compose start it', async (_name, command) => {
+    push(1, { key: { environment: 'KEY' } });
+    await sim.apply();
+    const { spec } = sim.world.container('shop-app-1');
+    sim.world.remove('shop-app-1');
+    sim.world.engine.create(spec);
+    const start = vi.spyOn(sim.deps.engine, 'start');
+    expect((await windlass(sim, command)).code).toBe(0);
+    expect(listRunning(sim)).toEqual(['app1']);
+    expect(start).not.toHaveBeenCalled();
+  });
+
+  it('whose variable is unset fail a deploy before it stops a container', async () => {
+    push(1, { key: { environment: 'KEY' } });
+    await sim.apply();
+    const read = trace(sim);
+    push(2, { key: { environment: 'MISTYPED' } });
+    const fault = (await sim.apply())?.failures.get('shop');
+    expect(fault).toMatchObject({ code: 'COMPOSE_INVALID', data: { variable: 'MISTYPED' } });
+    expect(read()).toBe('');
+  });
+});
