@@ -1,10 +1,16 @@
 // Selects the hook ports of a stack's runtime, and connects them to the stack's node.
 
-import { withInheritedMounts } from '../../core/compose/inherited-mounts.ts';
+import { withAnonymousVolumes, withInheritedMounts } from '../../core/compose/inherited-mounts.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreCodes } from '../../core/fault.ts';
-import type { Model } from '../../core/state/desired.ts';
 import type { RuntimeKind } from '../../core/state/placement.ts';
-import { createHookPorts, type HookAdapters, type HookStack } from '../../hooks/engine-ports.ts';
+import {
+  createHookPorts,
+  type HookAdapters,
+  type HookStack,
+  type JobProject,
+  loadJobProject,
+} from '../../hooks/engine-ports.ts';
 import type { HookDeps } from '../../hooks/run.ts';
 import { createSwarmHookPorts } from '../../hooks/swarm/ports.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
@@ -16,13 +22,28 @@ import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
 import { returnServicesToNode } from '../runtime/swarm/data/return-to-node.ts';
 import { createHookService, placeJob } from './swarm-services.ts';
 
-/** Loads the model with which a hook creates containers, although a service in `volumes_from` may have none. */
-async function loadUpModel({ deps }: OperationContext, stack: HookStack, signal: AbortSignal): Promise<Model> {
-  const { desired } = stack;
-  const model = await stack.model(signal);
-  if (desired.services.every(({ parents }) => parents.length === 0)) return model;
-  const containers = (await deps.engine.observeProject(desired.project, signal)).filter(({ oneOff }) => !oneOff);
-  return withInheritedMounts(model, containers, deps.state.stack.storage.get(desired.stack)?.uses);
+/** Gives the containers that a hook creates the volumes of a service in `volumes_from` that has no container. */
+function withPrunedProviders({ deps, observer }: OperationContext, stack: HookStack): HookStack {
+  const observe = async ({ desired, model }: JobProject) => {
+    if (desired.services.every(({ parents }) => parents.length === 0)) return null;
+    const index = await observer.observeStacks([desired]);
+    const containers = listProjectContainers(index, desired.project);
+    const recorded = deps.state.stack.storage.get(desired.stack)?.uses ?? [];
+    return { containers, model: withAnonymousVolumes(model, containers, recorded, index.volumes) };
+  };
+  return {
+    ...stack,
+    async model(signal) {
+      const model = await stack.model(signal);
+      const observed = await observe({ desired: stack.desired, model });
+      return observed ? withInheritedMounts(observed.model, observed.containers) : model;
+    },
+    // The job runner inherits the declared mounts by itself.
+    async prepareJob(service, signal) {
+      const project = await loadJobProject(stack, service, signal);
+      return { ...project, model: (await observe(project))?.model ?? project.model };
+    },
+  };
 }
 
 export function createRuntimePorts(
@@ -44,7 +65,7 @@ export function createRuntimePorts(
         stop: (containers, reason, signal) =>
           stopService({ deps: ctx.deps, signal, note, stopSettings }, containers, reason),
       },
-      { ...stack, model: (signal) => loadUpModel(ctx, stack, signal) },
+      withPrunedProviders(ctx, stack),
     );
     return {
       ...ports,

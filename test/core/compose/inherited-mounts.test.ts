@@ -1,12 +1,14 @@
 // The mounts that a service declares in place of a `volumes_from` whose provider has no container.
 import { describe, expect, it } from 'vitest';
-import { withInheritedMounts } from '../../../src/core/compose/inherited-mounts.ts';
+import { withAnonymousVolumes, withInheritedMounts } from '../../../src/core/compose/inherited-mounts.ts';
 import type { Use } from '../../../src/core/storage/uses.ts';
 
+const KEPT = 'a'.repeat(64);
 const volume = (source: string, target: string) => ({ type: 'volume', source, target });
 const inherit = (services: object, present: readonly string[], recorded: readonly Use[] = []) => {
   const containers = present.map((service) => ({ service }));
-  return JSON.parse(withInheritedMounts({ text: JSON.stringify({ services }) }, containers, recorded).text);
+  const named = withAnonymousVolumes({ text: JSON.stringify({ services }) }, containers, recorded, new Set([KEPT]));
+  return JSON.parse(withInheritedMounts(named, containers).text);
 };
 
 describe('withInheritedMounts', () => {
@@ -41,12 +43,19 @@ describe('withInheritedMounts', () => {
     expect(app.volumes_from).toEqual(['kept']);
   });
 
-  it('mounts the anonymous volume that the provider had', () => {
-    const name = 'a'.repeat(64);
+  const inheritAnonymous = (name: string) => {
     const location = { kind: 'volume', node: 'local', name } as const;
     const services = { app: { volumes_from: ['store'] }, store: { volumes: [{ type: 'volume', target: '/a' }] } };
-    const project = inherit(services, [], [{ service: 'store', target: '/a', location, isWritable: true }]);
-    expect(project.services.app.volumes).toHaveLength(1);
-    expect(project.volumes[project.services.app.volumes[0].source]).toEqual({ name, external: true });
+    return inherit(services, [], [{ service: 'store', target: '/a', location, isWritable: true }]);
+  };
+
+  it('mounts the anonymous volume that the provider had', () => {
+    const { services, volumes } = inheritAnonymous(KEPT);
+    expect(services.app.volumes).toHaveLength(1);
+    expect(volumes[services.app.volumes[0].source]).toEqual({ name: KEPT, external: true });
+  });
+
+  it('does not ask for an anonymous volume that is gone', () => {
+    expect(inheritAnonymous('b'.repeat(64)).services.app.volumes).toEqual([{ type: 'volume', target: '/a' }]);
   });
 });

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
-import { apply, DATA, listRunning, oneShot, server, trace, waitsFor } from './migration-fixture.ts';
+import { apply, CRASHES, DATA, listRunning, oneShot, server, trace, waitsFor } from './migration-fixture.ts';
 
 let sim: SimEnvironment;
 beforeEach(() => {
@@ -34,6 +34,15 @@ describe('an optional one-shot that fails', () => {
     await apply(sim, release(1, { worker: server(1, waitsFor('warm')) }), 'ONE_SHOT_FAILED');
     expect(listRunning(sim)).toEqual([]);
   });
+});
+
+it('starts a service whose optional dependency has crashed in an earlier stage, and reports that dependency', async () => {
+  const migrate = oneShot(1, 'sleep 1', optional('cache', 'service_healthy'));
+  const app = server(1, {
+    depends_on: { ...optional('cache', 'service_healthy').depends_on, ...waitsFor('migrate').depends_on },
+  });
+  await apply(sim, { services: { cache: server(1, CRASHES), migrate, app } }, 'SERVICE_CRASHED');
+  expect(listRunning(sim)).toEqual(['app1']);
 });
 
 describe('volumes_from a completed one-shot', () => {

@@ -333,7 +333,10 @@ async function startService(engine: SimEngine, clock: Clock, project: Project, n
   const { input, model, order } = project;
   for (const [other, rule] of Object.entries<Loose>(model.services[name].depends_on ?? {})) {
     // Compose waits only for selected dependencies, because it does not see the others.
-    if (order.includes(other)) await waitFor(engine, clock, input, other, rule.condition);
+    if (!order.includes(other)) continue;
+    await waitFor(engine, clock, input, other, rule.condition).catch((error: unknown) => {
+      if (rule.required !== false || input.signal.aborted) throw error;
+    });
   }
   for (const container of listContainers(engine, input.project, name)) {
     if (container.state === 'running') continue;

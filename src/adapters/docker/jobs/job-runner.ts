@@ -81,8 +81,8 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
     client.send({ method: 'POST', path: path(name, '/start'), accept: [304], signal });
 
   /**
-   * Turns `volumes_from` into container references. A service without a container is skipped: it has no anonymous
-   * volumes yet, and its other mounts are in `spec.mounts`.
+   * Turns `volumes_from` into container references. A service without a container is skipped, because its
+   * mounts are in `spec.mounts`.
    */
   async function resolveVolumesFrom(input: JobInput, spec: JobContainerSpec, signal: AbortSignal): Promise<string[]> {
     const labels = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.oneOff}=False`];

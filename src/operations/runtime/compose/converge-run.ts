@@ -2,7 +2,7 @@
 
 import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import { withoutPreStartHooks } from '../../../core/compose/edit-model.ts';
-import { withInheritedMounts } from '../../../core/compose/inherited-mounts.ts';
+import { withAnonymousVolumes, withInheritedMounts } from '../../../core/compose/inherited-mounts.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
@@ -111,11 +111,11 @@ export class ConvergeRun {
   async buildUpInput(services: Iterable<string>): Promise<UpInput> {
     const { project, projectDir } = this.desired;
     const { signal, note } = this;
-    const model = withInheritedMounts(
-      withoutPreStartHooks(await this.evaluated.resolved.model(signal), this.evaluated.failedOneShots ?? []),
-      [...this.containers, ...this.changes.filter(startsContainer)],
-      this.deps.state.stack.storage.get(this.evaluated.name)?.uses,
-    );
+    const { name, index, resolved, failedOneShots = [] } = this.evaluated;
+    const present = [...this.containers, ...this.changes.filter(startsContainer)];
+    const recorded = this.deps.state.stack.storage.get(name)?.uses ?? [];
+    const loaded = withoutPreStartHooks(await resolved.model(signal), failedOneShots);
+    const model = withInheritedMounts(withAnonymousVolumes(loaded, present, recorded, index.volumes), present);
     return {
       project,
       projectDir,

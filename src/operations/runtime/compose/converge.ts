@@ -21,7 +21,7 @@ import { rollOut } from './rollout.ts';
 import { stopForOneShots } from './stop-early.ts';
 import { stopService } from './stop-service.ts';
 import { clearOwnersOfMissingVolumes } from './volume-owners.ts';
-import { getCheckMs, waitUntilCompleted, waitUntilHealthy } from './wait.ts';
+import { getCheckMs, waitForDependency, waitUntilCompleted, waitUntilHealthy } from './wait.ts';
 
 export async function converge(run: ConvergeRun): Promise<void> {
   const fault = findForbiddenChange(run.evaluated);
@@ -63,7 +63,6 @@ async function waitForDependencies(
   changes: readonly Change[],
   started: ReadonlySet<string>,
 ): Promise<void> {
-  const rules = changes.flatMap((change) => run.getService(change.service).dependsOn);
   // A heal does not wait, because one slow dependency would delay all its other repairs.
   const wasStartedBefore = (name: string): boolean =>
     run.evaluated.diff.situation !== 'drift' &&
@@ -71,10 +70,13 @@ async function waitForDependencies(
     run.containers.some(
       ({ service, state, health }) => service === name && state === 'running' && health === 'starting',
     );
-  const awaited = rules.filter(
-    ({ condition, service }) => condition === 'service_healthy' && (started.has(service) || wasStartedBefore(service)),
-  );
-  for (const name of new Set(awaited.map((rule) => rule.service))) await waitUntilHealthy(run, name);
+  const healthy = new Set<string>();
+  for (const name of new Set(changes.map(({ service }) => service)))
+    for (const rule of run.getService(name).dependsOn) {
+      const { condition, service } = rule;
+      const isAwaited = condition === 'service_healthy' && (started.has(service) || wasStartedBefore(service));
+      if (isAwaited && !healthy.has(service) && (await waitForDependency(run, name, rule))) healthy.add(service);
+    }
 }
 
 /** The old containers stop first, because they would lose the mount and write to the folder around it. */

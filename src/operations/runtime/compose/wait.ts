@@ -86,19 +86,21 @@ export async function waitUntilHealthy(run: ConvergeRun, service: string, graceM
   }
 }
 
-/** Waits until a dependency of the service meets its condition. As in Compose, an optional one may fail instead. */
+/** Waits until a dependency of the service meets its condition. Returns false if an optional one has failed instead. */
 export async function waitForDependency(
   run: ConvergeRun,
   dependent: string,
   { service, condition }: DesiredService['dependsOn'][number],
-): Promise<void> {
+): Promise<boolean> {
   try {
     if (condition === 'service_healthy') await waitUntilHealthy(run, service);
     if (condition === 'service_completed_successfully') await waitUntilCompleted(run, service);
+    return true;
   } catch (error) {
     if (!(error instanceof Fault) || !CONTAINER_FAILURES.includes(error.code)) throw error;
     if (!isOptionalDependency(await run.evaluated.resolved.project(run.signal), dependent, service)) throw error;
     run.note(`${dependent} starts without its optional dependency: ${error.message}`);
+    return false;
   }
 }
 
