@@ -40,6 +40,11 @@ export const mergeGenerations = (before: Generation | null, after: Generation): 
 /** Each generation has its own directory inside the stack's tree, where backups can find it. */
 export const GENERATION_FOLDER = /^\.generation-\d+\//;
 export const generationFolder = (number: number, path: string): string => `.generation-${number}/${path}`;
+/**
+ * Moves a path to a further directory of the same generation, whose number has one more leading zero. Data that lies
+ * apart from the folder around its declared path is staged and retained there, so that neither overwrites the other.
+ */
+export const setApart = (path: string): string => path.replace(/^\.generation-/, '$&0');
 /** Returns the folder's declared path, without a generation prefix. */
 export const stripGenerationPrefix = (path: string): string => path.replace(GENERATION_FOLDER, '');
 export const generationVolume = (stack: string, key: string, number: number): string =>

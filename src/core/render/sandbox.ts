@@ -283,12 +283,15 @@ class ProjectSandbox {
 
   #listVolumes(): Fields {
     const standIns = Object.fromEntries([...this.#emptyVolumes].map((key) => [key, {}]));
-    return mapFields({ ...this.#model.volumes, ...standIns }, ({ external, driver_opts: options }, key) => {
+    const declared = Object.entries(asFields(this.#model.volumes));
+    return mapFields({ ...this.#model.volumes, ...standIns }, ({ name, external, driver_opts: options }, key) => {
       const shared = external ? this.#findShared('volumes', key) : null;
       if (shared) return shared;
       if ((external || options) && !this.#input.generation?.volumes[key]) this.#emptyVolumes.add(key);
       const anonymous = this.#input.private?.anonymous?.find((mount) => toAnonymousKey(mount) === key);
-      return { name: anonymous?.name ?? `${this.#boundary.project}_${key}` };
+      // Keys that name one volume share one in the sandbox too.
+      const [firstKey = key] = declared.find(([, other]) => name !== undefined && asFields(other).name === name) ?? [];
+      return { name: anonymous?.name ?? `${this.#boundary.project}_${firstKey}` };
     });
   }
 

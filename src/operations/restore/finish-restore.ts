@@ -161,9 +161,9 @@ async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal
     copy: staged,
     host: ctx.deps,
   }));
-  const [staging] = GENERATION_FOLDER.exec(plan.folders[0]?.to ?? '') ?? [];
   const inUse = Object.values(record.switch.generation?.folders ?? {});
-  if (staging !== undefined && !inUse.some((path) => path.startsWith(staging))) {
+  for (const staging of new Set(plan.folders.flatMap(({ to }) => GENERATION_FOLDER.exec(to)?.[0] ?? []))) {
+    if (inUse.some((path) => path.startsWith(staging))) continue;
     const tree = getTreeDir(settings.stateDir, plan.target);
     const copy = { kind: 'folder', path: `${tree}/${staging.slice(0, -1)}`, within: tree } as const;
     copies.push(...listFolderHosts(ctx.deps, plan).map((host) => ({ copy, host })));

@@ -27,6 +27,7 @@ import { recordBootFailure } from './record-replay.ts';
 import { assertStagedDirectory, type ReplayOptions, replayDatabases } from './replay-databases.ts';
 import { createPrivateFolders, listFolderHosts } from './swarm/folder-nodes.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
+import { findVolumeAliases, listStagedVolumes } from './switch/volume-aliases.ts';
 
 const SUFFIX = '-boot1';
 export const toFirstBootName = (target: string): string =>
@@ -87,8 +88,9 @@ export async function runFirstBoot(
   const { state, settings, clock } = deps;
   const name = toFirstBootName(plan.target);
   const tree = getTreeDir(settings.stateDir, plan.target);
+  const { manifest: whole } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
   putGeneration(state, name, {
-    volumes: plan.generation.volumes,
+    volumes: listStagedVolumes(plan, findVolumeAliases(deps, plan, whole)),
     folders: Object.fromEntries(Object.entries(plan.generation.folders).map(([path, to]) => [path, `${tree}/${to}`])),
   });
   state.stack.secretRedirects.put(name, plan.target);
@@ -96,7 +98,6 @@ export async function runFirstBoot(
   await protectSealed(deps, synthetic);
   const commit = putSyntheticCommit(state, synthetic);
   note(`first boot as ${name}`);
-  const { manifest: whole } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
   const isReplayed = ({ service }: DatabaseRecord): boolean => plan.bootOnly?.unchecked.includes(service) ?? true;
   const manifest = { ...whole, databases: (whole.databases ?? []).filter(isReplayed) };
   const planned = await evaluateBoot(ctx, plan, commit);

@@ -23,7 +23,7 @@ export interface SwitchTarget {
   readonly excluded?: readonly string[];
 }
 
-/** A volume or folder that the switch does not replace, because it is another stack's data. */
+/** Staged data that the switch does not use, because the live data stays or gets the data of another key. */
 export interface SparedData {
   readonly live: DataLocation;
   /** The restored data, which is removed unused. */

@@ -10,7 +10,7 @@ export function chooseParts(parts: readonly StackPart[], names: readonly string[
   const named = names.flatMap((name) => resolveName(parts, name));
   // A read-only mount inside a folder only shows that folder's data, so it shares the folder's fate.
   const isChosen = (part: StackPart): boolean => {
-    if (named.includes(part)) return true;
+    if (named.some((other) => other === part || isSameVolume(other, part))) return true;
     const outer = findEnclosingPart(parts, part);
     return part.writers.length === 0 && part.archived !== null && outer !== undefined && isChosen(outer);
   };
@@ -26,6 +26,12 @@ export function chooseParts(parts: readonly StackPart[], names: readonly string[
   }
   return chosen;
 }
+
+/** Whether two keys name one volume, both now and in the archive. */
+const isSameVolume = (first: StackPart, second: StackPart): boolean =>
+  first.data.source === second.data.source &&
+  first.archived?.volume !== undefined &&
+  first.archived.volume === second.archived?.volume;
 
 const findEnclosingPart = (parts: readonly StackPart[], inner: StackPart): StackPart | undefined =>
   parts

@@ -29,6 +29,8 @@ interface ArchivedPart {
   readonly payload: PayloadRecord | null;
   /** The part's path in the payload, or '' if the part is all of the payload. */
   readonly inside: string;
+  /** The name that a named volume had on the engine. */
+  readonly volume?: string;
 }
 
 export function listStackParts(locations: readonly DataLocation[], manifest: Manifest): readonly StackPart[] {
@@ -62,7 +64,7 @@ function findArchivedVolume({ location, type, source }: DataLocation, manifest: 
   if (volume.external !== (type === 'external-volume')) return null;
   // A volume that is not the stack's own is restored under its archived name, which must still be the mounted one.
   const keepsArchivedName = volume.external || payload?.undeclared;
-  return keepsArchivedName && volume.name !== source ? null : { payload, inside: '' };
+  return keepsArchivedName && volume.name !== source ? null : { payload, inside: '', volume: volume.name };
 }
 
 function findArchivedPath({ type }: DataLocation, path: string, manifest: Manifest): ArchivedPart | null {

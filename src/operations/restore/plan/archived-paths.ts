@@ -84,13 +84,15 @@ export async function withInnerMounts(
   return inner.length === 0 ? folder : { ...folder, inner: Object.fromEntries(inner) };
 }
 
-/** Maps every mount of the restored folders to its staged copy. */
+/** Maps every mount of the restored folders to its staged copy. The innermost folder around a mount has its data. */
 export const listStagedMounts = (folders: readonly StagedFolder[]): Record<string, string> =>
   Object.fromEntries(
-    folders.flatMap(({ path, to, inner = {} }) => [
-      [path, to],
-      ...Object.entries(inner).map(([mount, inside]) => [mount, join(to, inside)]),
-    ]),
+    folders
+      .toSorted((a, b) => a.path.length - b.path.length)
+      .flatMap(({ path, to, inner = {} }) => [
+        [path, to],
+        ...Object.entries(inner).map(([mount, inside]) => [mount, join(to, inside)]),
+      ]),
   );
 
 /**

@@ -7,7 +7,8 @@ import { diffFields } from '../../../core/diff/fields.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
 import { formatDiscard, formatUtcMinute } from '../../../core/request/discard.ts';
 import { formatSize } from '../../../core/size.ts';
-import type { DesiredService } from '../../../core/state/desired.ts';
+import type { Desired, DesiredService } from '../../../core/state/desired.ts';
+import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { describeUnfinishedDeploy } from '../../archive/unfinished-deploy.ts';
@@ -18,9 +19,12 @@ import { getTreeDir } from '../../stack-paths.ts';
 import { measureDiscards } from './discards.ts';
 import { isKeptWhole } from './other-owners.ts';
 
+/** `locations` are the volumes and folders that get the restored data. */
+type SwitchedPlan = RestorePlan & { readonly locations: readonly DataLocation[] };
+
 export async function describeRestorePlan(
   ctx: OperationContext,
-  plan: RestorePlan,
+  plan: SwitchedPlan,
   manifest: Manifest,
   live: FleetSnapshot | null,
   isVerified: boolean,
@@ -53,9 +57,7 @@ export async function describeRestorePlan(
     const replaced = plan.replaced.filter((data) => !isKeptWhole(plan.kept, data));
     for (const discard of await measureDiscards(ctx, target, replaced, manifest.madeAtMs, signal))
       lines.push(`${formatDiscard(discard)}; the old copy is kept until ${keptUntil}`);
-    for (const volume of current.desired.volumes)
-      if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))
-        lines.push(`volume ${volume.name} is not in the archive and is left unchanged`);
+    lines.push(...describeOtherVolumes(plan, current.desired));
   } else lines.push(`${target} is not deployed and will be created`);
   for (const volume of plan.volumes)
     if (volume.payload === null)
@@ -136,3 +138,17 @@ export async function describeGitDifferences(
     ? lines
     : [...lines.slice(0, MAX_DIFFERENCES), `git differs in ${lines.length - MAX_DIFFERENCES} more places`];
 }
+
+/** Describes the deployed volumes whose keys the archive lacks. */
+const describeOtherVolumes = (
+  { generation, replaced, locations }: SwitchedPlan,
+  { volumes }: Desired,
+): readonly string[] =>
+  volumes
+    .filter(({ key, external }) => !external && !Object.hasOwn(generation.volumes, key))
+    .filter(({ name }) => replaced.every((data) => data.name !== name))
+    .map(({ name }) =>
+      locations.map(getLocationName).includes(name)
+        ? `volume ${name} is restored from another key; the old copy is kept until you remove it`
+        : `volume ${name} is not in the archive and is left unchanged`,
+    );

@@ -94,5 +94,6 @@ export async function measureDiscards(
     return { ...data, stack, sizeBytesAtMost: size ?? null, sinceMs };
   };
   // Concurrent calls share one measurement of the node's volumes.
-  return Promise.all(replaced.map(measure));
+  const distinct = new Map(replaced.map((data) => [`${data.node} ${data.name}`, data]));
+  return Promise.all([...distinct.values()].map(measure));
 }

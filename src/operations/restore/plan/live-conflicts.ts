@@ -49,10 +49,14 @@ export async function findSecondWriter(
         !isTmpfsVolume(volume),
     )
     .map(({ name }) => name);
+  // An external key gets the restored data too if the same volume is archived under another key.
+  const names = manifest.volumes.flatMap(({ name, payload }) => (payload === null ? [] : name));
+  const volumes = manifest.volumes.flatMap(({ key, name }) => (names.includes(name) ? key : []));
+  const archived = { ...listSharedData(manifest), volumes };
   for (const other of others) {
     if (getNodeName(other) !== ctx.node.name || stopped.some(({ stack }) => stack === other)) continue;
     const services = other === target ? manifest.bootServices : undefined;
-    const why = await findSharedDataConflict(ctx, other, resolved, signal, devices, listSharedData(manifest), services);
+    const why = await findSharedDataConflict(ctx, other, resolved, signal, devices, archived, services);
     if (why !== null) return why;
   }
   return null;

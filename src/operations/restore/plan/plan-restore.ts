@@ -48,7 +48,7 @@ import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { isKeptWhole, type RestoredArchive, reviewSharing, type Sharing } from './other-owners.ts';
 import { describeOverlayData, listOverlayOrigins, type OverlayOrigin, planOverlayPaths } from './overlay-data.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
-import { allocateStaging, matchStaging, type Staging, toGeneration } from './plan-staging.ts';
+import { allocateStaging, matchStaging, type Staging, toGeneration, toSignedStaging } from './plan-staging.ts';
 import { describePrivateData } from './private-data.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
 import { describeUsedDatabases, readRestoreEffects } from './stack-effects.ts';
@@ -62,7 +62,7 @@ export const computeRestoreDigest = ({
   caveats: _caveats,
   effects: _effects,
   ...content
-}: RestorePlan): string => sha256(canonicalJson(content));
+}: RestorePlan): string => sha256(canonicalJson({ ...content, ...toSignedStaging(content) }));
 
 /**
  * Changes no stack, but pulls the archived images and records an archive that it finds damaged. Throws ARCHIVE_* for a
@@ -352,7 +352,7 @@ async function completePlan(
   const planned = { plan, request, manifest, evaluated, model, locations, notes: [...notes, ...uses] };
   const effects = await readRestoreEffects(ctx, planned);
   const description = [
-    ...(await describeRestorePlan(ctx, plan, manifest, live, rendered.isVerified, signal)),
+    ...(await describeRestorePlan(ctx, { ...plan, locations }, manifest, live, rendered.isVerified, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
     ...(sharing?.lines ?? []),
     ...droppedByGit,

@@ -3,6 +3,7 @@
 import { isStoredOutsideDocker, listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import { type PrivateData, toAnonymousKey } from '../../../core/render/private-data.ts';
 import type { Generation } from '../../../core/render/variant.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -10,12 +11,14 @@ import {
   findNewestGeneration,
   generationFolder,
   generationVolume,
+  setApart,
   toRetainedVolumeName,
 } from '../../../state/data-generations.ts';
 import type { RestoreOverrides, RestorePlan, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { readPins } from '../../overlay/pins.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { listFolderHosts } from '../swarm/folder-nodes.ts';
@@ -38,6 +41,19 @@ export const toGeneration = ({ volumes, folders }: Staging): Generation => ({
   volumes: Object.fromEntries(volumes.map(({ key, name }) => [key, name])),
   folders: listStagedMounts(folders),
 });
+
+/** Approvers sign which data goes where, and not whether a folder is staged apart from the one around it. */
+export function toSignedStaging({
+  folders,
+  generation,
+}: Pick<RestorePlan, 'folders' | 'generation'>): Pick<RestorePlan, 'folders' | 'generation'> {
+  const toSigned = (to: string): string => to.replace(/^\.generation-0+/, '.generation-');
+  const mounts = Object.entries(generation.folders).map(([mount, to]) => [mount, toSigned(to)]);
+  return {
+    folders: folders.map((folder) => ({ ...folder, to: toSigned(folder.to) })),
+    generation: { ...generation, folders: Object.fromEntries(mounts) },
+  };
+}
 
 /** Picks unused names for the staged volumes and folders. The volumes have no `hash` yet. */
 export async function allocateStaging(
@@ -88,11 +104,20 @@ export async function allocateStaging(
     else if (live !== null) volumes.push({ ...base, name: generationVolume(target, key, number), live });
     else throw new Fault('PLAN_STALE', `the containers of ${target} changed while its restore was being planned`);
   }
+  const pins = readPins(ctx.deps.state, target);
+  // A mount inside an archived folder has a payload of its own only if it lay elsewhere, such as in the overlay. Before
+  // version 4, every mount had one.
+  const listSeparateOuters = (path: string): readonly string[] =>
+    paths
+      .map(toTreePath)
+      .filter(
+        (outer) => isStrictlyWithin(path, outer) && (manifest.version >= 4 || pins.has(outer) !== pins.has(path)),
+      );
   const folders = paths.map((payload): StagedFolder => {
     const path = toTreePath(payload);
     return {
       path,
-      to: generationFolder(number, path),
+      to: listSeparateOuters(path).reduce(setApart, generationFolder(number, path)),
       payload: payload.name,
       ...(payload.kind === 'file' || payload.kind === 'host' ? { kind: payload.kind } : {}),
       ...(payload.file === undefined ? {} : { isFile: true }),
@@ -121,6 +146,7 @@ export async function findUnusedGeneration(
     // unrecorded data of an earlier restore.
     const folders = [
       ...paths.map((path) => `${tree}/${generationFolder(number, path)}`),
+      `${tree}/${setApart(generationFolder(number, ''))}`,
       `${getRetainedDir(settings.stateDir, target)}/generation-${number}`,
     ];
     const existing = await Promise.all(hosts.flatMap(({ files }) => folders.map((folder) => files.exists(folder))));

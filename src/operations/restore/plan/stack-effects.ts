@@ -46,6 +46,12 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
   const leftover = locations
     .map((data): ReplacedData => ({ kind: data.kind === 'volume' ? 'volume' : 'folder', name: getLocationName(data) }))
     .filter(({ kind, name }) => (kind === 'volume' ? exists(name) : !isCopy));
+  // `plan.replaced` lacks a volume whose key has changed since the backup.
+  const renamed = leftover.filter(
+    ({ name }) =>
+      evaluated.applied?.desired.volumes.some((volume) => volume.name === name) &&
+      plan.replaced.every((data) => data.name !== name),
+  );
   const ownFolders = [getStacksDir(ctx.deps.settings.stateDir), ...locations.map(getLocationName)];
   const isHostData = (path: string): boolean =>
     path.startsWith('/') && !isHostResource(path) && !ownFolders.some((folder) => isWithin(path, folder));
@@ -56,7 +62,7 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
   return {
     stack: plan.target,
     isNew,
-    replaced: (isNew ? leftover : plan.replaced).filter((data) => !isKeptWhole(plan.kept, data)),
+    replaced: (isNew ? leftover : [...plan.replaced, ...renamed]).filter((data) => !isKeptWhole(plan.kept, data)),
     writable: [...new Set(writable)],
     version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
     ports: listPorts(desired),

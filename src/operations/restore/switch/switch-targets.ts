@@ -1,5 +1,6 @@
 // Decides where each staged volume and folder goes: under its declared name, unless that would harm other data.
 
+import { dirname } from 'node:path';
 import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { ComposeProject, ComposeResource } from '../../../core/compose/project.ts';
@@ -12,7 +13,7 @@ import { formatStackId, getNodeName, getProjectName } from '../../../core/state/
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
-import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
+import { mergeGenerations, setApart, toRetainedVolumeName } from '../../../state/data-generations.ts';
 import type { SparedData, SwitchTarget } from '../../../state/records/data-switch.ts';
 import type {
   KeptData,
@@ -34,6 +35,7 @@ import { getFolderHost } from '../swarm/folder-nodes.ts';
 import { type Exclusions, isExcludedPath, listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
 import { listKeptData, listUnchosenData, toInnerLocation } from './kept-data.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
+import { findVolumeAliases, listStagedVolumes } from './volume-aliases.ts';
 
 export interface SwitchPlan {
   /** A folder comes before the targets inside it. */
@@ -56,6 +58,7 @@ interface Draft extends Exclusions {
   readonly plan: RestorePlan;
   readonly model: ComposeProject;
   readonly desiredVolumes: readonly DesiredVolume[];
+  readonly aliases: ReadonlyMap<string, StagedVolume>;
   readonly before: Generation | null;
   /** Starts with all data where it was staged. Data that goes to its declared place loses its entry. */
   readonly after: Record<keyof Generation, Record<string, string>>;
@@ -95,7 +98,8 @@ export async function listSwitchTargets(
 ): Promise<SwitchPlan> {
   const { deps } = ctx;
   const before = deps.state.stack.generations.get(plan.target);
-  const staged = mergeGenerations(before, plan.generation);
+  const aliases = findVolumeAliases(deps, plan, manifest);
+  const staged = mergeGenerations(before, { ...plan.generation, volumes: listStagedVolumes(plan, aliases) });
   const empty = { targets: [], lines: [], volumeObstacles: new Map<string, string>(), kept: [], spared: [] };
   // Nothing else mounts the data of a drill, which is removed again.
   if (plan.made.enclosed) return { ...empty, generation: staged, unkept: [] };
@@ -109,10 +113,26 @@ export async function listSwitchTargets(
   const settings = await resolveBackupSettings(ctx, stack);
   const desiredVolumes = resolved.desired.volumes;
   const after = { volumes: { ...staged.volumes }, folders: { ...staged.folders }, declared: { ...staged.declared } };
-  const draft: Draft = { ...empty, plan, manifest, stack, settings, model, desiredVolumes, before, after, partial: [] };
+  const draft: Draft = {
+    ...empty,
+    plan,
+    manifest,
+    stack,
+    settings,
+    model,
+    desiredVolumes,
+    aliases,
+    before,
+    after,
+    partial: [],
+  };
 
-  for (const volume of plan.volumes) await placeVolume(ctx, draft, volume, signal);
-  for (const folder of listOutermost(plan.folders)) await placeFolder(deps, draft, folder, signal);
+  for (const volume of plan.volumes) if (!aliases.has(volume.key)) await placeVolume(ctx, draft, volume, signal);
+  for (const [key, volume] of aliases) placeAlias(draft, key, volume);
+  const copies = plan.folders.filter(({ to }) => !plan.folders.some((outer) => isStrictlyWithin(to, outer.to)));
+  const countOuter = ({ path }: StagedFolder): number => copies.filter((outer) => isWithin(path, outer.path)).length;
+  for (const folder of copies.toSorted((a, b) => countOuter(a) - countOuter(b)))
+    await placeFolder(deps, draft, folder, signal);
 
   const { targets, lines, volumeObstacles, kept, spared, partial } = draft;
   const unkept = plan.replaced
@@ -165,7 +185,8 @@ async function placeVolume(
   }
   if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
   const create = defineVolume(getProjectName(plan.target), desired, model.volumes?.[volume.key] ?? {});
-  const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
+  const obstacle =
+    findKeyObstacle(ctx.deps, draft, desired) ?? (await findVolumeObstacle(ctx, draft, desired, create, signal));
   if (obstacle === null) {
     targets.push(toVolumeTarget(volume, create, excluded));
     delete after.volumes[volume.key];
@@ -177,14 +198,36 @@ async function placeVolume(
   }
 }
 
+/** Points the key at the place that `volume` has got, and leaves the key's own staged volume unused. */
+function placeAlias(draft: Draft, key: string, volume: StagedVolume): void {
+  const { plan, before, after, targets, spared } = draft;
+  const isOfVolume = ({ staged }: SparedData): boolean => getLocationName(staged) === volume.name;
+  const { live = { kind: 'volume', name: volume.name } as const } = [...targets, ...spared].find(isOfVolume) ?? {};
+  const desired = draft.desiredVolumes.find((declared) => declared.key === key);
+  if (!desired || spared.some(isOfVolume)) {
+    resetEntry(after.volumes, key, before?.volumes);
+    resetEntry(after.declared, key, before?.declared);
+  } else if (desired.name === getLocationName(live)) {
+    delete after.volumes[key];
+    delete after.declared[key];
+  } else {
+    after.volumes[key] = getLocationName(live);
+    after.declared[key] = describeDeclaredVolume(desired);
+    draft.lines.push(`volume ${key} is restored as ${getLocationName(live)}, which it shares with ${volume.key}`);
+  }
+  const unused = plan.volumes.find((staged) => staged.key === key);
+  if (unused) spared.push({ live, staged: { kind: 'volume', name: unused.name } });
+}
+
 /** Spares the live folder, replaces it, or leaves the restored data at its staged path. */
 async function placeFolder(deps: Dependencies, draft: Draft, folder: StagedFolder, signal: AbortSignal): Promise<void> {
   const { plan, before, after, targets, lines } = draft;
   const tree = getTreeDir(deps.settings.stateDir, plan.target);
   const { isOnHost, ...live } = await locateLivePath(deps, plan, folder);
   const copy = { kind: live.kind, path: `${tree}/${folder.to}`, within: tree };
-  const inside = plan.folders.filter(({ path }) => isWithin(path, folder.path));
-  const mounts = inside.flatMap(({ path, inner = {} }) => [path, ...Object.keys(inner)]);
+  const mounts = Object.entries(plan.generation.folders).flatMap(([mount, to]) =>
+    isWithin(to, folder.to) ? mount : [],
+  );
   const foreign = await listKeptData(deps, plan, { kind: folder.kind ?? 'bind', name: folder.payload }, live, signal);
   draft.kept.push(...foreign);
   const globs = listFolderExclusions(draft, folder);
@@ -193,12 +236,22 @@ async function placeFolder(deps: Dependencies, draft: Draft, folder: StagedFolde
   const hasMovedMount = mounts.some((mount) => before?.folders[mount] !== undefined);
   if (unchosen.some(({ path, except }) => path !== '' || except.length > 0))
     await assertDivisible(deps, live, hasMovedMount, signal);
+  const own = Object.entries(folder.inner ?? {}).flatMap(([mount, path]) =>
+    mounts.includes(mount) && isRestoredPart(path, staying, globs) ? path : [],
+  );
+  const moved = live.within === tree ? await findPartsInOverlay(deps, draft, folder, own) : new Map<string, string>();
+  const listParts = (paths: readonly string[]): Promise<readonly SwitchTarget[]> =>
+    listPartTargets(deps, plan, folder, { live, staged: copy }, { paths, moved, staying, globs });
+  // These parts leave the staged folder before that is moved.
+  targets.push(...(await listParts([...moved.keys()])));
+  const isMoved = (path: string): boolean => [...moved.keys()].some((part) => isWithin(path, part));
   if (staying.some(({ path }) => path === '')) {
     draft.spared.push({ live, staged: copy });
     for (const mount of mounts) resetEntry(after.folders, mount, before?.folders);
-    targets.push(...(await listOwnParts(deps, plan, folder, { live, staged: copy }, staying, globs)));
+    targets.push(...(await listParts(own.filter((path) => !isMoved(path)))));
     return;
   }
+  for (const [mount, path] of Object.entries(folder.inner ?? {})) if (isMoved(path)) delete after.folders[mount];
   const relocated = before?.folders[folder.path];
   if (globs.length > 0) draft.partial.push(relocated === undefined ? live.path : `${tree}/${relocated}`);
   const obstacle = await findFolderObstacle(deps, live, signal);
@@ -210,7 +263,8 @@ async function placeFolder(deps: Dependencies, draft: Draft, folder: StagedFolde
   }
   for (const mount of mounts) delete after.folders[mount];
   const hostFiles = live.within === tree ? [] : listHostFiles(plan, folder);
-  const keeps = [...staying, ...(await listUnarchivedMounts(deps, draft, folder)), ...hostFiles];
+  const vacated = [...moved.keys()].map((path) => ({ path }));
+  const keeps = [...staying, ...vacated, ...(await listUnarchivedMounts(deps, draft, folder)), ...hostFiles];
   const excluded = globs.filter((glob) => !keeps.some(({ path }) => escapeTarGlob(path) === glob));
   targets.push({
     live,
@@ -262,33 +316,64 @@ async function assertDivisible(
     );
 }
 
-/** Lists the mounts that are restored inside a folder that otherwise stays. */
-async function listOwnParts(
+const isRestoredPart = (path: string, staying: readonly StayingData[], globs: readonly string[]): boolean =>
+  !isExcludedPath(globs, path) &&
+  staying.every((part) => (part.path !== '' && !isWithin(path, part.path)) || part.except.includes(path));
+
+/**
+ * Finds the mounts among `parts` that were archived with this folder of the stack's tree, and have since moved to the
+ * overlay. Maps the path of each in the folder to its absolute path.
+ */
+async function findPartsInOverlay(
+  deps: Dependencies,
+  { plan, manifest }: Draft,
+  folder: StagedFolder,
+  parts: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
+  const tree = getTreeDir(deps.settings.stateDir, plan.target);
+  const found = new Map<string, string>();
+  for (const part of folder.kind === 'host' ? [] : parts.toSorted()) {
+    const path = `${folder.path}/${part}`;
+    const isArchived = manifest.mounts?.some(
+      ({ reason, source }) => reason === 'in-folder' && source.endsWith(`/${path}`),
+    );
+    if (!isArchived || [...found.keys()].some((outer) => isWithin(part, outer))) continue;
+    const live = await locateLivePath(deps, plan, { path, to: `${folder.to}/${part}`, payload: folder.payload });
+    if (live.within !== tree) found.set(part, live.path);
+  }
+  return found;
+}
+
+interface FolderParts {
+  /** The mounts that are switched by themselves, by their paths in the folder. */
+  readonly paths: readonly string[];
+  /** The absolute paths of those that do not lie in the live folder. */
+  readonly moved: ReadonlyMap<string, string>;
+  readonly staying: readonly StayingData[];
+  readonly globs: readonly string[];
+}
+
+async function listPartTargets(
   deps: Dependencies,
   plan: RestorePlan,
   folder: StagedFolder,
   { live, staged }: SparedData,
-  staying: readonly StayingData[],
-  globs: readonly string[],
+  { paths, moved, staying, globs }: FolderParts,
 ): Promise<readonly SwitchTarget[]> {
   const [liveFolder, stagedFolder] = [getLocationName(live), getLocationName(staged)];
-  const paths = await getNodePaths(getFolderHost(deps, plan, folder.path));
-  const own = [...new Set(Object.values(folder.inner ?? {}))].filter(
-    (path) =>
-      !isExcludedPath(globs, path) &&
-      staying.every((part) => (part.path !== '' && !isWithin(path, part.path)) || part.except.includes(path)),
-  );
   const hostFiles = plan.only ? listHostFiles(plan, folder) : [];
   const targets: SwitchTarget[] = [];
-  for (const { path } of listOutermost(own.map((path) => ({ path })))) {
-    const kind = (await paths.stat(`${liveFolder}/${path}`))?.kind === 'file' ? 'file' : 'folder';
+  for (const { path } of listOutermost([...new Set(paths)].map((path) => ({ path })))) {
+    const elsewhere = moved.get(path);
+    const host = await getNodePaths(getFolderHost(deps, plan, folder.path));
+    const kind = (await host.stat(elsewhere ?? `${liveFolder}/${path}`))?.kind === 'file' ? 'file' : 'folder';
     const inner = listOutermost([...staying, ...hostFiles].filter((part) => isStrictlyWithin(part.path, path)));
     const prefix = `${escapeTarGlob(path)}/`;
     const excluded = globs.flatMap((glob) => (glob.startsWith(prefix) ? glob.slice(prefix.length) : []));
     targets.push({
-      live: toInnerLocation(liveFolder, path, kind),
+      live: elsewhere ? { kind, path: elsewhere, within: dirname(elsewhere) } : toInnerLocation(liveFolder, path, kind),
       staged: toInnerLocation(stagedFolder, path, kind),
-      retained: retainedPath(deps, plan, `${folder.to}/${path}`, kind),
+      retained: retainedPath(deps, plan, `${elsewhere ? setApart(folder.to) : folder.to}/${path}`, kind),
       keeps: [...new Set(inner.map((part) => part.path.slice(path.length + 1)))],
       ...(excluded.length > 0 && { excluded }),
     });
@@ -327,11 +412,35 @@ export function defineVolume(
   };
 }
 
+/** Lists the keys under which the deployed stack declares the volume as its own. */
+const listKeysOf = ({ store }: Dependencies, stack: string, name: string): readonly string[] =>
+  store
+    .applied(stack)
+    ?.desired.volumes.flatMap((volume) => (volume.name === name && !volume.external ? volume.key : [])) ?? [];
+
+/** Returns why the declared volume is that of another key's data, or null if it is not. */
+function findKeyObstacle(
+  deps: Dependencies,
+  { plan, manifest, aliases, targets }: Draft,
+  { key, name }: DesiredVolume,
+): string | null {
+  const keys = listKeysOf(deps, plan.target, name);
+  // Git has renamed the key since the backup, and has kept the volume.
+  const isRenamed =
+    plan.target === plan.stack &&
+    manifest.volumes.some((archived) => archived.key === key && archived.name === name) &&
+    manifest.volumes.every((archived) => !keys.includes(archived.key));
+  if (keys.length > 0 && !isRenamed && !keys.some((other) => (aliases.get(other)?.key ?? other) === key))
+    return `it now holds the data of volume ${keys[0]}`;
+  return targets.some(({ live }) => getLocationName(live) === name)
+    ? 'it gets the data of another archived volume'
+    : null;
+}
+
 /** Returns why the declared volume must not get the restored data, or null if it may. */
 async function findVolumeObstacle(
   { deps, observer }: OperationContext,
-  { stack, target, jointVolumes }: RestorePlan,
-  manifest: Manifest,
+  { plan: { stack, target, jointVolumes }, manifest }: Draft,
   desired: DesiredVolume,
   { driver = 'local', driverOpts = {} }: NewVolume,
   signal: AbortSignal,
@@ -340,9 +449,7 @@ async function findVolumeObstacle(
   const { key, name } = desired;
   const { runtime } = manifest;
   const node = getNodeName(target);
-  const current = deps.store
-    .applied(target)
-    ?.desired.volumes.find((volume) => volume.name === name && !volume.external);
+  const isDeployed = listKeysOf(deps, target, name).length > 0;
   const existing = await payloads.inspectVolume(name, signal);
   const creator =
     existing?.labels['com.docker.compose.project'] ??
@@ -350,8 +457,7 @@ async function findVolumeObstacle(
   const archived = manifest.volumes.find((volume) => volume.key === key);
   const isOutside = isStoredOutsideDocker({ driver, driverOpts });
   if (isTmpfsVolume({ driverOpts })) return 'a tmpfs volume loses its contents when no container uses it';
-  if (current && current.key !== key) return `it now holds the data of volume ${current.key}`;
-  if (!current) {
+  if (!isDeployed) {
     const declaring = deps.store
       .allApplied()
       .filter((other) => getNodeName(other.stack) === node)
