@@ -1,5 +1,5 @@
 // A Compose file that a deployed stack has included does not become a stack by discovery alone.
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { acceptWithoutDeploy, applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { getStack } from '../../../src/app/stacks/details.ts';
@@ -7,7 +7,11 @@ import { listStacks } from '../../../src/app/stacks/status.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { LoadedFleet } from '../../../src/core/spec/loaded.ts';
+import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
+import { restore } from '../../../src/operations/restore/restore.ts';
+import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import { listUnsavedKeys } from '../../../src/state/saved-keys.ts';
+import { never, RestoreWorld } from '../../sim/restore-world.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 type Files = Readonly<Record<string, string | null>>;
@@ -245,4 +249,27 @@ it("keeps the roles in the controller's backup, and when a host is lost", async 
   expect(listUnsavedKeys(state)).not.toContain(state.source.fileRoles.prefix);
   state.forgetDeployment('shop');
   expect(listSkipped(await load({}))).toEqual([WIKI]);
+});
+
+it('knows the includes of a stack that a restore has brought to a new host', async () => {
+  const world = new RestoreWorld();
+  onTestFinished(() => world.dispose());
+  const { source } = world.sim;
+  await acceptRevision(world.ctx.deps, source.push(INCLUDED));
+  const archive = await world.archive('shop', { volumes: {} });
+  const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
+  if (result.kind === 'wait') throw new Error(result.why);
+  await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup }));
+  expect(listSkipped((await world.ctx.reader.read(source.push(DROPPED))).fleet)).toEqual([WIKI]);
+});
+
+it('names both steps for a file that `discover` does not match either', async () => {
+  await apply({ ...INCLUDED, 'fleet.yaml': fleetFile('discover: [.]') });
+  const [warning] = (await load(DROPPED)).diagnostics;
+  expect(warning?.help).toMatch(/`discover`.*stack\.yaml/);
+  const declared = await load({
+    'fleet.yaml': fleetFile('discover: [., services/wiki/]'),
+    'services/wiki/stack.yaml': STACK,
+  });
+  expect(declared.stacks.has('wiki')).toBe(true);
 });
