@@ -52,6 +52,20 @@ it.each<[string, Networks, Networks]>([
   }
 });
 
+it('finds the subnets that a result stored by an earlier release lacks', async () => {
+  await apply({ back: net(ONE) });
+  sim.source.push({ 'shop/compose.yaml': render({ lan: net(ONE) }) });
+  await sim.evaluate();
+  const stored = sim.deps.store.resolved('shop')!;
+  sim.deps.store.putResolved({
+    ...stored,
+    networks: stored.networks.map(({ claims: _claims, ...network }) => network),
+  });
+  sim.crash();
+  await sim.apply();
+  await expectRunning({ lan: net(ONE) });
+});
+
 it('stops nothing while a container from outside uses the old network', async () => {
   await apply({ back: net(ONE, 'shared') });
   await apply({ shared: net(ONE, 'shared') }, 'wiki');

@@ -125,6 +125,25 @@ describe('a folder of the overlay inside a folder from git', () => {
     expect(read(world)).toEqual(['later site', 'later uploads']);
   });
 
+  it.each(['whole', 'partial'])('gets what was archived before it moved there, in a %s restore', async (kind) => {
+    const { world } = await deploySite();
+    const source = inTree(world, UPLOADS);
+    const mount = { service: 'web', target: '/uploads', type: 'project-path', source, detail: 'archived' } as const;
+    const archive = await world.archive('shop', {
+      volumes: {},
+      folders: { [SITE]: 'archived site' },
+      change: { version: 4, mounts: [{ ...mount, status: 'captured', reason: 'in-folder' }] },
+    });
+    // The simulated payload has no folders inside it.
+    world.process.onMutation = () => {
+      if (getRecord(world)?.phase === 'booted' && !getRecord(world)?.switch)
+        write(inTree(world, `.generation-1/${UPLOADS}/content`), 'archived uploads');
+    };
+    if (kind === 'whole') await run(world, await plan(world, { archive }));
+    else await restoreOnly(world, archive, ['./site/uploads']);
+    expect(read(world)).toEqual([kind === 'whole' ? 'archived site' : 'later site', 'archived uploads']);
+  });
+
   it('can be restored by itself', async () => {
     const { world, archive } = await deploySite();
     await restoreOnly(world, archive, ['./site/uploads']);
