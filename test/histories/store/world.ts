@@ -11,7 +11,7 @@ import { findServerProgram, type Sshd, startSshd } from '../../servers.ts';
 import type { Choices } from '../model/choices.ts';
 import { Engine } from '../system/engine.ts';
 import { Repository } from '../system/repository.ts';
-import { ENVIRONMENT, run, tryRun } from '../system/run.ts';
+import { readEnvironment, run, tryRun } from '../system/run.ts';
 import { SLOWDOWN } from '../system/slowdown.ts';
 import { COMMAND } from '../system/windlass.ts';
 import { Disk, listFiles } from './disk.ts';
@@ -164,7 +164,7 @@ export class StoreWorld {
     appendFileSync(this.log, `--- day ${this.day}\n`);
     const controller = spawn('setpriv', ['--pdeathsig', 'KILL', ...COMMAND, 'run', '--once'], {
       cwd: this.folder,
-      env: { ...ENVIRONMENT, ...this.#clock },
+      env: { ...readEnvironment(), ...this.#clock },
       stdio: ['ignore', 'pipe', 'pipe'],
       signal: AbortSignal.timeout(600_000 * SLOWDOWN),
       killSignal: 'SIGKILL',

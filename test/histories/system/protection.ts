@@ -16,6 +16,11 @@ export const isProtectedSeed = (seed: number): boolean => Math.floor(seed / 7) %
 
 /** Runs `protect` in the repository, and returns what it wrote to the stack's file. The caller commits. */
 export async function runProtect(windlass: Windlass, repository: Repository, stackFolder: string): Promise<Settings> {
+  return (await protectStacks(windlass, repository))(stackFolder);
+}
+
+/** Like `runProtect`, for several stacks. The result finds the settings of a stack by its folder. */
+export async function protectStacks(windlass: Windlass, repository: Repository): Promise<(folder: string) => Settings> {
   const output = await windlass.runOnHostIn(repository.path, 'protect', '--yes', '-o', 'json');
   const changes: { path: string; settings: Settings }[] = JSON.parse(output).changes;
   const findSettings = (file: string): Settings => {
@@ -31,7 +36,7 @@ export async function runProtect(windlass: Windlass, repository: Repository, sta
   const version = await windlass.runIn(repository.path, '--version');
   if (version.trim() !== 'windlass 0.4.0') fleet.setIn(['defaults', 'firstBackupAfter'], '12h');
   writeFileSync(fleetFile, fleet.toString());
-  return findSettings(`${stackFolder}/stack.yaml`);
+  return (folder) => findSettings(`${folder}/stack.yaml`);
 }
 
 /** Adds the settings to the text of a stack.yaml. Like `protect`, it keeps those that the file has. */

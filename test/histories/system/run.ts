@@ -17,16 +17,16 @@ const GIT = {
 };
 
 /** Leaves out the variables that would configure Windlass, Compose or a generated project. */
-export const ENVIRONMENT = {
+export const readEnvironment = (): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(WINDLASS|COMPOSE_|(TOKEN|SUBNET|HOST_DATA)$)/.test(name)),
   ),
   ...GIT,
-};
+});
 
 export function tryRun([program, ...args]: readonly string[], cwd: string, env: object = {}): Promise<Output> {
   return new Promise((resolve) => {
-    const options = { cwd, env: { ...ENVIRONMENT, ...env }, timeout: 180_000 * SLOWDOWN };
+    const options = { cwd, env: { ...readEnvironment(), ...env }, timeout: 180_000 * SLOWDOWN };
     execFile(program!, args, options, (error, out, err) =>
       resolve({ code: error ? Number(error.code ?? -1) : 0, out, err }),
     ).stdin?.end();

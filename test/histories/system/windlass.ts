@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { PROGRAM } from '../../program.ts';
 import { send } from './http.ts';
-import { ENVIRONMENT, type Output, run, tryRun } from './run.ts';
+import { type Output, readEnvironment, run, tryRun } from './run.ts';
 import { SLOWDOWN } from './slowdown.ts';
 
 export interface Condition {
@@ -63,7 +63,7 @@ export class Windlass {
 
   start(): void {
     const log = openSync(join(this.#folder, 'controller.log'), 'a');
-    const options = { cwd: this.#folder, env: ENVIRONMENT, stdio: ['ignore', log, log] } as const;
+    const options = { cwd: this.#folder, env: readEnvironment(), stdio: ['ignore', log, log] } as const;
     this.#controller = spawn('setpriv', ['--pdeathsig', 'KILL', ...COMMAND, 'run'], {
       ...options,
       stdio: [...options.stdio],
