@@ -24,6 +24,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/restic-on-nodes.sweep': 124,
   'integration/dump-proof.sweep': 120,
   'integration/lasting-troubles.sweep': 120,
+  'integration/life': 110,
   'integration/ask': 108,
   'integration/images.sweep': 105,
   'integration/format-contract': 103,

@@ -21,12 +21,6 @@ export interface Site {
   readonly disk: string;
 }
 
-/** A difference from plain Compose that the manual describes. */
-export interface Difference {
-  /** The page and its heading, such as `reference/deploys.md#migrations`. */
-  readonly documentedIn: string;
-}
-
 export interface Project {
   readonly name: string;
   files(site: Site, version: Version): Files;
@@ -36,8 +30,6 @@ export interface Project {
   externals?(site: Site): readonly (readonly string[])[];
   /** Uses keys that Engine 26 or Compose 2.40 does not know. */
   readonly needsNewest?: true;
-  /** The outcome of a drill, if it cannot be `verified`. */
-  readonly drill?: Difference & { readonly outcome: string };
 }
 
 /** Projects that share a repository and a controller, and take each step together. */

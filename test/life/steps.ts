@@ -83,7 +83,7 @@ export async function failAndRetry(scene: Scene): Promise<void> {
   await fleet.commit(scene.subjects, 2);
   await scene.atOnce(async (subject) => {
     await fleet.waitFor('the deploy fails', async () => {
- const status = await fleet.readStatus(subject);
+      const status = await fleet.readStatus(subject);
       const ready = findCondition(status, 'Ready');
       if (ready?.revision !== fleet.head) return false;
       if (ready.status === 'True') throw new Violation('G6', 'the stack is Ready, although db cannot start');
@@ -172,9 +172,8 @@ export function backUp({ fleet, backups, atOnce }: Scene): Promise<void> {
 export function drill({ fleet, inTurn }: Scene): Promise<void> {
   return inTurn(async (subject) => {
     const { out, err } = await fleet.windlass.tryCommand('backups', 'drill', subject.site.name, '-o', 'json');
-    const expected = subject.project.drill?.outcome ?? 'verified';
-    if (JSON.parse(out || '{}').outcome !== expected)
-      subject.faults.push(`G7: the drill is not ${expected}: ${out}${err}`);
+    if (JSON.parse(out || '{}').outcome !== 'verified')
+      subject.faults.push(`G7: the drill is not verified: ${out}${err}`);
     await checkKeeping(subject);
   });
 }
