@@ -1,8 +1,10 @@
 // Lists the storage of one stack: what the engine shows, and what it showed for the containers that are gone.
+
 import { listProjectContainers } from '../diff/containers.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import { isStrictlyWithin } from '../paths.ts';
 import type { Desired } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
 import { type ContainerMount, listServiceMounts } from '../state/service-mounts.ts';
 import { getNodeName } from '../state/stack-id.ts';
 import { getHostname } from '../swarm/constraints.ts';
@@ -114,6 +116,31 @@ export function listKnownUses(desired: Desired, recorded: readonly Use[] = [], i
     !seen.some((use) => use.service === service && use.target === target);
   return [...seen, ...listDefinedUses(desired, index).filter(isGap)];
 }
+
+type VolumeUse = Use & { readonly location: { readonly name: string } };
+
+/**
+ * Lists the recorded anonymous volumes of the services that others name in `volumes_from`. Once the container of such a
+ * service is pruned, only the record tells whose volume the others mount.
+ */
+export const listProvidedVolumes = ({ services }: Desired, recorded: readonly Use[] = []): readonly VolumeUse[] =>
+  recorded.flatMap(({ location, ...use }) =>
+    isVolume(location) && isAnonymous(location) && services.some(({ parents }) => parents.includes(use.service))
+      ? { ...use, location }
+      : [],
+  );
+
+/** Lists the provided volumes whose owner has no container, and that another of the project's containers still mounts. */
+export const listVolumesOfPruned = (
+  desired: Desired,
+  containers: readonly ObservedContainer[],
+  recorded?: readonly Use[],
+): readonly VolumeUse[] =>
+  listProvidedVolumes(desired, recorded).filter(
+    ({ service, location }) =>
+      containers.every((container) => container.service !== service) &&
+      containers.some(({ mounts }) => mounts.some(({ name }) => name === location.name)),
+  );
 
 /** Lists the writable mounts of the running containers of other Compose projects on the node. */
 export function listOtherUses({ stack, project }: Stack, index: ObservedIndex): readonly Use[] {

@@ -18,7 +18,13 @@ import {
   type StorageRecord,
   type StorageUpdate,
 } from '../../core/storage/record.ts';
-import { isSameMount, listObservedUses, listOtherUses, mergeUses } from '../../core/storage/stack-uses.ts';
+import {
+  isSameMount,
+  listObservedUses,
+  listOtherUses,
+  listVolumesOfPruned,
+  mergeUses,
+} from '../../core/storage/stack-uses.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import { classifyVolume, listVolumeMounts } from '../../core/swarm/volume-placement.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -61,7 +67,13 @@ export async function beginStorageChange(
   const { atMs } = index.observed;
   if (isRestoring(deps, evaluated)) {
     const record = storage.get(name);
-    if (record) storage.put(name, { ...record, atMs, uses: [] });
+    // The restore has filled these volumes in place, and no container of their pruned owner can show them again.
+    const uses = listVolumesOfPruned(
+      resolved.desired,
+      listProjectContainers(index, resolved.desired.project),
+      record?.uses,
+    );
+    if (record) storage.put(name, { ...record, atMs, uses });
     return;
   }
   await recheckWatchedData(deps, evaluated, 'changing');

@@ -10,7 +10,7 @@ import {
   matchesAnyGlob,
 } from '../../../core/spec/backup-selection.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
-import { isVolume } from '../../../core/storage/record.ts';
+import { listProvidedVolumes } from '../../../core/storage/stack-uses.ts';
 import type { Use } from '../../../core/storage/uses.ts';
 import type { VolumeFacts } from '../../../ports/payloads.ts';
 import { describeAnonymousVolume } from '../data-locations.ts';
@@ -98,15 +98,9 @@ function selectAnonymous(input: CaptureInput, name: string): DataLocation {
   const order = sortByStartOrder(input.subject.resolved.desired.services).map((service) => service.name);
   // With `volumes_from`, several services mount the volume. It belongs to the one that starts first, even if that is a
   // one-shot whose container was pruned.
-  const { stack, services } = input.subject.resolved.desired;
-  const pruned = (input.deps.state.stack.storage.get(stack)?.uses ?? []).filter(
-    (use) =>
-      isVolume(use.location) &&
-      use.location.name === name &&
-      services.some(({ parents }) => parents.includes(use.service)) &&
-      !input.mounts.some((m) => m.service === use.service),
-  );
-  const users = [...mounts, ...pruned];
+  const { desired } = input.subject.resolved;
+  const provided = listProvidedVolumes(desired, input.deps.state.stack.storage.get(desired.stack)?.uses);
+  const users = [...mounts, ...provided.filter(({ location }) => location.name === name)];
   const { service, target } = order.flatMap((first) => users.filter((m) => m.service === first))[0] ?? mounts[0]!;
   const location: BackupDataSource = { kind: 'anonymous', name: `${service}:${target}` };
   const base = { type: 'anonymous-volume', location, source: name, mounts } as const;

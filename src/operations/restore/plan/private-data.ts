@@ -4,6 +4,7 @@ import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type AnonymousMount, type PrivateData, toAnonymousName } from '../../../core/render/private-data.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
+import { listVolumesOfPruned } from '../../../core/storage/stack-uses.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
@@ -62,13 +63,22 @@ export async function planPrivateData(
   return volumes.length + paths.length + anonymous.length === 0 ? undefined : { volumes, paths, anonymous };
 }
 
-/** Returns the name of the anonymous volume that the service's first container mounts there, or null. */
+/**
+ * Returns the name of the anonymous volume that the service's first container mounts there, or that it passed on with
+ * `volumes_from` before it was pruned. Returns null if there is none.
+ */
 export async function findAnonymousVolume(
   ctx: OperationContext,
   stack: string,
   { service, target }: AnonymousMount,
 ): Promise<string | null> {
-  const mounts = (await observeProjectContainers(ctx, getProjectName(stack)))
+  const { store, state } = ctx.deps;
+  const containers = await observeProjectContainers(ctx, getProjectName(stack));
+  const desired = store.applied(stack)?.desired;
+  const pruned = desired ? listVolumesOfPruned(desired, containers, state.stack.storage.get(stack)?.uses) : [];
+  const passedOn = pruned.find((use) => use.service === service && use.target === target);
+  if (passedOn) return passedOn.location.name;
+  const mounts = containers
     .filter((container) => container.service === service)
     .sort((a, b) => a.number - b.number)
     .flatMap((container) => container.mounts);
