@@ -79,6 +79,11 @@ export async function listReplacedByPlan(
   });
 }
 
+/** A plan lists a volume once for each of its keys. */
+export const listDistinctData = (replaced: readonly ReplacedData[]): readonly ReplacedData[] => [
+  ...new Map(replaced.map((data) => [`${data.node} ${data.name}`, data])).values(),
+];
+
 export async function measureDiscards(
   ctx: OperationContext,
   stack: string,
@@ -94,6 +99,5 @@ export async function measureDiscards(
     return { ...data, stack, sizeBytesAtMost: size ?? null, sinceMs };
   };
   // Concurrent calls share one measurement of the node's volumes.
-  const distinct = new Map(replaced.map((data) => [`${data.node} ${data.name}`, data]));
-  return Promise.all([...distinct.values()].map(measure));
+  return Promise.all(listDistinctData(replaced).map(measure));
 }

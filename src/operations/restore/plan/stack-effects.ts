@@ -21,6 +21,7 @@ import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { formatPort } from '../restore-report.ts';
 import { listHostFiles, listSecretNames } from '../rotated-secrets.ts';
+import { listDistinctData } from './discards.ts';
 import { isKeptWhole } from './other-owners.ts';
 import { mergePortOverrides } from './overrides.ts';
 
@@ -62,7 +63,9 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
   return {
     stack: plan.target,
     isNew,
-    replaced: (isNew ? leftover : [...plan.replaced, ...renamed]).filter((data) => !isKeptWhole(plan.kept, data)),
+    replaced: listDistinctData(isNew ? leftover : [...plan.replaced, ...renamed]).filter(
+      (data) => !isKeptWhole(plan.kept, data),
+    ),
     writable: [...new Set(writable)],
     version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
     ports: listPorts(desired),
