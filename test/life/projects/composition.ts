@@ -29,6 +29,13 @@ export const OPTIONAL_SERVICES: Batch = {
       app: app({ depends_on: { warm: optional('service_completed_successfully') } }),
       warm: oneShot({}, 'exit 3'),
     }),
+  ],
+};
+
+export const PROFILES: Batch = {
+  livesOnFrom: 'takeover',
+  isProtected: false,
+  projects: [
     simple(
       'migration-include',
       { app: app({ depends_on: { migrate: { condition: 'service_completed_successfully' } } }) },

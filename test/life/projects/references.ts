@@ -95,8 +95,13 @@ const dataContainer = (name: string, mount: string, more: Definition, top: Defin
 export const SHARED_VOLUMES: Batch = {
   livesOnFrom: 'install',
   isProtected: true,
+  projects: cross('volumes-from', VOLUMES_FROM),
+};
+
+export const DATA_CONTAINERS: Batch = {
+  livesOnFrom: 'install',
+  isProtected: true,
   projects: [
-    ...cross('volumes-from', VOLUMES_FROM),
     dataContainer('data-container', 'shared:/data-shared', {}, { volumes: { shared: {} } }),
     dataContainer(
       'anonymous-migration',

@@ -42,6 +42,13 @@ export const STORAGE: Batch = {
         ['volume', 'create', `${name}-legacy`],
       ],
     },
+  ],
+};
+
+export const MOUNT_OPTIONS: Batch = {
+  livesOnFrom: 'install',
+  isProtected: false,
+  projects: [
     {
       name: 'volume-options',
       files: ({ hostFolder }) => ({
