@@ -111,11 +111,14 @@ const keep = (file: FileToWrite, known: KnownFile): PlannedFile => ({
   line: formatKeptLine(file, known),
 });
 
-function keepOrConflict(file: FileToWrite, known: KnownFile, obstacle: string, reason: string): PlannedFile {
+/** Whether what the service has at the path stays instead of git's file, without a conflict. */
+function keepsServiceVersion(file: FileToWrite, known: KnownFile): boolean {
   const changedInGit = (known.facts === '' && file.isNew) || (known.oid !== '' && known.oid !== file.oid);
-  const stays = known.declined.includes(file.oid) || (file.keepsEdits && (file.winsConflicts || !changedInGit));
-  return stays ? keep(file, known) : { action: 'conflict', file, obstacle, reason };
+  return known.declined.includes(file.oid) || (file.keepsEdits === true && (file.winsConflicts || !changedInGit));
 }
+
+const keepOrConflict = (file: FileToWrite, known: KnownFile, obstacle: string, reason: string): PlannedFile =>
+  keepsServiceVersion(file, known) ? keep(file, known) : { action: 'conflict', file, obstacle, reason };
 
 /**
  * Whether a file that a service deleted from its mounted folder stays deleted. A new version in git brings the file
@@ -137,7 +140,7 @@ async function replacesMountPoint(
   known: KnownFile,
   obstacle: string,
 ): Promise<boolean> {
-  if (known.facts !== '' || known.declined.includes(file.oid) || (file.keepsEdits && file.winsConflicts)) return false;
+  if (known.facts !== '' || keepsServiceVersion(file, known)) return false;
   return isWithoutContent(input, obstacle).catch((error: unknown) =>
     isAccessDenied(error) ? false : Promise.reject(error),
   );

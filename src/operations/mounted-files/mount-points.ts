@@ -31,23 +31,26 @@ export const listMountPoints = (mounts: readonly ContainerMount[]): readonly Mou
  * Lists the mount points of existing containers that new files from git replace. If the deploy then fails, those
  * containers must be recreated to get their mounts back.
  */
-export function listReplacedMountPoints(
+export async function listReplacedMountPoints(
+  { hostFiles }: Dependencies,
   { index, resolved }: EvaluatedStack,
   { directory, files, before }: FilesInput,
-): readonly string[] {
+): Promise<readonly string[]> {
   const points = listProjectContainers(index, resolved.desired.project).flatMap(({ mounts }) =>
     listMountPoints(
       mounts.map(({ source: path, destination: target }) => ({ kind: 'bind', path, target, isWritable: false })),
     ),
   );
-  const added = files.filter(({ path, inPlace }) => !inPlace && parseLine(before[path] ?? '').facts === '');
-  return points
-    .filter((point) =>
-      added.some(
-        ({ path }) => isWithin(point.path, join(directory, path)) || isWithin(join(directory, path), point.path),
-      ),
-    )
-    .map(({ path }) => path);
+  const added = files
+    .filter(({ path, inPlace }) => !inPlace && parseLine(before[path] ?? '').facts === '')
+    .map(({ path }) => join(directory, path));
+  const replaced: string[] = [];
+  for (const { path } of points) {
+    const isParent = added.some((file) => isStrictlyWithin(file, path));
+    const becomesFolder = isParent && (await hostFiles.stat(path).catch(() => null))?.kind !== 'directory';
+    if (becomesFolder || added.some((file) => isWithin(path, file))) replaced.push(path);
+  }
+  return replaced;
 }
 
 /**
@@ -71,9 +74,9 @@ export async function listUnfitMountPoints(
       point.realPath !== join((await hostFiles.inspect(tree))?.realPath ?? tree, relative(tree, path))
     )
       continue;
-    const source = mount.kind === 'bind' ? await hostFiles.stat(mount.path).catch(() => undefined) : null;
-    const mountsFolder = source === null || source?.kind === 'directory';
-    if (source !== undefined && mountsFolder !== (point.kind === 'directory')) unfit.push(relative(tree, path));
+    // A missing source may be a file that comes back, or one that the controller cannot see.
+    const kind = mount.kind === 'bind' ? (await hostFiles.stat(mount.path).catch(() => null))?.kind : 'directory';
+    if (kind && (kind === 'directory') !== (point.kind === 'directory')) unfit.push(relative(tree, path));
   }
   return [...new Set(unfit)];
 }

@@ -336,6 +336,33 @@ describe('the mount point that Docker made inside a mounted folder', () => {
     expect(await listOwned()).toEqual([]);
   });
 
+  it('is not confused with a file that a service emptied before the database was lost', async () => {
+    // In a repository that has an empty file, it would count as left from an older checkout.
+    await sim.dispose();
+    sim = new SimEnvironment();
+    await deploy({ 'compose.yaml': compose(['./data:/data']), 'data/sub/db': 'seed' });
+    write('data/sub/db', '');
+    sim.deps.state.clearStack('shop', 'reset');
+    sim.crash();
+    await deploy({ 'conf/c': '2' });
+    expect(read('data/sub/db')).toBe('');
+  });
+
+  it('is not replaced by the files below it, so that their container stays', async () => {
+    await deploy({ 'conf/cache/.gitkeep': '', 'compose.yaml': withInner('/conf/cache') });
+    const { id } = sim.world.container('shop-web-1');
+    sim.deps.state.clearStack('shop', 'reset');
+    sim.crash();
+    await deploy();
+    expect(sim.world.container('shop-web-1').id).toBe(id);
+  });
+
+  it('stays while the source of its mount is missing', async () => {
+    write('data/extra', '');
+    await deploy({ 'compose.yaml': withInner(`${sim.dir}/missing:/data/extra:ro`) });
+    expect(existsSync(hostPath('data/extra'))).toBe(true);
+  });
+
   it('keeps its inode while the mount stays', async () => {
     await deploy({ extra: 'one', 'compose.yaml': withInner('./extra:/data/extra:ro') });
     write('data/extra', '');

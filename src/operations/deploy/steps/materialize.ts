@@ -152,7 +152,7 @@ async function writeFiles(
   const edits = [
     ...(await evaluator.listEditedFiles(evaluated)),
     ...lost.map((path) => join(input.directory, path)),
-    ...listReplacedMountPoints(evaluated, input),
+    ...(await listReplacedMountPoints(deps, evaluated, input)),
   ];
   if (edits.length > 0) state.stack.editedFiles.put(name, edits);
   const before = Object.fromEntries(Object.entries(input.before).filter(([path]) => !Object.hasOwn(kept, path)));
