@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { computeRestoreDigest } from '../../../src/operations/restore/plan/plan-restore.ts';
+import { getRetainedDir } from '../../../src/operations/stack-paths.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { everyNth, sweep } from '../../sweep.ts';
 import { restoreOnly } from './partial-fixture.ts';
@@ -125,8 +126,8 @@ describe('a folder of the overlay inside a folder from git', () => {
     expect(read(world)).toEqual(['later site', 'later uploads']);
   });
 
-  it.each(['whole', 'partial'])('gets what was archived before it moved there, in a %s restore', async (kind) => {
-    const { world } = await deploySite();
+  async function archiveBeforeMove() {
+    const { world, overlay } = await deploySite();
     const source = inTree(world, UPLOADS);
     const mount = { service: 'web', target: '/uploads', type: 'project-path', source, detail: 'archived' } as const;
     const archive = await world.archive('shop', {
@@ -136,12 +137,30 @@ describe('a folder of the overlay inside a folder from git', () => {
     });
     // The simulated payload has no folders inside it.
     world.process.onMutation = () => {
-      if (getRecord(world)?.phase === 'booted' && !getRecord(world)?.switch)
-        write(inTree(world, `.generation-1/${UPLOADS}/content`), 'archived uploads');
+      for (const record of world.sim.deps.state.request.restores.list())
+        if (record.phase === 'booted' && !record.switch)
+          write(inTree(world, `${record.plan.generation.folders[UPLOADS]}/content`), 'archived uploads');
     };
+    return { world, archive, overlay };
+  }
+
+  it.each(['whole', 'partial'])('gets what was archived before it moved there, in a %s restore', async (kind) => {
+    const { world, archive } = await archiveBeforeMove();
     if (kind === 'whole') await run(world, await plan(world, { archive }));
     else await restoreOnly(world, archive, ['./site/uploads']);
     expect(read(world)).toEqual([kind === 'whole' ? 'archived site' : 'later site', 'archived uploads']);
+  });
+
+  it('keeps the previous data of one such restore through the next, even without its record', async () => {
+    const { world, archive, overlay } = await archiveBeforeMove();
+    await restoreOnly(world, archive, ['./site/uploads']);
+    write(join(overlay, UPLOADS, 'content'), 'latest uploads');
+    const records = world.sim.deps.state.volume.retained;
+    for (const [key] of records.entries()) records.delete(key);
+    await restoreOnly(world, archive, ['./site/uploads'], 'r2');
+    const retained = getRetainedDir(world.sim.dir, 'shop');
+    const kept = readdirSync(retained).map((name) => readFile(join(retained, name, UPLOADS, 'content')));
+    expect(kept).toEqual(['later uploads', 'latest uploads']);
   });
 
   it('can be restored by itself', async () => {

@@ -148,6 +148,7 @@ export async function findUnusedGeneration(
       ...paths.map((path) => `${tree}/${generationFolder(number, path)}`),
       `${tree}/${setApart(generationFolder(number, ''))}`,
       `${getRetainedDir(settings.stateDir, target)}/generation-${number}`,
+      `${getRetainedDir(settings.stateDir, target)}/generation-0${number}`,
     ];
     const existing = await Promise.all(hosts.flatMap(({ files }) => folders.map((folder) => files.exists(folder))));
     if (existing.includes(true)) continue;
