@@ -45,6 +45,24 @@ export const mayRemoveNetwork = ({ project, networks }: Desired, index: Observed
     );
   });
 
+/**
+ * Finds the network of the project whose subnet or bridge the network `key` takes over. One that stays does not count,
+ * because the engine lets networks share a subnet if each has its own `ip_range`.
+ */
+export function findFormerNetwork(
+  { project, networks }: Desired,
+  key: string,
+  existing: readonly ObservedNetwork[],
+): ObservedNetwork | undefined {
+  const { claims } = networks.find((network) => network.key === key) ?? {};
+  return existing.find(
+    (other) =>
+      other.project === project &&
+      claimsCollide(claims, other.claims) &&
+      networks.every((network) => network.name !== other.name || isRedefined(network, other)),
+  );
+}
+
 export function diffNetworks(
   desired: Desired,
   index: ObservedIndex,

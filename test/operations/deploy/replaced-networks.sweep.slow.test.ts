@@ -1,5 +1,6 @@
 // Edits after which a network needs the name or subnet of an older network of its stack.
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { findFormerNetwork } from '../../../src/core/diff/networks.ts';
 import { claimsCollide, readClaims } from '../../../src/core/state/network-claims.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { countTo, everyNth, sweep } from '../../sweep.ts';
@@ -80,6 +81,18 @@ it('stops nothing for a subnet that another stack has too', async () => {
   await apply({ back: net(TWO) }, 'wiki');
   expect(await apply({ lan: net(BOTH) })).toHaveLength(1);
   expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name: 'shop_back' }] });
+});
+
+it.each<[Networks, string | undefined]>([
+  [{ lan: net(ONE) }, 'shop_back'],
+  [{ back: net(TWO), lan: net(ONE) }, 'shop_back'],
+  [{ back: net(ONE), lan: net(ONE) }, undefined],
+])('lets a hook of %j join only an old network that goes', async (after, expected) => {
+  await apply({ back: net(ONE) });
+  sim.source.push({ 'shop/compose.yaml': render(after) });
+  await sim.evaluate();
+  const { networks } = (await sim.ctx.observer.observe('known')).observed;
+  expect(findFormerNetwork(sim.deps.store.resolved('shop')!, 'lan', networks)?.name).toBe(expected);
 });
 
 it('goes on, or back, after a failure at any change', { tags: 'release-too' }, async () => {

@@ -1,7 +1,7 @@
 // Finds or creates the networks and volumes that a job needs, possibly before its stack is deployed.
 
+import { findFormerNetwork } from '../../../core/diff/networks.ts';
 import { Fault } from '../../../core/fault.ts';
-import { claimsCollide } from '../../../core/state/network-claims.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import type { ApiClient } from '../api/client.ts';
 import { type ApiContainer, type ApiNetwork, composeLabel, toObservedNetwork } from '../api/objects.ts';
@@ -47,10 +47,8 @@ export async function ensureNetwork(
   const definition = spec.project.networks?.[key] ?? {};
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
   const { desired } = input;
-  const { hash = '', claims } = desired.networks.find((network) => network.key === key) ?? {};
-  const former = existing.find(
-    (network) => network.project === desired.project && claimsCollide(claims, network.claims),
-  );
+  const { hash = '' } = desired.networks.find((network) => network.key === key) ?? {};
+  const former = findFormerNetwork(desired, key, existing);
   if (former) return former.name;
   const ipam = definition.ipam ?? {};
   await client.send({
