@@ -98,6 +98,17 @@ describe.each([
     expect(listDeployed()).toEqual(['shop']);
   });
 
+  it('does not uninstall a running stack that the skipped file includes', async () => {
+    const db = {
+      [WIKI]: `include: [../db/compose.yaml]\n${service('wiki')}`,
+      'services/db/compose.yaml': service('db'),
+    };
+    await deploy({ ...INCLUDED, ...db });
+    await deploy({ ...DROPPED, 'services/db/stack.yaml': STACK });
+    await deploy({ 'services/db/stack.yaml': null });
+    expect(listDeployed()).toEqual(['db', 'shop']);
+  });
+
   it('is still reported when its stack has been removed', async () => {
     await deploy(INCLUDED);
     await deploy({ 'compose.yaml': null });

@@ -64,7 +64,8 @@ export function dropIncludedProjects(
       return false;
     }
     const [owner] = owners;
-    if (!owner) return true;
+    // A file that is not deployed cannot take over the services of a running stack.
+    if (!owner || (!isInStack && ctx.isDeployed(declaration.name))) return true;
     ctx.diagnostics.push({
       severity: 'warning',
       code: 'PROJECT_INCLUDED',
