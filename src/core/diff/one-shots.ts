@@ -81,8 +81,8 @@ export function hasCompleted(
 }
 
 /**
- * Whether a server's containers are gone, and so is a volume that it took with `volumes_from`. `loadUses` returns the
- * stack's last known mounts, which name the anonymous volumes.
+ * Whether a server's containers are gone, and so is a volume that it took from a one-shot with `volumes_from`.
+ * `loadUses` returns the stack's last known mounts, which name the anonymous volumes.
  */
 export function hasLostSharedData(
   { applied, desired, index }: Pick<DiffInput, 'applied' | 'desired' | 'index'>,
@@ -98,6 +98,8 @@ export function hasLostSharedData(
   for (const name of providers) {
     const provider = desired.services.find((service) => service.name === name);
     for (const parent of provider?.parents ?? []) providers.add(parent);
+    // A parent that is a server may share only a namespace, and `hasLostData` judges its volumes.
+    if (applied?.roles[name] !== 'completed') continue;
     volumes.push(...(provider?.volumes ?? []));
     for (const { service, location } of loadUses())
       if (service === name && isVolume(location) && isAnonymous(location)) volumes.push(location.name);
@@ -117,22 +119,33 @@ export function staysCompleted(
   // While an unfinished deploy is undone, its version of the one-shot may have run last. The one-shot must then run
   // again to replace those results.
   if (context.isReverting && containers.length > 0 && !isExcused(context, service, containers)) return false;
-  if (containers.length > 0 && providesFormerVolumes(context, service)) return false;
+  if (providesFormerVolumes(context, service)) return false;
   if (containers.length === 0 && context.images?.updates[service.name]) return false;
   return containers.every((container) => findImageChange(context, service, container) === null);
 }
 
-/** Whether the deploy gives a one-shot other volumes, while its container would pass the former ones on to a service. */
-function providesFormerVolumes({ applied, desired }: States, { name, volumes }: DesiredService): boolean {
+/** Whether the deploy gives a one-shot another volume, which its container or one that takes its volumes still lacks. */
+function providesFormerVolumes(
+  { applied, desired, containers }: ServiceContext,
+  { name, volumes }: DesiredService,
+): boolean {
   const before = applied?.desired.services.find((service) => service.name === name);
-  if (!before || !desired.services.some(({ parents }) => parents.includes(name))) return false;
-  return volumes.some((volume) => !before.volumes.includes(volume));
+  const takers = desired.services.flatMap((service) => (service.parents.includes(name) ? service.name : []));
+  if (!before || takers.length === 0) return false;
+  const added = volumes.filter((volume) => !before.volumes.includes(volume));
+  return containers
+    .filter(({ service }) => service === name || takers.includes(service))
+    .some(({ mounts }) => added.some((volume) => !mounts.some((mount) => mount.name === volume)));
 }
 
 /** After `docker compose down --volumes`, the servers start on empty volumes, which the one-shots must set up again. */
 function hasLostData({ applied, desired, index }: ServiceContext): boolean {
-  return desired.services.some(
-    ({ name, replicas, volumes }) =>
-      replicas > 0 && applied?.roles[name] !== 'completed' && volumes.some((volume) => !index.volumes.has(volume)),
+  const deployed = applied?.desired.services.map(({ name }) => name) ?? [];
+  // A server that a commit adds has lost nothing, unless it may take the place of another.
+  const isOneRemoved = deployed.some((former) => !desired.services.some(({ name }) => name === former));
+  const servers = desired.services.filter(
+    ({ name, replicas }) =>
+      replicas > 0 && applied?.roles[name] !== 'completed' && (isOneRemoved || deployed.includes(name)),
   );
+  return servers.some(({ volumes }) => volumes.some((volume) => !index.volumes.has(volume)));
 }
