@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
-import { apply, CRASHES, DATA, listRunning, oneShot, server, trace, waitsFor } from './migration-fixture.ts';
+import { apply, CRASHES, DATA, listRunning, oneShot, render, server, trace, waitsFor } from './migration-fixture.ts';
 
 let sim: SimEnvironment;
 beforeEach(() => {
@@ -77,6 +77,49 @@ describe('volumes_from a completed one-shot', () => {
     expect(read()).toContain('+store1');
     expect(listRunning(sim)).toEqual(['app1']);
   });
+
+  it('runs the one-shot and recreates the service if a commit gives them another volume', async () => {
+    const files = render({ ...release(1), settings: { onDataLeft: 'allow' } });
+    const compose = JSON.stringify({ ...release(1), volumes: { data: { name: 'renamed' } } });
+    sim.source.push({ ...files, 'shop/compose.yaml': compose });
+    const read = trace(sim);
+    await sim.apply();
+    expect(read()).toMatch(/\+store1.*\+app1/);
+    expect(sim.world.container('shop-store-1').spec.mounts).toMatchObject([{ name: 'renamed' }]);
+    expect(await sim.apply()).toBeNull();
+  });
+});
+
+describe('a pruned migration', () => {
+  const services = {
+    vpn: server(1),
+    app: server(1, { ...DATA, network_mode: 'service:vpn' }),
+    migrate: oneShot(1, 'sleep 1', { 'x-windlass': { oneShot: true } }),
+  };
+  const OTHER = { volumes: ['other:/data'] };
+  beforeEach(async () => {
+    await apply(sim, { services });
+    sim.world.remove('shop-migrate-1');
+  });
+
+  it('does not run again because a server that shares its network has lost an anonymous volume', async () => {
+    for (const name of ['shop-app-1', 'shop-vpn-1']) sim.world.remove(name);
+    const location = { kind: 'volume', node: 'local', name: 'a'.repeat(64) } as const;
+    const uses = [{ service: 'vpn', target: '/cache', location, isWritable: true }];
+    sim.deps.state.stack.storage.put('shop', { atMs: 0, uses, leftBehind: [] });
+    expect(await apply(sim, { services, settings: { onDataLeft: 'allow' } })).toBe('+vpn1 +app1');
+  });
+
+  it('does not run again because a commit adds a server with a volume', async () => {
+    expect(await apply(sim, { services: { ...services, cache: server(1, OTHER) } })).toBe('+cache1');
+  });
+
+  it('runs again if a server with an empty volume takes the place of another', async () => {
+    const { app, ...others } = services;
+    expect(
+      await apply(sim, { services: { ...others, next: { ...app, ...OTHER } }, settings: { onDataLeft: 'allow' } }),
+    ).toContain('+migrate1');
+  });
 });
 
 describe('inline files', () => {
@@ -101,11 +144,42 @@ describe('inline files', () => {
     expect(start).not.toHaveBeenCalled();
   });
 
-  it('whose variable is unset fail a deploy before it stops a container', async () => {
+  it.each([
+    { files: { secrets: ['key'] }, code: 1, running: [] },
+    { files: { volumes: ['./conf:/conf:ro'] }, code: 0, running: ['app2'] },
+  ])(
+    'alone keep `stack start` from starting what a failed deploy has created: $files',
+    async ({ files, code, running }) => {
+      const pushVersion = (version: number, more = {}) =>
+        sim.source.push({
+          'shop/compose.yaml': JSON.stringify({
+            services: { app: server(version, { ...files, ...more }) },
+            secrets: { key: { environment: 'KEY' } },
+          }),
+          'shop/.env': 'KEY=correct-horse\n',
+          'shop/conf': 'text',
+        });
+      pushVersion(1);
+      await sim.apply();
+      pushVersion(2, CRASHES);
+      await sim.apply();
+      const { spec } = sim.world.container('shop-app-1');
+      sim.world.remove('shop-app-1');
+      sim.world.engine.create(spec);
+      const read = trace(sim);
+      expect((await windlass(sim, ['stack', 'start', 'shop'])).code).toBe(code);
+      expect(read().match(/(?<=\+)\w+/g) ?? []).toEqual(running);
+    },
+  );
+
+  it('whose variable is unset fail a deploy before it runs a migration or stops a container', async () => {
     push(1, { key: { environment: 'KEY' } });
     await sim.apply();
     const read = trace(sim);
-    push(2, { key: { environment: 'MISTYPED' } });
+    const services = { migrate: oneShot(2, 'sleep 1'), app: server(2, { secrets: ['key'], ...waitsFor('migrate') }) };
+    sim.source.push({
+      'shop/compose.yaml': JSON.stringify({ services, secrets: { key: { environment: 'MISTYPED' } } }),
+    });
     const fault = (await sim.apply())?.failures.get('shop');
     expect(fault).toMatchObject({ code: 'COMPOSE_INVALID', data: { variable: 'MISTYPED' } });
     expect(read()).toBe('');

@@ -6,7 +6,6 @@ import { hasComposeHooks, hasPreStartHooks } from '../../../core/diff/compose-ho
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { startsContainer } from '../../../core/diff/stages.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
-import { checkFileVariables } from './check-model.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
 import { reattachVolumes } from './reattach-volumes.ts';
@@ -34,7 +33,6 @@ export async function createAndStart(run: ConvergeRun, changes: readonly Change[
 
   // Load the model before anything stops, because that can fail.
   const up = await run.buildUpInput([]);
-  await checkFileVariables(run.evaluated, services, run.signal);
   const forced = new Set(await reattachVolumes(run, services, up));
   for (const name of services) {
     const outdated = created.filter(({ repair, service }) => repair === 'recreate' && service === name);

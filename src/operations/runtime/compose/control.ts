@@ -1,10 +1,11 @@
 // Stops, starts and restarts the containers of a Compose project, and reads their logs.
 
+import { isAbsolute } from 'node:path';
 import { hasPreStartHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
-import { LABELS } from '../../../core/state/labels.ts';
+import type { Desired } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
@@ -35,6 +36,10 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
           isAffected(action, container, applied?.roles[container.service] === 'completed'),
         )
       : selectRestarted(deps, stack, only, containers);
+  const versions = [applied?.desired, deps.store.resolved(stack)];
+  // Compose copies inline configs and secrets into a container only when it starts it.
+  const mayLackFiles = ({ state, service }: ObservedContainer): boolean =>
+    state === 'created' && versions.some((desired) => hasInlineFiles(desired, service));
   const compose = await loadComposeHookInput(ctx, applied, signal, affected.some(mayLackFiles));
   // The deployed model has the wrong files for a container of an unfinished deploy, so that deploy has to start it.
   const hasFiles = compose.up !== null && (deps.store.attempt(stack)?.operation ?? 'heal') === 'heal';
@@ -71,13 +76,22 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
   else
     for (const [service, replicas] of Map.groupBy(selected, ({ service }) => service)) await change(service, replicas);
   request.afterChange();
+  const left = affected.filter((container) => !selected.includes(container)).map(({ name }) => name);
+  if (left.length > 0)
+    throw new Fault(
+      'COMPOSE_FAILED',
+      `cannot start ${left.join(', ')} without its inline configs and secrets: ${compose.loadError ?? 'a deploy of the stack is unfinished'}`,
+      { data: { cure: `run \`windlass get ${stack}\` to see why; the next deploy that succeeds starts it` } },
+    );
   if (compose.loadError !== null && selected.some(({ service }) => compose.hooked.has(service)))
     problems.push(compose.loadError);
   return { containers: selected.map(({ name }) => name), unhooked: problems.join('; ') || null };
 }
 
-/** Compose copies inline configs and secrets into a container only when it starts it. The content label covers them. */
-const mayLackFiles = ({ state, labels }: ObservedContainer): boolean => state === 'created' && LABELS.content in labels;
+/** The source of every other mount is an absolute path. */
+const hasInlineFiles = (desired: Desired | null | undefined, service: string): boolean =>
+  desired?.services.some(({ name, mounts }) => name === service && mounts.some(({ source }) => !isAbsolute(source))) ??
+  false;
 
 /** A container that shares another's namespaces must start after it and stop before it. */
 function orderContainers(

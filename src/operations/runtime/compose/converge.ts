@@ -9,6 +9,7 @@ import { affectsProcess, planStages, type Stage, startsContainer } from '../../.
 import { readUpdateConfig } from '../../../core/diff/update-config.ts';
 import { listUnfitMountPoints, removeMountPoint } from '../../mounted-files/mount-points.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
+import { checkFileVariables } from './check-model.ts';
 import { createAndStart } from './compose-up.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { recreatesNetwork, removeDisplacedNetworks } from './displaced-networks.ts';
@@ -26,6 +27,9 @@ import { getCheckMs, waitForDependency, waitUntilCompleted, waitUntilHealthy } f
 export async function converge(run: ConvergeRun): Promise<void> {
   const fault = findForbiddenChange(run.evaluated);
   if (fault) throw fault;
+  const created = run.changes.filter(({ repair }) => repair === 'create' || repair === 'recreate');
+  if (created.length > 0)
+    await checkFileVariables(run.evaluated, new Set(created.map(({ service }) => service)), run.signal);
   clearOwnersOfMissingVolumes(run);
   const stages = planStages(run);
   const removals = splitRemovals(run, stages);
