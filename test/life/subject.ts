@@ -3,7 +3,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { stringify } from 'yaml';
-import { requireSameView, selectService, type View } from '../histories/judges/views.ts';
+import { type ContainerView, requireSameView, selectService, type View } from '../histories/judges/views.ts';
 import { Violation } from '../histories/judges/violation.ts';
 import { type Container, Engine, isRunning } from '../histories/system/engine.ts';
 import { run } from '../histories/system/run.ts';
@@ -16,6 +16,21 @@ const findDisk = (): string =>
   readdirSync('/sys/block')
     .map((name) => `/dev/${name}`)
     .find(existsSync)!;
+
+/**
+ * Once the container that `volumes_from` names is gone, Windlass declares the inherited mounts itself
+ * (docs/design/compose.md). The mounts and their data must still be equal, but not the way in which the engine got them.
+ */
+function omitInheritance(actual: View, expected: View): [View, View] {
+  const inherits = (view: View, service: string): boolean =>
+    selectService(view, service).some(({ sight }) => sight?.includes('HostConfig.VolumesFrom'));
+  const omit = (container: ContainerView): ContainerView => {
+    const { service, sight } = container;
+    if (!inherits(expected, service) || inherits(actual, service)) return container;
+    return { ...container, sight: sight?.replace(/^(HostConfig\.VolumesFrom|options \/).*/gm, '') ?? null };
+  };
+  return [actual.map(omit), expected.map(omit)];
+}
 
 export class Subject {
   readonly project: Project;
@@ -113,7 +128,7 @@ export class Subject {
   /** Requires that the project runs as `version` does under plain Compose, with all its data. Then adds to that data. */
   async check(version: Version): Promise<void> {
     const view = await this.#addCompletedOneShots(await readSights(this.engine, this.site));
-    this.noteFault(() => requireSameView(view, this.expected.get(version)!));
+    this.noteFault(() => requireSameView(...omitInheritance(view, this.expected.get(version)!)));
     await this.#requireNoCopy();
     requireRecords(await readRecords(this.engine, await this.listServers()), this.records);
     await this.addRecord();
@@ -122,7 +137,7 @@ export class Subject {
 
   /**
    * A completed one-shot does not run again only because its container is gone, so its last run counts
-   * (reference/healing.md#one-shot-services).
+   * (docs/reference/healing.md#one-shot-services).
    */
   async #addCompletedOneShots(view: View): Promise<View> {
     const containers = await this.listContainers();
