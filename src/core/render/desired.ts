@@ -16,7 +16,7 @@ import type {
   Resources,
 } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
-import { readClaims } from '../state/network-claims.ts';
+import { readDeclaredClaims } from '../state/network-claims.ts';
 import { isSetting } from '../state/service-fields.ts';
 import { toLaterDialect } from './compose-dialect.ts';
 import { HASH_RECIPE, hashRawProject, hasOptions } from './config-hash.ts';
@@ -212,8 +212,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
       hash: definition?.external ? '' : (hashes.networks.get(key) ?? ''),
       internal: Boolean(definition?.internal),
     };
-    const subnets = definition?.ipam?.config?.map(({ subnet }) => subnet);
-    return lacksClaims(network) ? { ...network, claims: readClaims(subnets, definition?.driver_opts) } : network;
+    return lacksClaims(network) ? { ...network, claims: readDeclaredClaims(definition ?? {}) } : network;
   });
   const volumes: DesiredVolume[] = Object.entries(model.volumes ?? {}).map(([key, volume]) => ({
     key,

@@ -174,7 +174,7 @@ function describeEffects(request: Request, effects: StackEffects): readonly stri
   if (effects.hasUnknownPorts) gets.push(`and any ${ports.length > 0 ? 'other ' : ''}ports that this version declares`);
   else if (ports.length === 0) gets.push('and publishes no port');
   const sentences = [`${stack} gets ${gets.join(', ')}.`];
-  if (replaced.length > 0) sentences.push(`Replaced: ${replaced.map(({ name }) => name).join(', ')}.`);
+  if (replaced.length > 0) sentences.push(`Replaced: ${[...new Set(replaced.map(({ name }) => name))].join(', ')}.`);
   if (writable.length > 0) sentences.push(`Not replaced, but it can write to: ${writable.join(', ')}.`);
   sentences.push(...describeProviders(request, stack, providers));
   const line = sentences.join(' ');

@@ -1,4 +1,5 @@
 // What the engine gives to only one network at a time.
+import type { ComposeNetwork } from '../compose/project.ts';
 import { subnetsOverlap } from '../subnets.ts';
 
 export interface NetworkClaims {
@@ -15,6 +16,22 @@ export const readClaims = (
   subnets: subnets.flatMap((subnet) => subnet || []),
   bridge: String(options?.['com.docker.network.bridge.name'] ?? ''),
 });
+
+/** The engine refuses a network with an address outside its subnet, so no other network has to make way for that. */
+export function readDeclaredClaims({ ipam, driver_opts: options }: ComposeNetwork): NetworkClaims {
+  const pools = ipam?.config ?? [];
+  const isRefused = pools.some(({ subnet, gateway, ip_range: range, aux_addresses: reserved }) =>
+    [gateway, range, ...Object.values(reserved ?? {})].some(
+      (address) => subnet && address && !subnetsOverlap(subnet, address),
+    ),
+  );
+  return isRefused
+    ? readClaims()
+    : readClaims(
+        pools.map(({ subnet }) => subnet),
+        options,
+      );
+}
 
 /** Whether the engine refuses to have both networks. */
 export function claimsCollide(first: NetworkClaims | undefined, second: NetworkClaims | undefined): boolean {

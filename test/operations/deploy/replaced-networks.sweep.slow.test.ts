@@ -83,6 +83,17 @@ it('stops nothing for a subnet that another stack has too', async () => {
   expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name: 'shop_back' }] });
 });
 
+it.each([
+  [{ gateway: '10.9.1.1' }, 'shop_back'],
+  [{ ip_range: '10.9.1.0/28' }, 'shop_back'],
+  [{ aux_addresses: { printer: '10.9.1.9' } }, 'shop_back'],
+  [{ gateway: '10.9.0.254', ip_range: '10.9.0.16/28', aux_addresses: { printer: '10.9.0.9' } }, 'shop_lan'],
+])('stops nothing for an address outside the subnet, as %j may have', async (pool, name) => {
+  await apply({ back: net(ONE) });
+  await apply({ lan: { ipam: { config: [{ subnet: ONE, ...pool }] } } });
+  expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name }] });
+});
+
 it.each<[Networks, string | undefined]>([
   [{ lan: net(ONE) }, 'shop_back'],
   [{ back: net(TWO), lan: net(ONE) }, 'shop_back'],
