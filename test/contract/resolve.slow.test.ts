@@ -217,6 +217,19 @@ describe('secrets from variables', () => {
     const changed = services.filter(({ hash }) => !before.desired.services.some((service) => service.hash === hash));
     expect(changed.map(({ name }) => name)).toEqual(['b']);
   });
+
+  it("keep their variable if it is in the project folder's .env, which only an included project reads", async () => {
+    sim.source.push({
+      ...app('', 'include: [db.yaml]'),
+      'shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nenvFiles: [live.env]',
+      'shop/live.env': 'OTHER=1',
+      'shop/.env': 'PASSWORD=from-dotenv',
+      'shop/db.yaml': 'services: { db: { image: x, secrets: [db] } }\nsecrets: { db: { environment: PASSWORD } }',
+    });
+    const { text, environment } = await (await resolve()).model();
+    expect(JSON.parse(text).secrets.db.environment).toBe('PASSWORD');
+    expect(environment).toMatchObject({ PASSWORD: 'from-dotenv' });
+  });
 });
 
 describe('host env files', () => {

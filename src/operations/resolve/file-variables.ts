@@ -35,8 +35,9 @@ export function readFileVariables(labeled: string, inputs: StagedInputs): ModelW
     const traced = name === undefined ? undefined : inputs.definitions.get(key)?.lookup(name);
     if (name === undefined || traced === undefined) continue;
     const value = withoutUnset(traced);
-    if (value === '') {
-      supplied[name] = '';
+    // `up` finds the project folder's `.env` by itself, so containers run with such values under their present digests.
+    if (value === '' || inputs.dotenv?.get(name) === traced) {
+      supplied[name] = value;
       continue;
     }
     // Two included projects may give one variable different values, so each file gets a variable of its own.

@@ -46,6 +46,8 @@ export interface StagedInputs {
   readonly unsetMounts: readonly UnsetMount[];
   /** The variables of the top-level project. */
   readonly lookup: Lookup;
+  /** The values of the project folder's tracked `.env`, if the project or one that it includes reads that file. */
+  readonly dotenv: ReadonlyMap<string, string> | undefined;
   /** All env files of each Swarm service that has one which Compose must be told to read literally. */
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
   /** The content of the files that were found. Undefined if Compose also reads remote ones. */
@@ -100,6 +102,7 @@ class InputWalker {
   readonly #serviceEnvFiles = new Map<string, readonly ServiceEnvFile[]>();
   readonly #definitions = new Map<string, Pick<ServicePart, 'fields' | 'lookup'>>();
   readonly #texts: string[] = [];
+  readonly #trackedVariables = new Map<string, ReadonlyMap<string, string>>();
   #hasRemoteFiles = false;
   #hasVariableFiles = false;
   #visits = 0;
@@ -171,6 +174,7 @@ class InputWalker {
       profiles: added.length > 0 ? profiles : (layout?.profiles ?? []),
       unsetMounts: this.#unsetMounts,
       lookup,
+      dotenv: this.#trackedVariables.get(dotenv.path),
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
       mayFetch: this.#hasRemoteFiles || this.#hasVariableFiles,
@@ -213,7 +217,8 @@ class InputWalker {
     for (const reference of references) {
       const file = await this.#readEnvFile(reference, lookup);
       if (file === null) blockIfVanished(resolution, reference);
-      else if (file.isOnHost && file.values.size > 0) {
+      else if (!file.isOnHost) this.#trackedVariables.set(reference.path, file.values);
+      else if (file.values.size > 0) {
         const hostDotenvFiles = [...(resolution.desiredFields.hostDotenvFiles ?? []), reference.path];
         resolution.desiredFields = { ...resolution.desiredFields, hostDotenvFiles };
       }
