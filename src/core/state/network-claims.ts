@@ -2,6 +2,8 @@
 import type { ComposeNetwork } from '../compose/project.ts';
 import { subnetsOverlap } from '../subnets.ts';
 
+const BRIDGE_NAME = 'com.docker.network.bridge.name';
+
 export interface NetworkClaims {
   readonly subnets: readonly string[];
   /** The name of the host's bridge interface, or '' if the engine chooses it. */
@@ -14,11 +16,16 @@ export const readClaims = (
   options?: Readonly<Record<string, unknown>> | null,
 ): NetworkClaims => ({
   subnets: subnets.flatMap((subnet) => subnet || []),
-  bridge: String(options?.['com.docker.network.bridge.name'] ?? ''),
+  bridge: String(options?.[BRIDGE_NAME] ?? ''),
 });
 
-/** The engine refuses a network with an address outside its subnet, so no other network has to make way for that. */
-export function readDeclaredClaims({ ipam, driver_opts: options }: ComposeNetwork): NetworkClaims {
+/**
+ * No other network makes way for one that the engine may refuse: one with an address outside its subnet, or with a
+ * driver or options that only the engine can check.
+ */
+export function readDeclaredClaims({ ipam, driver = 'bridge', driver_opts: options }: ComposeNetwork): NetworkClaims {
+  const hasOptions = Object.keys(options ?? {}).some((name) => name !== BRIDGE_NAME);
+  if (driver !== 'bridge' || (ipam?.driver ?? 'default') !== 'default' || hasOptions) return readClaims();
   const pools = ipam?.config ?? [];
   const isRefused = pools.some(({ subnet, gateway, ip_range: range, aux_addresses: reserved }) =>
     [gateway, range, ...Object.values(reserved ?? {})].some(

@@ -94,6 +94,15 @@ it.each([
   expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name }] });
 });
 
+it.each([{ driver: 'brigde' }, { driver_opts: { 'com.docker.network.driver.mtu': 'large' } }])(
+  'stops nothing for a network with %j, which only the engine can check',
+  async (fields) => {
+    await apply({ back: net(ONE) });
+    expect(await apply({ lan: { ...net(ONE), ...fields } })).toHaveLength(1);
+    expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name: 'shop_back' }] });
+  },
+);
+
 it.each<[Networks, string | undefined]>([
   [{ lan: net(ONE) }, 'shop_back'],
   [{ back: net(TWO), lan: net(ONE) }, 'shop_back'],
