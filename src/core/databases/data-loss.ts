@@ -41,48 +41,107 @@ const isDisposable = (table: ServerTable): boolean =>
   DISPOSABLE_TABLE.test(toBareName(table).replace(/(?<=[a-z])(?=[A-Z])/g, '_'));
 const isSideCopy = (name: string, original: string): boolean =>
   (name.match(SIDE_COPY)?.length ?? 0) > (original.match(SIDE_COPY)?.length ?? 0);
+const indexRows = (tables: readonly ServerTable[], toKey = toId): ReadonlyMap<string, number> =>
+  new Map(tables.map((table) => [toKey(table), table.rows]));
+const isMostOf = (some: readonly TableRows[], all: readonly TableRows[]): boolean => some.length > all.length / 2;
 
-/** Finds the databases that have lost over half of their rows. Rows that another table has gained count as moved. */
+/**
+ * Finds the databases that have lost over half of their rows, or in which most of the tables that had rows are empty.
+ * Rows that another table has gained count as moved.
+ */
 export function findDeletions(before: readonly ServerTable[], after: readonly ServerTable[]): readonly DataLoss[] {
   const disposable = new Set(before.filter(isDisposable).map(toId));
-  const group = (tables: readonly ServerTable[]) =>
-    Map.groupBy(
-      tables.filter((table) => !disposable.has(toId(table))),
-      toDatabase,
-    );
-  const [old, current] = [group(before), group(after)];
+  const isKept = (table: ServerTable): boolean => !disposable.has(toId(table));
+  const [earlier, later] = [before.filter(isKept), after.filter(isKept)];
+  const [old, current] = [Map.groupBy(earlier, toDatabase), Map.groupBy(later, toDatabase)];
+  const emptied = listEmptiedTables(earlier, later);
   let moved = 0;
   for (const [database, tables] of current) moved += Math.max(0, addRows(tables) - addRows(old.get(database)));
   return [...old].flatMap(([database, tables]) => {
+    const toLoss = (what: string, detail: string): DataLoss => ({
+      summary: `the update ${what} of a database in ${tables[0]!.server}`,
+      detail: `${database} ${detail}`,
+      holdsUpdate: true,
+    });
     const [rows, left] = [addRows(tables), addRows(current.get(database))];
-    if (rows < MIN_ROWS_FOR_DELETION || left + moved >= rows / 2) return [];
-    const summary = `the update deleted most rows of a database in ${tables[0]!.server}`;
-    return { summary, detail: `${database} has ${left} of its ${rows} rows left`, holdsUpdate: true };
+    if (rows >= MIN_ROWS_FOR_DELETION && left + moved < rows / 2)
+      return toLoss('deleted most rows', `has ${left} of its ${rows} rows left`);
+    const filled = tables.filter((table) => table.rows > 0);
+    const empty = emptied.filter((table) => toDatabase(table) === database);
+    if (!isMostOf(empty, filled) || addRows(empty) < MIN_ROWS_FOR_DELETION) return [];
+    const detail = `has lost all ${addRows(empty)} rows of ${empty.length} of the ${filled.length} tables that had any`;
+    return toLoss('emptied most tables', detail);
   });
 }
 
-/** Finds the schemas and databases in which the tables of another one have appeared anew, with far fewer rows. */
+/** Lists the tables that had rows and now have none, except for those that may have been renamed or merged. */
+function listEmptiedTables(before: readonly ServerTable[], after: readonly ServerTable[]): readonly ServerTable[] {
+  const [old, current] = [indexRows(before), indexRows(after)];
+  let gained = after.reduce((sum, table) => sum + Math.max(0, table.rows - (old.get(toId(table)) ?? 0)), 0);
+  const gone = before.filter((table) => table.rows > 0 && !current.get(toId(table)));
+  const emptied: ServerTable[] = [];
+  // The largest table takes its share of the gain first, so that its renaming does not account for the others too.
+  for (const table of gone.toSorted((a, b) => b.rows - a.rows)) {
+    if (gained >= table.rows / 2) gained -= Math.min(gained, table.rows);
+    else if (current.has(toId(table)) || !after.some((other) => mayHaveAbsorbed(other, table))) emptied.push(table);
+  }
+  return emptied;
+}
+
+/** A table that is merged into another one as further columns adds no rows, but the two are of a similar size. */
+const mayHaveAbsorbed = (table: ServerTable, dropped: ServerTable): boolean =>
+  toDatabase(table) === toDatabase(dropped) && table.rows >= dropped.rows / 2 && table.rows <= dropped.rows * 2;
+
+/**
+ * Finds the schemas and databases in which the tables of another one have appeared anew with far fewer rows, either in
+ * total or in most of those tables.
+ */
 export function findFreshStarts(before: readonly ServerTable[], after: readonly ServerTable[]): readonly DataLoss[] {
   const known = new Set(before.map(toId));
   const filled = before.filter((table) => table.rows > 0 && !isDisposable(table));
   const added = after.filter((table) => !known.has(toId(table)) && !isDisposable(table));
   const schemas = [...Map.groupBy(filled, toSchema).values()].sort((a, b) => addRows(b) - addRows(a));
   return [...Map.groupBy(added, toSchema)].flatMap(([schema, tables]) => {
-    const names = new Set(tables.map(toBareName));
+    const counts = indexRows(tables, toBareName);
     const originals = schemas.flatMap((old) => {
-      const repeated = old.filter((table) => names.has(toBareName(table)));
-      return repeated.length >= old.length / 2 && addRows(repeated) > addRows(old) / 2 ? [repeated] : [];
+      const repeated = old.filter((table) => counts.has(toBareName(table)));
+      const afresh = repeated.filter((table) => counts.get(toBareName(table))! < table.rows / 2);
+      const isMostlyAfresh = isMostOf(afresh, old);
+      const isOriginal = isMostlyAfresh || (repeated.length >= old.length / 2 && addRows(repeated) > addRows(old) / 2);
+      return isOriginal ? { first: old[0]!, repeated, afresh: isMostlyAfresh ? afresh : [] } : [];
     });
-    const [first, rows] = [originals[0]?.[0], addRows(originals[0])];
-    const isCopied = originals.some((old) => addRows(old) === addRows(tables)) || addRows(tables) >= rows / 2;
-    if (!first || isCopied || isSideCopy(schema, toSchema(first))) return [];
+    if (!originals[0] || originals.some(({ repeated }) => addRows(repeated) === addRows(tables))) return [];
+    const { first, repeated, afresh } = originals[0];
+    const hasMostRows = addRows(tables) >= addRows(repeated) / 2;
+    const compared = hasMostRows ? afresh : repeated;
+    if (compared.length === 0 || isSideCopy(schema, toSchema(first))) return [];
+    const [names, rows] = [new Set(compared.map(toBareName)), addRows(compared)];
+    const left = addRows(tables.filter((table) => names.has(toBareName(table))));
     // A database that already repeats these tables in several schemas has probably gained another tenant.
-    const isTenant = originals.filter((old) => toDatabase(old[0]!) === toDatabase(tables[0]!)).length > 1;
+    const isTenant = originals.filter((one) => toDatabase(one.first) === toDatabase(tables[0]!)).length > 1;
     return {
       summary: `the update started afresh in another database or schema, beside the data in ${first.server}`,
-      detail: `${schema} repeats the tables of ${toSchema(first)}, with ${addRows(tables)} of their ${rows} rows`,
+      detail: `${schema} repeats the tables of ${toSchema(first)}, with ${left} of their ${rows} rows`,
       holdsUpdate: rows >= MIN_ROWS_FOR_FRESH_START && !isTenant,
     };
+  });
+}
+
+/**
+ * Whether a table that has fewer rows than `before` the update has grown from the `previous` count to the `latest`. A
+ * new table is measured against those of its name in other schemas.
+ */
+export function isFilling(
+  before: readonly ServerTable[],
+  previous: readonly ServerTable[],
+  latest: readonly ServerTable[],
+): boolean {
+  const [old, counts] = [indexRows(before), indexRows(previous)];
+  return latest.some((table) => {
+    const rows = counts.get(toId(table)) ?? 0;
+    if (table.rows <= rows || isDisposable(table)) return false;
+    if (old.has(toId(table))) return rows < old.get(toId(table))!;
+    return before.some((other) => toBareName(other) === toBareName(table) && rows < other.rows);
   });
 }
 

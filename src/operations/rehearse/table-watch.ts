@@ -1,6 +1,12 @@
 // Compares the databases of a rehearsal's copies before and after the update. The message of a fault is published, so
 // the names of tables and their row counts go only into `data.output`.
-import { type DataLoss, findDeletions, findFreshStarts, type ServerTable } from '../../core/databases/data-loss.ts';
+import {
+  type DataLoss,
+  findDeletions,
+  findFreshStarts,
+  isFilling,
+  type ServerTable,
+} from '../../core/databases/data-loss.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import type { Database } from '../../core/databases/recipe.ts';
 import { judgeUpdate } from '../../core/databases/tables.ts';
@@ -11,11 +17,14 @@ import { findServer } from '../databases/find-server.ts';
 import type { DatabaseServer } from '../databases/server.ts';
 import { watchSqliteFiles } from '../databases/sqlite-watch.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { type Member, toCopyName } from '../restore/drill/copies.ts';
+import { type CopyOptions, type Member, toCopyName } from '../restore/drill/copies.ts';
 
 /** A server without a health check may still be starting after its deploy. */
 const READY_TIMEOUT_MS = 2 * 60_000;
 const QUICK_COUNT_MS = 2_000;
+const RECOUNT_PAUSE_MS = 5_000;
+/** A table that has not grown for this long has stopped filling. */
+const MAX_FILLING_PAUSE_MS = 10_000;
 const MAX_SHOWN_TABLES = 10;
 
 interface Watched {
@@ -37,11 +46,19 @@ export class TableWatch {
   readonly gaps: string[] = [];
   readonly #watched: Watched[] = [];
   #losses: readonly DataLoss[] = [];
+  #latest: readonly ServerTable[] = [];
+  /** When a count last showed a shrunken table filling. */
+  #grewAtMs = 0;
   /** A failed count is reported last, so that it hides neither a broken page nor the result of another count. */
   #obstacle: string | null = null;
   /** From when a second count is worth its time. Null until the first comparison. */
   #recountFromMs: number | null = null;
   #compareFiles: (after: Desired) => Promise<readonly DataLoss[]> = async () => [];
+
+  /** Whether the latest count shows a loss that holds the update. */
+  get hasLoss(): boolean {
+    return this.#losses.some(({ holdsUpdate }) => holdsUpdate);
+  }
 
   async countBefore(ctx: OperationContext, planned: EvaluatedStack, members: readonly Member[], signal: AbortSignal) {
     const findCopy = (stack: string) => ctx.deps.store.applied(toCopyName(ctx, stack))?.desired;
@@ -86,6 +103,8 @@ export class TableWatch {
     const [before, after] = [servers.flatMap(({ before }) => before), servers.flatMap(({ after }) => after)];
     this.lost = servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`));
     this.#losses = [...findDeletions(before, after), ...findFreshStarts(before, after), ...files];
+    if (isFilling(before, this.#latest, after)) this.#grewAtMs = ctx.deps.clock.nowMs();
+    this.#latest = after;
     const tookMs = ctx.deps.clock.nowMs() - startedAtMs;
     this.#recountFromMs = tookMs < QUICK_COUNT_MS || this.#losses.length > 0 ? 0 : startedAtMs + 2 * tookMs;
     const empty = servers.find(({ isEmpty }) => isEmpty);
@@ -94,12 +113,31 @@ export class TableWatch {
       throw new Fault('ROWS_DIFFER', `database ${empty.label} came up without its tables or their rows`, { data });
   }
 
+  /** Counts again while a loss would hold the update and a shrunken table is filling, as one that is reloaded does. */
+  async awaitRefill(ctx: OperationContext, copy: EvaluatedStack, { signal, note }: CopyOptions): Promise<void> {
+    if (!this.hasLoss || this.#latest.length === 0) return;
+    const { clock, settings } = ctx.deps;
+    const deadlineMs = clock.nowMs() + (copy.stack.timeoutMs ?? settings.timeoutMs);
+    const obstacle = this.#obstacle;
+    this.#grewAtMs = clock.nowMs();
+    note?.('rows are missing on the copy; counting again, in case they are still being loaded');
+    while (this.hasLoss && clock.nowMs() < Math.min(deadlineMs, this.#grewAtMs + MAX_FILLING_PAUSE_MS)) {
+      await clock.sleep(Math.min(RECOUNT_PAUSE_MS, deadlineMs - clock.nowMs()), signal);
+      // A count fails if a table is replaced meanwhile, and the next one may work.
+      this.#obstacle = obstacle;
+      await this.compare(ctx, copy.resolved.desired, true, signal);
+    }
+  }
+
   /**
-   * Throws ROWS_DIFFER if the update has deleted most rows or started afresh. An application may migrate until its first
+   * Throws ROWS_DIFFER if the update has deleted most data or started afresh. An application may migrate until its first
    * answer, so the rows are counted again, unless `test` hooks may have changed them or a slow count has only just ended.
    */
-  async judge(ctx: OperationContext, desired: Desired, hasTests: boolean, signal: AbortSignal): Promise<void> {
-    if (!hasTests && ctx.deps.clock.nowMs() >= this.#recountFromMs!) await this.compare(ctx, desired, true, signal);
+  async judge(ctx: OperationContext, copy: EvaluatedStack, hasTests: boolean, options: CopyOptions): Promise<void> {
+    if (!hasTests && ctx.deps.clock.nowMs() >= this.#recountFromMs!) {
+      await this.compare(ctx, copy.resolved.desired, true, options.signal);
+      await this.awaitRefill(ctx, copy, options);
+    }
     this.freshStarts = this.#losses.flatMap(({ holdsUpdate, detail }) => (holdsUpdate ? [] : detail));
     const held = this.#losses.filter(({ holdsUpdate }) => holdsUpdate);
     const output = [...held.map(({ detail }) => detail), ...this.lost].slice(0, MAX_SHOWN_TABLES);

@@ -17,6 +17,7 @@ import { describeObstacles, listHealthchecks } from '../ask/first-answers.ts';
 import type { OperationContext } from '../context.ts';
 import { readFailureLog } from '../deploy/failure-log.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
+import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -294,6 +295,9 @@ async function* tryUpdate(trial: Trial, restored: Restored, tried: FailedUpdate,
   // An upgrade also carries over roles, rights and settings, which a server has even without a table.
   const mayHaveOnlyRoles = isUpgrade && seen.data === 'absent' && seen.members.length === 1;
   if (mayHaveOnlyRoles && (await hasOnlyEmptyDatabases(ctx, member, signal))) yield { data: 'present' };
+  // The rows are not counted after `test` hooks, which may change them.
+  if (renderPhaseActions(copy.stack, copy.snapshot, 'test').actions.length > 0)
+    await tables.awaitRefill(isolated, copy, trial);
   yield { step: 'test' };
   const hasTests = await testCopy(isolated, copy.name, trial, run.addHook).catch(fail);
 
@@ -305,7 +309,7 @@ async function* tryUpdate(trial: Trial, restored: Restored, tried: FailedUpdate,
   yield { ...asked, evidence: { hasTests, healthchecks, answers } };
   if (fault) throw fault;
   yield { step: 'tables' };
-  await tables.judge(isolated, desired, hasTests, signal);
+  await tables.judge(isolated, copy, hasTests, trial);
 }
 
 /** Looks for the causes of a failure that show only while the copy exists. */

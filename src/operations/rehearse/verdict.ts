@@ -111,6 +111,7 @@ function judge(seen: Seen, stack: string): Verdict {
   // The live stack might wait for good. The result is not reused, so that a higher limit gets a new try.
   const isAwaited = (seen.earlierFault ? /^ask/ : /^(?:pre_|post_|start|settle|test|ask)/).test(seen.step);
   if (seen.isOutOfTime && isAwaited) return undecided(message, 'REHEARSAL_FAILED');
+  if (seen.isOutOfTime && seen.tables?.hasLoss) return undecided(`rows were still missing: ${message}`, 'REHEARSAL_FAILED');
   if (isCircumstance(code) || isPassingFailure(fault)) return undecided(message, code);
   // Neither isolation nor a lack of other data explains why rows that the copy had are lost.
   if (fault.data['isDataLoss']) return { outcome: 'failed', code, message };

@@ -5,6 +5,7 @@ import {
   findDeletions,
   findFreshFiles,
   findFreshStarts,
+  isFilling,
   joinSqliteLogs,
 } from '../../../src/core/databases/data-loss.ts';
 
@@ -12,6 +13,12 @@ type Counts = Record<string, number>;
 
 const SHOP = { 'shop.public.orders': 5000, 'shop.public.users': 40 };
 const TENANTS = { 'shop.a.orders': 900, 'shop.b.orders': 800 };
+const fill = (schema: string, rows: number, tables = 'photos exif faces albums'): Counts =>
+  Object.fromEntries(tables.split(' ').map((table) => [`${schema}.${table}`, rows]));
+const PLACES = { 'shop.places': 224_000 };
+const GALLERY = { ...PLACES, ...fill('shop', 3000) };
+const STARTED = { 'other.places': 224_000, ...fill('other', 0) };
+const FEW = { ...PLACES, ...fill('shop', 9) };
 const toTables = (counts: Counts) => Object.entries(counts).map(([name, rows]) => ({ server: 'db', name, rows }));
 
 function toVerdict(losses: readonly DataLoss[]): string {
@@ -32,12 +39,52 @@ it.each<[string, string, Counts, Counts]>([
   ['passes', 'a small database', { 'shop.orders': 200 }, { 'shop.orders': 1 }],
   ['passes', 'another application', SHOP, { ...SHOP, 'wiki.public.users': 1 }],
   ['passes', 'a schema for old rows', SHOP, { ...SHOP, 'shop.archive.orders': 0 }],
+  ['holds', 'emptied tables beside a large one', GALLERY, { ...PLACES, ...fill('shop', 0) }],
+  ['holds', 'dropped tables beside a large one', GALLERY, PLACES],
+  ['holds', 'emptied tables beside a large, renamed one', GALLERY, { 'shop.geodata': 224_000, ...fill('shop', 0) }],
+  ['holds', 'emptied tables beside a large, grown one', GALLERY, { 'shop.places': 226_000, ...fill('shop', 0) }],
+  ['holds', 'another database with a large table', GALLERY, { ...GALLERY, ...STARTED }],
+  ['holds', 'another database that has yet to get its large table', GALLERY, { ...GALLERY, ...fill('other', 1) }],
+  ['passes', 'renamed tables', GALLERY, { ...PLACES, ...fill('shop', 3000, 'a b c d') }],
+  ['passes', 'tables that are merged into a new one', GALLERY, { ...PLACES, 'shop.items': 12_000 }],
+  ['passes', 'tables that become columns of another', GALLERY, { ...PLACES, 'shop.photos': 3000 }],
+  ['passes', 'rows that move to another database', GALLERY, { ...PLACES, ...fill('shop', 0), ...fill('other', 3000) }],
+  ['passes', 'a few emptied tables', GALLERY, { ...GALLERY, ...fill('shop', 0, 'exif faces') }],
+  ['passes', 'few deleted rows beside a large table', FEW, { ...PLACES, ...fill('shop', 0) }],
+  ['passes', 'many purged caches', { ...PLACES, ...fill('shop', 900, 'cache sessions queue') }, PLACES],
+  ['passes', 'a schema for old rows with a large table', GALLERY, { ...GALLERY, ...fill('shop.archive', 0) }],
+  ['warns of', 'a start with a large table beside few rows', FEW, { ...FEW, ...STARTED }],
+  [
+    'warns of',
+    'another tenant with a large table',
+    { ...fill('shop.a', 900), ...fill('shop.b', 800), 'shop.a.places': 1e5, 'shop.b.places': 1e5 },
+    {
+      ...fill('shop.a', 900),
+      ...fill('shop.b', 800),
+      ...fill('shop.c', 0),
+      'shop.a.places': 1e5,
+      'shop.b.places': 1e5,
+      'shop.c.places': 1e5,
+    },
+  ],
   ['warns of', 'another tenant', TENANTS, { ...TENANTS, 'shop.c.orders': 0 }],
   ['warns of', 'a start beside few rows', { 'shop.orders': 9 }, { 'shop.orders': 9, 'other.orders': 0 }],
 ])('%s %s', (verdict, _, before, after) => {
   const losses = [findDeletions, findFreshStarts].flatMap((find) => find(toTables(before), toTables(after)));
   expect(toVerdict(losses)).toBe(verdict);
   for (const { summary } of losses) expect(summary).not.toMatch(/shop|orders|\d/);
+});
+
+it.each<[boolean, string, Counts, Counts]>([
+  [true, 'a table that is reloaded', { 'shop.places': 10 }, { 'shop.places': 20 }],
+  [true, 'a table that is created again', {}, { 'shop.places': 20 }],
+  [true, 'a table that is copied to another database', { 'other.places': 10 }, { 'other.places': 20 }],
+  [false, 'a table that stays small', { 'shop.places': 10 }, { 'shop.places': 10 }],
+  [false, 'a table that has lost nothing', { 'shop.photos': 3000 }, { 'shop.photos': 3001 }],
+  [false, 'sessions', { 'shop.sessions': 1 }, { 'shop.sessions': 2 }],
+])('counts as filling (%s): %s', (expected, _, previous, latest) => {
+  const before = toTables({ ...GALLERY, 'shop.sessions': 50 });
+  expect(isFilling(before, toTables(previous), toTables(latest))).toBe(expected);
 });
 
 it.each([

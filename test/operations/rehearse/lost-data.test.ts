@@ -11,18 +11,18 @@ const image = 'windlass-test/busybox:1';
 const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
 const CALL = { ...QUIET_CALL, signal: never, stop: never, onPreview() {}, onItem() {}, async confirm() {} };
 
-const declare = (release: string) => ({
+const declare = (release: string, settings = '') => ({
   'db/stack.yaml': `${HEAD}databases: { store: postgres }\n`,
   'db/compose.yaml': JSON.stringify({ services: { store: { image, volumes: ['rows:/rows'] } }, volumes: { rows: {} } }),
-  'shop/stack.yaml': `${HEAD}dependsOn: [db]\nsafeUpdates: when-possible\n`,
+  'shop/stack.yaml': `${HEAD}dependsOn: [db]\nsafeUpdates: when-possible\n${settings}`,
   'shop/compose.yaml': JSON.stringify({
     services: { app: { image, environment: { DB_HOST: 'store', release } } },
     networks: { default: { external: true, name: 'db_default' } },
   }),
 });
 
-/** The `counts` are those before the update, after its start and after its first answer. */
-async function update(counts: readonly number[]) {
+/** The `counts` are those before the update, after its start, after its first answer, and then every 5 s. */
+async function update(counts: readonly number[], { settings = '', limitMs = 1e6 } = {}) {
   const world = new RestoreWorld();
   onTestFinished(() => {
     vi.restoreAllMocks();
@@ -34,9 +34,10 @@ async function update(counts: readonly number[]) {
   for (const rows of counts) countRows.mockResolvedValueOnce([{ name: 'main.public.orders', rows }]);
   countRows.mockRejectedValue(new Fault('ENGINE_REFUSED', 'too many connections'));
   const { sim } = world;
+  sim.deps.settings.rehearsals = { timeoutMs: limitMs, memoryBytes: 1e9 };
   const app = new App(world.ctx.deps);
   for (const release of ['1', '2']) {
-    sim.source.push(declare(release));
+    sim.source.push(declare(release, settings));
     await sim.run(app.deployments.apply({ stacks: [], prune: false }, CALL));
     if (release === '2') break;
     world.data.set('db_rows', 'rows');
@@ -45,7 +46,7 @@ async function update(counts: readonly number[]) {
   }
   const status = await sim.run(app.stacks.get({ stack: 'shop' }));
   const published = [...sim.deps.store.events({ limit: 100 }), ...status.conditions].map(({ message }) => message);
-  return { sim, app, status, published: published.join('\n') };
+  return { sim, app, status, countRows, published: published.join('\n') };
 }
 
 it('holds an update that deletes most rows late in its start, and publishes no table', async () => {
@@ -75,6 +76,31 @@ it('passes an update that puts most rows back before it answers, and names the t
   const note = vi.fn();
   await sim.run(app.stacks.wait({ stacks: ['shop'], type: 'Ready', revision: null, timeoutMs: 1 }, { ...CALL, note }));
   expect(note).toHaveBeenCalledWith(expect.stringMatching(/warning.*orders.*5000.*4000/));
+});
+
+it.each(['', 'hooks: { test: [{ sleep: 1s }] }'])(
+  'passes an update that reloads a table, with %j',
+  async (settings) => {
+    const { status } = await update([5000, 0, 0, 500, 500, 1500, 2000, 3000], { settings });
+    expect(status.lastRehearsal?.outcome).toBe('passed');
+  },
+);
+
+it('holds an update soon after its table has stopped filling', async () => {
+  const { status, countRows } = await update([5000, 0, 10, ...Array(100).fill(20)]);
+  expect(status.lastRehearsal).toMatchObject({ outcome: 'failed', code: 'ROWS_DIFFER' });
+  expect(countRows).toHaveBeenCalledTimes(6);
+});
+
+it.each([
+  ["the stack's timeout", 'ROWS_DIFFER', { settings: 'timeout: 40s' }],
+  ['the limit of the rehearsal', 'REHEARSAL_FAILED', { limitMs: 40_000 }],
+])('holds an update whose table is still filling at %s', async (_limit, code, options) => {
+  const { status } = await update([5000, ...Array(100).keys()], options);
+  expect(status.lastRun?.outcome).toBe('failed');
+  expect(status.lastRehearsal?.code).toBe(code);
+  expect(status.lastRehearsal?.durationMs).toBeGreaterThanOrEqual(40_000);
+  expect(status.lastRehearsal?.durationMs).toBeLessThan(55_000);
 });
 
 it('reads the tables of SQLite files only once a new file has appeared', async () => {
