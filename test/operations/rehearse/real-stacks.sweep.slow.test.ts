@@ -9,6 +9,7 @@ import { createRehearseAction } from '../../../src/operations/rehearse/gate.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { findNeighbours } from '../../../src/operations/restore/drill/neighbours.ts';
 import { recordFailedReplay } from '../../../src/state/dump-proofs.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -46,6 +47,7 @@ async function deployShop(first = {}, data = 'rows') {
     const own = { image, working_dir: `/${version}`, volumes: ['data:/data', ...mounts], ...app };
     return sim.source.push({ ...declare('shop', { services: { app: own, ...services }, ...top }, settings), ...files });
   };
+  for (const reference of first.images ?? []) sim.world.addImage(reference);
   if (first.earlier) {
     sim.source.push(first.earlier);
     await sim.apply();
@@ -252,6 +254,24 @@ describe('the copy', () => {
       expect(await t.rehearse()).toMatchObject({ outcome: 'inconclusive' });
     },
   );
+
+  it.each(
+    sweep(
+      [
+        ['needed', 'clickhouse/clickhouse-server:25', { environment: { URL: 'http://store:8123' } }],
+        ['needed', 'tensorchord/pgvecto-rs:pg14', { command: ['psql', '-h', 'store'] }],
+        ['needed', 'percona:8', { environment: { DSN: 'tcp(store)/shop' } }],
+        ['needed', 'example/our-postgres:1', { environment: { CONFIG: 'host: store' } }],
+        ['apart', `nginx@sha256:db${'0'.repeat(62)}`, { environment: { URL: 'http://store' } }],
+      ],
+      everyNth(2),
+    ),
+  )('counts as %s if it runs %s, and is named by %j', async (use, image, app) => {
+    const other = declare('other', { services: { store: { image } } }, { backup: { schedule: '0 3 * * *' } });
+    const top = { networks: { shared: { name: 'other_default', external: true } } };
+    const { world } = await deployShop({ app: { ...app, networks: ['shared'] }, top, earlier: other, images: [image] });
+    expect(await world.sim.run(findNeighbours(world.ctx, 'shop', never))).toMatchObject([{ stack: 'other', use }]);
+  });
 
   it('needs no earlier backup of a stack without data', { tags: 'release-only' }, async () => {
     const t = await deployShop(withDatabase({ dependsOn: ['pg'] }, []));

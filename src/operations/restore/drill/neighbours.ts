@@ -1,6 +1,7 @@
 // Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, the databases that it names, and
 // those that an update names for the first time.
-import { listDatabases } from '../../../core/databases/declared.ts';
+import { readAddresses } from '../../../core/databases/addresses.ts';
+import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { listCurrentLeases } from '../../../state/lease-scope.ts';
@@ -8,10 +9,11 @@ import { backup } from '../../backup/backup.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { hasBackups } from '../../hooks/stack-safeguards.ts';
-import { listHostNames, loadSettingNames, type Version } from '../../lifecycle/host-names.ts';
+import { listHostNames, loadSettingTexts, type Version } from '../../lifecycle/host-names.ts';
 import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 
+/** A loose match also finds custom images, and a needless copy does less harm than a missing one. */
 const DATABASE = /postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i;
 
 export interface Neighbour {
@@ -109,7 +111,7 @@ async function listDirectNeighbours(
   });
   if (candidates.length === 0) return [];
 
-  const { words, hosts } = await loadSettingNames(ctx, version);
+  const { words, hosts } = readAddresses(await loadSettingTexts(ctx, version));
   const ownNames = new Set(desired.services.flatMap((service) => listHostNames(desired, service)));
   return candidates.flatMap(({ other, theirs, reached, isDeclared }): Neighbour | [] => {
     // On a proxy's shared network, any common word is the name of some stack's service. So unless `dependsOn` names the
@@ -125,9 +127,10 @@ async function listDirectNeighbours(
         use: named.length > 0 ? 'needed' : reached.length > 0 || sharesVolume ? 'reachable' : 'apart',
       };
     }
-    const isDatabase = ({ name, image }: DesiredService): boolean =>
-      DATABASE.test(name) || DATABASE.test(image) || listDatabases(other).some(({ service }) => service === name);
     if (named.length === 0) return [];
+    const servers = listDatabaseServers(theirs!, other);
+    const isDatabase = (service: DesiredService): boolean =>
+      servers.includes(service) || DATABASE.test(service.name) || DATABASE.test(service.image.replace(/@.*/, ''));
     return { ...neighbour, use: !named.some(isDatabase) ? 'apart' : hasBackups(state, other) ? 'needed' : 'reachable' };
   });
 }
