@@ -138,6 +138,53 @@ it('deploys a password under an unknown name once the copy has logged a refused 
   expect(fleet.runs(3)).toBe(true);
 });
 
+it.each(
+  sweep(
+    [
+      ['a new refusal', 'second', ['succeeded', 'failed'], true],
+      ['a new refusal of a mistyped password', 'sekond', ['failed', 'failed'], false],
+      ['only a refusal that it logged before', 'quiet', ['failed'], false],
+    ],
+    named('a new refusal'),
+  ),
+)(
+  "repeats a rehearsal only for a new refused login in the database's own log: %s",
+  async (_, word, outcomes, isLive) => {
+    const fleet = await SlowWorkFleet.deploy();
+    const { sim, world, commands, call } = fleet;
+    sim.world.addImage('windlass-test/mongo:1');
+    const deploy = async (version: number, word: string, settings = '') => {
+      const commit = sim.source.push({
+        'shop/compose.yaml': compose(version)
+          .replace('environment: {', `environment: { KENNWORT: ${word},`)
+          .replace('windlass-test/busybox:1', 'windlass-test/mongo:1'),
+        'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nask: { web: { wait: 2s } }\n${settings}`,
+      });
+      await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+      return commit;
+    };
+    world.data.set('shop_data', 'first');
+    await deploy(3, 'first');
+    await sim.run(commands.backups.create({ stack }, call));
+    const isAccepted = (project: string): boolean =>
+      sim.world.container(`${project}-web-1`).spec.settings.environment.KENNWORT ===
+      world.readMount(`${project}-db-1`, '/data');
+    sim.world.serve = ({ name }) =>
+      name.endsWith('-web-1')
+        ? { 80: () => ({ status: isAccepted(name.replace('-web-1', '')) ? 200 : 500, location: null, html: '' }) }
+        : {};
+    vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* (id) {
+      if (sim.world.engine.containers.get(id)?.name !== 'shop-drill-db-1') return;
+      yield { stream: 'stderr', text: `${sim.clock.nowMs()} password authentication failed for user "monitor"` };
+      if (word !== 'quiet' && !isAccepted('shop-drill'))
+        yield { stream: 'stderr', text: 'password authentication failed for user "shop"' };
+    });
+    world.data.set('shop_data', 'second');
+    expect(listOutcomes(fleet, await deploy(4, word, GATE))).toEqual(outcomes);
+    expect(fleet.runs(4)).toBe(isLive);
+  },
+);
+
 it('stops services ever more rarely for a backup that keeps failing, but at once for a new commit', {
   tags: 'release-only',
 }, async () => {

@@ -91,7 +91,7 @@ export const isClear = ({ outcome, neverHadData }: Rehearsal): boolean => outcom
  * Whether the update itself failed. If the copy lacked data, that counts only if the old version worked on the same
  * copy.
  */
-export const hasUpdateFailed = ({ outcome, code }: Rehearsal): boolean =>
+export const hasUpdateFailed = ({ outcome, code }: Pick<Rehearsal, 'outcome' | 'code'>): boolean =>
   outcome === 'failed' || code === 'REHEARSAL_FAILED';
 
 export const describeTimeLimit = (timeoutMs: number): string =>

@@ -8,7 +8,7 @@ const ERROR_LINE = /(?:error|exception)\b|\b(?:fatal|panic|critical|emerg)\b/i;
 
 async function readServiceLog(
   { ctx, desired }: AskedStack,
-  stack: LoadedStack,
+  stack: LoadedStack | string,
   service: string,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
@@ -32,7 +32,7 @@ export async function withServiceLog(
 /** Returns the errors at the end of the services' logs, each after the name of its service. */
 export async function readLoggedErrors(
   asked: AskedStack,
-  stack: LoadedStack,
+  stack: LoadedStack | string,
   services: readonly { readonly name: string }[],
   signal: AbortSignal,
   pattern: RegExp = ERROR_LINE,

@@ -3,6 +3,7 @@
 import { listDatabases } from '../../core/databases/declared.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreFault } from '../../core/fault.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { Health } from '../../core/status/health.ts';
 import { FIRST_RANDOM_PORT, findLiveStack } from '../ask/first-answers.ts';
 import type { AskedStack } from '../ask/service-client.ts';
@@ -18,8 +19,12 @@ const PROBE_TIMEOUT_MS = 10_000;
 export class ReadinessWatch implements Readiness {
   /** Set once a stage has ended before its settle time. */
   hasCutShort = false;
+  /** The services whose healthcheck has passed after the update, before the engine's own first check. */
+  checkedEarly: readonly string[] = [];
   readonly #ctx: OperationContext;
   #isActive: boolean;
+  /** Since when the update has waited only for healthchecks that passed before it, and with which containers. */
+  #stable: { readonly starts: string; readonly sinceMs: number } | null = null;
   /** By `STACK SERVICE`, the ports on which the live service listens. */
   readonly #livePorts = new Map<string, readonly number[]>();
   /** The container starts that were seen to be ready, so that each is probed only until then. */
@@ -36,18 +41,25 @@ export class ReadinessWatch implements Readiness {
   }
 
   async isReady(copy: EvaluatedStack, { problems, roles }: Health, stop: AbortSignal): Promise<boolean> {
-    if (!this.#isActive) return false;
     const { desired } = copy.resolved;
     const containers = desired.swarm ? [] : listProjectContainers(copy.index, desired.project);
     const starting = containers.filter(({ state, health }) => state === 'running' && health === 'starting');
-    if (problems.some(({ containerId }) => !starting.some(({ id }) => id === containerId))) return false;
+    const awaitsOnlyChecks = problems.every(({ containerId }) => starting.some(({ id }) => id === containerId));
     const signal = AbortSignal.any([stop, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+    if (!this.#isActive) {
+      if (!this.#hasSettled(containers, awaitsOnlyChecks ? starting : [])) return false;
+      const checks = starting.map(({ service, id }) => this.#passesHealthcheck(copy, service, id, signal));
+      const isReady = await haveAllPassed(checks, signal);
+      if (isReady) this.checkedEarly = starting.map(({ service }) => service);
+      return isReady;
+    }
+    if (!awaitsOnlyChecks) return false;
     const running = desired.services.filter(({ name, replicas }) => replicas > 0 && roles[name] !== 'completed');
     const probes = running.map(async ({ name, hasHealthcheck, oneShot }): Promise<boolean> => {
       if (oneShot) return false;
       if (desired.swarm) return hasHealthcheck || this.#isServing(copy, name, signal);
-      for (const { id, health, detail } of containers.filter(({ service }) => service === name)) {
-        const start = `${id} ${detail?.startedAt}`;
+      for (const container of containers.filter(({ service }) => service === name)) {
+        const [{ id, health }, start] = [container, toStartKey(container)];
         if (health === 'healthy' || this.#ready.has(start)) continue;
         const probe =
           health === 'none' ? this.#isServing(copy, name, signal) : this.#passesHealthcheck(copy, name, id, signal);
@@ -56,26 +68,39 @@ export class ReadinessWatch implements Readiness {
       }
       return true;
     });
-    const results = await Promise.all(
-      probes.map((probe) => probe.catch((error: unknown) => (signal.aborted ? null : ignoreFault(error)))),
-    );
-    const isReady = results.every(Boolean);
+    const isReady = await haveAllPassed(probes, signal);
     // The servers that only take a dump are judged by its replay, which proves more than the settle time.
     const replayed = this.#findVariant(copy)?.only?.unchecked ?? [];
     this.hasCutShort ||= isReady && running.some(({ name }) => !replayed.includes(name));
     return isReady;
   }
 
+  /**
+   * Whether the update has waited out the settle time, except for the first check of containers that it has left running.
+   * Otherwise, the time that the earlier stages have saved would be spent on the update.
+   */
+  #hasSettled(containers: readonly ObservedContainer[], awaited: readonly ObservedContainer[]): boolean {
+    const { clock, settings } = this.#ctx.deps;
+    if (awaited.length === 0 || !awaited.every((container) => this.#ready.has(toStartKey(container)))) {
+      this.#stable = null;
+      return false;
+    }
+    const starts = containers.map(toStartKey).sort().join();
+    if (this.#stable?.starts !== starts) this.#stable = { starts, sinceMs: clock.nowMs() };
+    return clock.nowMs() - this.#stable.sinceMs >= settings.settleMs;
+  }
+
   #findVariant({ snapshot }: EvaluatedStack) {
     return this.#ctx.deps.state.archive.syntheticCommits.get(snapshot.revision.commit);
   }
 
-  /** Runs the Compose file's healthcheck at once, because the engine first waits for its interval, by default 30 s. */
+  /** Runs the healthcheck of the Compose file or the image at once, because the engine first waits for its interval. */
   async #passesHealthcheck(copy: EvaluatedStack, service: string, id: string, signal: AbortSignal): Promise<boolean> {
-    const [kind, ...words] = (await copy.resolved.project()).services[service]?.healthcheck?.test ?? [];
+    const { engine } = this.#ctx.deps;
+    const [kind, ...words] = (await engine.readSettings(id, signal)).container.healthcheck?.test ?? [];
     if (kind !== 'CMD' && kind !== 'CMD-SHELL') return false;
     const command = kind === 'CMD' ? words : ['/bin/sh', '-c', ...words];
-    const { exitCode } = await this.#ctx.deps.engine.exec(id, { command, signal, onLine: () => {} });
+    const { exitCode } = await engine.exec(id, { command, signal, onLine: () => {} });
     // A database also passes many healthchecks while its image is still initializing it.
     return exitCode === 0 && ((await this.#acceptsQueries(copy, service, signal)) ?? true);
   }
@@ -103,6 +128,13 @@ export class ReadinessWatch implements Readiness {
     const open = await listFixedPorts({ ctx: this.#ctx, desired: copy.resolved.desired }, service, signal);
     return expected.every((port) => open.includes(port));
   }
+}
+
+const toStartKey = ({ id, detail }: ObservedContainer): string => `${id} ${detail?.startedAt}`;
+
+async function haveAllPassed(probes: readonly Promise<boolean>[], signal: AbortSignal): Promise<boolean> {
+  const ignore = (error: unknown) => (signal.aborted ? null : ignoreFault(error));
+  return (await Promise.all(probes.map((probe) => probe.catch(ignore)))).every(Boolean);
 }
 
 async function listFixedPorts({ ctx, desired }: AskedStack, service: string, signal: AbortSignal): Promise<number[]> {

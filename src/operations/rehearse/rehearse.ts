@@ -24,7 +24,7 @@ import type { RehearsalSubject } from './plan-update.ts';
 import { ReadinessWatch } from './readiness.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 import { runTrial, type Trial } from './trial.ts';
-import { doubtsOldVersion, type Seen, toResult } from './verdict.ts';
+import { doubtsOldVersion, findDoubtfulCrash, isSameCrash, type Seen, toResult } from './verdict.ts';
 
 export interface RehearseOptions extends CopyOptions {
   readonly trigger: string;
@@ -107,15 +107,22 @@ async function runRehearsal(
 }
 
 async function observeUpdate(trial: Trial): Promise<Seen> {
-  const { ctx, run, readiness, note, signal } = trial;
+  const { ctx, subject, readiness, note, signal } = trial;
   const first = await runTrial(trial);
-  if (signal.aborted || !readiness.hasCutShort || !doubtsOldVersion(first)) return first;
-  note?.('the old version was not seen to work on the copy; trying a new one, with the full settle time');
+  if (signal.aborted || !readiness.hasCutShort) return first;
+  const isUnproven = doubtsOldVersion(first);
+  const crash = isUnproven ? undefined : findDoubtfulCrash(first, subject.stack);
+  if (!isUnproven && !crash) return first;
+  note?.(
+    `the old version was not seen to ${crash ? 'stay up' : 'work'} on the copy; trying a new one, with the full settle time`,
+  );
   await removeCopies(ctx, note);
-  run.update({ hooks: [] });
-  const second = await runTrial({ ...trial, readiness: new ReadinessWatch(ctx, false) });
+  const second = await runTrial({ ...trial, crash, readiness: new ReadinessWatch(ctx, false) });
+  const { fault, update } = second;
   // A repeat that could not run to its end does not clear the update, but the gate retries a passing failure.
-  return second.fault && isCircumstance(second.fault.code) && !isPassingFailure(second.fault) ? first : second;
+  if (fault && isPassingFailure(fault)) return second;
+  if (fault && isCircumstance(fault.code)) return first;
+  return !crash || update || isSameCrash(crash, fault) ? second : first;
 }
 
 function recordResult(deps: Dependencies, run: RunRecorder, rehearsal: Rehearsal): void {

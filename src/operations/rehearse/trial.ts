@@ -14,6 +14,7 @@ import { ArchiveSource } from '../archive/archive-source.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { followsFailedRelease } from '../archive/unfinished-deploy.ts';
 import { describeObstacles, listHealthchecks } from '../ask/first-answers.ts';
+import { listNewErrors } from '../ask/service-log.ts';
 import type { OperationContext } from '../context.ts';
 import { readFailureLog } from '../deploy/failure-log.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
@@ -52,9 +53,10 @@ import { createRehearsalVault } from './live-secrets.ts';
 import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
 import { describePurpose, hasPendingChange, type RehearsalSubject } from './plan-update.ts';
 import type { ReadinessWatch } from './readiness.ts';
+import { readRefusedLogins } from './refused-logins.ts';
 import { TableWatch } from './table-watch.ts';
 import { followVolumes, planCopyUpdate, updateCopy } from './update-copy.ts';
-import { hasFailedOnData, type Seen } from './verdict.ts';
+import { hasFailedOnData, isSameCrash, type Seen } from './verdict.ts';
 
 export interface Trial extends CopyOptions {
   readonly ctx: OperationContext;
@@ -62,6 +64,8 @@ export interface Trial extends CopyOptions {
   readonly run: RunRecorder;
   readonly memoryBytes: number;
   readonly readiness: ReadinessWatch;
+  /** The update's crash on an earlier copy. The trial then ends before the update, unless the old version crashes so too. */
+  readonly crash?: Fault | undefined;
 }
 
 /** A step yields what it has seen so far, so that nothing is lost if it throws later. */
@@ -89,7 +93,9 @@ export async function runTrial(trial: Trial): Promise<Seen> {
   let restored: Restored | undefined;
   try {
     restored = await record(restoreStack(trial, await trial.subject.plan(signal)));
-    const update = await record(prepareUpdate(trial, restored, await catchUp(trial, restored)));
+    const earlierFault = await catchUp(trial, restored);
+    if (trial.crash && !isSameCrash(trial.crash, earlierFault)) return seen;
+    const update = await record(prepareUpdate(trial, restored, earlierFault));
     await record(tryUpdate(trial, restored, update, seen));
     return seen;
   } catch (error) {
@@ -272,9 +278,12 @@ async function* tryUpdate(trial: Trial, restored: Restored, tried: FailedUpdate,
   const tables = new TableWatch();
   yield { tables, hasWorked: old.hasWorked, gaps: describeObstacles(old) };
   await tables.countBefore(isolated, planned, seen.members, signal);
+  yield { earlierRefusals: await readRefusedLogins(isolated, planned, seen.members, signal) };
 
   note?.(`updating ${copy.name} to ${trial.subject.revision.slice(0, 7)}`);
   const update = await updateCopy(isolated, copy, run.record.id, trial);
+  // The run may still have the hooks of an earlier copy.
+  run.update({ hooks: [] });
   for (const hook of update.hooks) run.addHook(hook);
   yield { update, step: update.failure?.step ?? 'tables' };
   // A failed hook's own output is in the result, but the reason may be in the log of the service that it called.
@@ -303,7 +312,7 @@ async function* tryUpdate(trial: Trial, restored: Restored, tried: FailedUpdate,
 
   yield { step: 'ask' };
   note?.('checking the new version on the copy');
-  const healthchecks = await listHealthchecks(isolated, desired);
+  const healthchecks = [...new Set([...(await listHealthchecks(isolated, desired)), ...trial.readiness.checkedEarly])];
   const options = { ...trial, waitedMs: update.waitedMs };
   const { answers, fault, ...asked } = await askNewVersion(options, tried, isolated, old, seen.bystanders);
   yield { ...asked, evidence: { hasTests, healthchecks, answers } };
@@ -313,19 +322,28 @@ async function* tryUpdate(trial: Trial, restored: Restored, tried: FailedUpdate,
 }
 
 /** Looks for the causes of a failure that show only while the copy exists. */
-async function examineFailure({ ctx, memoryBytes }: Trial, seen: Seen, restored?: Restored): Promise<Partial<Seen>> {
+async function examineFailure(
+  { ctx, memoryBytes, signal }: Trial,
+  seen: Seen,
+  restored?: Restored,
+): Promise<Partial<Seen>> {
   if (!hasFailedOnData(seen) || isPassingFailure(seen.fault!) || seen.members.length === 0) return {};
   const copies = seen.members.map(({ stack }) => toCopyName(ctx, stack));
   const index = await ctx.observer.observe(copies.map(getProjectName)).catch(ignoreFault);
   const containers = copies.flatMap((copy) => (index ? listProjectContainers(index, getProjectName(copy)) : []));
   if (containers.some(({ detail }) => detail?.oomKilled && detail.resources.memoryBytes === memoryBytes))
     return { exceededBytes: memoryBytes };
-  if (!restored?.deployed) return {};
-  const { planned, deployed } = restored;
+  if (!restored) return {};
+  const { planned, deployed, isolated } = restored;
+  const { earlierRefusals, members } = seen;
+  const newRefusals = earlierRefusals
+    ? listNewErrors(earlierRefusals, await readRefusedLogins(isolated, planned, members, signal))
+    : [];
+  if (!deployed) return { newRefusals };
   const missedHosts = await findMissedHosts(ctx, { planned, deployed, copies }, seen.fault!).catch((error: unknown) =>
     error instanceof Fault && isPassingFailure(error) ? error : ignoreUnresolved(error),
   );
-  return { missedHosts };
+  return { newRefusals, missedHosts };
 }
 
 function toFault(error: unknown): Fault {

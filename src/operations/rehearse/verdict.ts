@@ -5,8 +5,7 @@ import { findFailedOneShotName } from '../../core/diff/compose-hooks.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatSize } from '../../core/size.ts';
 import { isCircumstance, isPassingFailure } from '../../core/status/circumstance.ts';
-import { findComplaint, NO_WAY_OUT } from '../../core/status/missed-hosts.ts';
-import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import { hasUpdateFailed, type Rehearsal } from '../../core/status/rehearsal.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -43,6 +42,9 @@ export interface Seen {
   readonly tables?: TableWatch;
   readonly evidence?: Evidence;
   readonly newErrors?: readonly string[];
+  /** The refused logins in the logs of the database servers before the update, and those that its failure has added. */
+  readonly earlierRefusals?: readonly string[];
+  readonly newRefusals?: readonly string[];
   readonly gaps: readonly string[];
   /** Describes what the sandbox has taken from the copy that the live stack has, such as access to the host. */
   readonly taken: readonly string[];
@@ -92,15 +94,26 @@ export function doubtsOldVersion(seen: Seen): boolean {
   const { fault, hasWorked, untouched } = seen;
   if (!hasFailedOnData(seen) || seen.step === 'ask') return false;
   const service = String(fault?.data['service']);
-  if (!hasWorked || untouched?.includes(service) || hasCrashedOffline(seen)) return true;
+  if (!hasWorked || untouched?.includes(service)) return true;
   return !(hasWorked.get(service) ?? (hasWorked.size === 0 || [...hasWorked.values()].includes(true)));
 }
 
-/** A service may answer before it first needs another host, so an early answer does not show that it works in isolation. */
-function hasCrashedOffline({ fault, missedHosts }: Seen): boolean {
-  if (fault?.code !== 'SERVICE_CRASHED' || missedHosts instanceof Fault || missedHosts?.length) return false;
-  const log = [fault.data['log'] ?? []].flat().map(String);
-  return log.some((line) => NO_WAY_OUT.test(line)) || findComplaint(log, false) !== null;
+/**
+ * Returns the crash that holds the update, if the old version might share it. A service may answer before it first needs
+ * another host, so an early answer does not show that it stays up in isolation.
+ */
+export function findDoubtfulCrash(seen: Seen, stack: string): Fault | undefined {
+  const { fault, earlierFault, isOwnFailure, migration, newRefusals = [] } = seen;
+  if (fault?.code !== 'SERVICE_CRASHED' || earlierFault || isOwnFailure || migration) return undefined;
+  // A refused login explains the crash, and the gate repeats the rehearsal for it.
+  return newRefusals.length === 0 && hasUpdateFailed(judge(seen, stack)) ? fault : undefined;
+}
+
+/** The engine shows no exit code for a container that it has started again. */
+export function isSameCrash({ code, data }: Fault, other: Fault | null | undefined): boolean {
+  if (other?.code !== code || other.data['service'] !== data['service']) return false;
+  const exitCodes = [data['exitCode'], other.data['exitCode']];
+  return exitCodes.includes(undefined) || exitCodes[0] === exitCodes[1];
 }
 
 function judge(seen: Seen, stack: string): Verdict {
@@ -111,7 +124,8 @@ function judge(seen: Seen, stack: string): Verdict {
   // The live stack might wait for good. The result is not reused, so that a higher limit gets a new try.
   const isAwaited = (seen.earlierFault ? /^ask/ : /^(?:pre_|post_|start|settle|test|ask)/).test(seen.step);
   if (seen.isOutOfTime && isAwaited) return undecided(message, 'REHEARSAL_FAILED');
-  if (seen.isOutOfTime && seen.tables?.hasLoss) return undecided(`rows were still missing: ${message}`, 'REHEARSAL_FAILED');
+  if (seen.isOutOfTime && seen.tables?.hasLoss)
+    return undecided(`rows were still missing: ${message}`, 'REHEARSAL_FAILED');
   if (isCircumstance(code) || isPassingFailure(fault)) return undecided(message, code);
   // Neither isolation nor a lack of other data explains why rows that the copy had are lost.
   if (fault.data['isDataLoss']) return { outcome: 'failed', code, message };
@@ -174,7 +188,7 @@ export function toResult(ctx: OperationContext, run: RunRecorder, seen: Seen): R
   const verdict = judge(seen, stack);
   const madeAtMs = members.at(-1)?.manifest.madeAtMs;
   const { output = seen.newErrors ?? [], log = output, healthCheck } = fault?.data ?? {};
-  const lines = [log, typeof healthCheck === 'string' ? healthCheck.split('\n') : []].flat();
+  const lines = [log, typeof healthCheck === 'string' ? healthCheck.split('\n') : [], seen.newRefusals ?? []].flat();
   // The name of the copy means nothing to the reader, who has to fix the stack.
   const copy = toCopyName(ctx, stack);
   const named = verdict.message.replaceAll(` of ${copy} `, ' ').replaceAll(`upgrade ${copy} `, `upgrade ${stack} `);

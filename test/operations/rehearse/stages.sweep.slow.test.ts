@@ -14,7 +14,7 @@ const answer = (status) => ({ 80: () => ({ status, location: null, html: '' }) }
 const run = (script) => ({ command: ['sh', '-c', script] });
 
 /** Archives version 1 and deploys version 2, so that a rehearsal has to catch up. */
-async function deployShop(common = {}) {
+async function deployShop(common = {}, others = {}) {
   const world = new RestoreWorld();
   onTestFinished(() => world.dispose());
   const { sim, ctx } = world;
@@ -22,7 +22,7 @@ async function deployShop(common = {}) {
   const push = (version, change = {}) => {
     const app = { image, working_dir: `/${version}`, volumes: ['data:/data'], ...common, ...change };
     const networks = app.networks && { shared: { name: 'stats_default', external: true } };
-    return sim.source.push({ 'shop/compose.yaml': declare({ app }, networks) });
+    return sim.source.push({ 'shop/compose.yaml': declare({ app, ...others }, networks) });
   };
   const backUp = (stack) => sim.run(createBackupAction(ctx)(stack, never));
   sim.source.push({ 'stats/compose.yaml': declare({ stats: { image, volumes: ['data:/data'] } }) });
@@ -60,6 +60,25 @@ describe('the stages before the update', () => {
     expect(durationMs - updateMs).toBeLessThan(SETTLE_MS / 2);
   });
 
+  it("run an image's healthcheck early, also after an update that leaves its service alone", async () => {
+    // Without a `test`, the check is the image's.
+    const { sim, tryUpdate } = await deployShop({}, { side: { image, healthcheck: { interval: '5m' } } });
+    sim.world.serve = () => answer(200);
+    sim.world.engine.behaviours.set('shop-drill/side', { kind: 'serve', readyMs: 300_000 });
+    const container = { healthcheck: { test: ['CMD', 'true'] } };
+    vi.spyOn(sim.deps.engine, 'readSettings').mockResolvedValue({ container, image: container });
+    const { outcome, durationMs, updateMs, evidence } = await tryUpdate();
+    expect(outcome).toBe('passed');
+    expect(updateMs).toBeGreaterThanOrEqual(SETTLE_MS);
+    expect(durationMs).toBeLessThan(2 * SETTLE_MS);
+    expect(evidence.healthchecks).toEqual(['side']);
+
+    const breakCheck = (line) => {
+      if (line.includes('checking the old version')) container.healthcheck.test = ['CMD', 'false'];
+    };
+    expect((await tryUpdate({}, { version: 4, note: breakCheck })).updateMs).toBeGreaterThan(250_000);
+  });
+
   it('blame a crash after 8 s on the update, unless the version before it never answered and does the same', async () => {
     const { sim, tryUpdate, backUp } = await deployShop();
     sim.world.serve = () => answer(200);
@@ -68,7 +87,9 @@ describe('the stages before the update', () => {
       outcome: 'failed',
       code: 'SERVICE_CRASHED',
     });
-    expect(note.mock.calls.filter(([line]) => line.includes('restoring shop as'))).toHaveLength(1);
+    // The second copy shows only that the old version stays up.
+    expect(note.mock.calls.filter(([line]) => line.includes('restoring shop as'))).toHaveLength(2);
+    expect(note.mock.calls.filter(([line]) => line.includes('checking the old version'))).toHaveLength(1);
     sim.world.serve = () => ({ 22: () => 'other' });
     sim.world.engine.behaviours.set('shop-drill/app', { kind: 'exit', code: 1, afterMs: 8_000 });
     expect(await tryUpdate()).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
@@ -76,15 +97,27 @@ describe('the stages before the update', () => {
     expect(await tryUpdate({}, { version: 2 })).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
   });
 
-  it('excuse a crash for lack of a host only if the version before it answers and then crashes too', async () => {
-    const { sim, tryUpdate } = await deployShop();
+  it.each(['Temporary failure in name resolution', ''])(
+    'excuse a crash only if the version before it answers and then crashes in the same way, with the log %j',
+    async (text) => {
+      const { sim, tryUpdate } = await deployShop();
+      sim.world.serve = () => answer(200);
+      vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* () {
+        if (text) yield { stream: 'stderr', text };
+      });
+      expect((await tryUpdate(run('sleep 8; exit 1'))).outcome).toBe('failed');
+      sim.world.engine.behaviours.set('shop-drill/app', { kind: 'exit', code: 1, afterMs: 8_000 });
+      expect(await tryUpdate()).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
+    },
+  );
+
+  it.each([
+    ['inconclusive', 'in the same way', 1],
+    ['failed', 'with another exit code', 2],
+  ])('are %s if the old version crashes %s', async (outcome, _how, exitCode) => {
+    const { sim, tryUpdate } = await deployShop(run('sleep 8; exit 1'));
     sim.world.serve = () => answer(200);
-    vi.spyOn(sim.deps.engine, 'logs').mockImplementation(async function* () {
-      yield { stream: 'stderr', text: 'Temporary failure in name resolution' };
-    });
-    expect((await tryUpdate(run('sleep 8; exit 1'))).outcome).toBe('failed');
-    sim.world.engine.behaviours.set('shop-drill/app', { kind: 'exit', code: 1, afterMs: 8_000 });
-    expect(await tryUpdate()).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
+    expect((await tryUpdate(run(`sleep 8; exit ${exitCode}`))).outcome).toBe(outcome);
   });
 
   it('are not repeated for a broken page, and the rehearsal says what it waits for', async () => {

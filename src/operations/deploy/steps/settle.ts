@@ -161,6 +161,7 @@ async function createHealthFault(
   return new Fault(worst.code, problems.map((problem) => problem.message).join('; '), {
     data: {
       service: worst.service,
+      ...(container && container.exitCode !== null ? { exitCode: container.exitCode } : {}),
       ...(tail.length > 0 ? { log: tail } : {}),
       ...(healthCheck ? { healthCheck } : {}),
     },
