@@ -31,7 +31,7 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
 /** The parts of src/operations, from the bottom. Each may import only its own tier and those below. */
 const OPERATION_TIERS: readonly (readonly string[])[] = [
-  ['dependencies.ts', 'fenced-ports.ts', 'stack-paths.ts', 'transfer-meter.ts'],
+  ['dependencies.ts', 'fenced-ports.ts', 'repeat-during.ts', 'stack-paths.ts', 'transfer-meter.ts'],
   ['guards'],
   ['nodes'],
   ['source'],

@@ -21,6 +21,7 @@ import { isRunOf } from '../hooks/resume-interrupted.ts';
 import { isSuspended } from '../hooks/supersede.ts';
 import { hasServerDown, isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
+import { repeatDuring } from '../repeat-during.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recheckWatchedData } from '../storage/vanished-data.ts';
 import { runPartialHeal } from './conclude-deploy.ts';
@@ -57,7 +58,7 @@ export function watchDuring<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   if (!run.getNewest || !run.stacks.get(stack)?.applied) return work();
-  return repeatDuring(run, stack, ctx, (ended) => checkServices(run, ctx, stack, step, ended), work);
+  return healDuring(run, stack, ctx, (ended) => checkServices(run, ctx, stack, step, ended), work);
 }
 
 /**
@@ -81,7 +82,7 @@ export function healDeployedDuring(
     const heal = await planDeployedHeal(healer, planned, step);
     if (heal && !ended.aborted) await applyHeal(healer, heal, progress, ended);
   };
-  return repeatDuring(healer, planned.name, progress, check, work);
+  return healDuring(healer, planned.name, progress, check, work);
 }
 
 /** Heals during `work`, which resumes the hooks of an interrupted deploy, as that deploy would have done. */
@@ -102,36 +103,29 @@ export function healDuringResume(
     const heal = current.kind === 'evaluated' && !ended.aborted && planHeal(healer, current, []);
     if (heal) await applyHeal(healer, heal, progress, ended);
   };
-  return repeatDuring(healer, name, progress, check, work);
+  return healDuring(healer, name, progress, check, work);
 }
 
 /** Repeats `check` until `work` has ended. A failed check is only reported, as the work does not depend on it. */
-async function repeatDuring<T>(
+function healDuring<T>(
   { deps: { clock, redact, state } }: Healer,
   stack: string,
   progress: Progress,
   check: (ended: AbortSignal) => Promise<void>,
   work: () => Promise<T>,
 ): Promise<T> {
-  const ended = new AbortController();
-  const watch = async (): Promise<void> => {
-    while (!ended.signal.aborted)
-      try {
-        await clock.sleep(INTERVAL_MS, ended.signal, true);
-        state.healingStacks.add(stack);
-        await check(ended.signal).finally(() => state.healingStacks.delete(stack));
-      } catch (error) {
-        if (!ended.signal.aborted)
-          progress.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
-      }
+  const heal = async (ended: AbortSignal): Promise<void> => {
+    state.healingStacks.add(stack);
+    try {
+      await check(ended);
+    } catch (error) {
+      if (!ended.aborted)
+        progress.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+    } finally {
+      state.healingStacks.delete(stack);
+    }
   };
-  const watching = watch();
-  try {
-    return await work();
-  } finally {
-    ended.abort();
-    await watching;
-  }
+  return repeatDuring(clock, INTERVAL_MS, heal, work);
 }
 
 async function checkServices(
