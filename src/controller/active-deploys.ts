@@ -1,13 +1,19 @@
-// Tracks the running deploys, and cancels those that a newer commit or a manual rollback supersedes.
+// Tracks the running deploys, and cancels those that a newer commit, a manual rollback or a corrected secret
+// or host file supersedes.
 
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import { cancelForRemedy } from '../operations/guards/make-way.ts';
 import { digestDeclaration } from '../operations/hooks/hooks-digest.ts';
+import { repeatDuring } from '../operations/repeat-during.ts';
+import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
+import { ignoreUnresolved } from '../operations/resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { isWaitingFor, listEditedServices } from './corrected-inputs.ts';
 import type { ControllerScope } from './scope.ts';
 
 /** A new commit supersedes running deploys once no further push has arrived for this long. */
 const SUPERSEDE_DEBOUNCE_MS = 1_000;
+const EDIT_POLL_MS = 2_000;
 
 function findDeclaration({ fleet }: FleetSnapshot, name: string): string | null {
   const stack = fleet.stacks.get(name);
@@ -22,6 +28,8 @@ export class ActiveDeploys {
     string,
     { readonly declaration: string | null; readonly rollback: string | null; readonly superseded: AbortController }
   >();
+  /** By stack, when a person may last have changed one of its secrets or host files. */
+  readonly #editedAtMs = new Map<string, number>();
 
   constructor(scope: ControllerScope) {
     this.#scope = scope;
@@ -55,6 +63,37 @@ export class ActiveDeploys {
     } finally {
       this.#deploying.delete(name);
     }
+  }
+
+  /**
+   * Like `track`, but the signal is also aborted when an edit changes a service for whose health the deploy waits. The
+   * deploy's secrets are read again only after `noteEdit`, so one that changes by itself cuts no migration short.
+   */
+  trackWithEdits<T>(
+    planned: EvaluatedStack,
+    snapshot: FleetSnapshot,
+    work: (superseded: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { ctx, deps } = this.#scope;
+    const { name } = planned;
+    let readAtMs = planned.index.observed.atMs;
+    let edited: readonly string[] = [];
+    const check = async (ended: AbortSignal): Promise<void> => {
+      const editedAtMs = this.#editedAtMs.get(name) ?? 0;
+      // A value that cannot be resolved corrects nothing. The stack's next reconcile reports why.
+      if (editedAtMs > readAtMs) edited = (await listEditedServices(ctx, planned, ended).catch(ignoreUnresolved)) ?? [];
+      readAtMs = Math.max(readAtMs, editedAtMs);
+      if (await isWaitingFor(ctx, planned, edited).catch(ignoreUnresolved))
+        this.#deploying.get(name)?.superseded.abort();
+    };
+    return this.track(name, snapshot, (superseded) =>
+      repeatDuring(deps.clock, EDIT_POLL_MS, check, () => work(superseded)),
+    );
+  }
+
+  /** Call this when a person may have changed one of the stack's secrets or host files. */
+  noteEdit(name: string): void {
+    this.#editedAtMs.set(name, this.#scope.deps.clock.nowMs());
   }
 
   /** Cancels the deploys whose declaration changed. It is debounced, so that a burst of pushes cancels them once. */

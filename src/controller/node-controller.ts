@@ -47,6 +47,7 @@ export class NodeController {
   readonly #stacks: StackReconciler;
   readonly #abandon = new AbortController();
   readonly #loops: Promise<unknown>[] = [];
+  readonly #deploys: ActiveDeploys;
   #isCheckingHostFiles = false;
 
   constructor(fleetScope: ControllerScope, node: string, parts: NodeControllerParts) {
@@ -73,6 +74,7 @@ export class NodeController {
       },
     });
     const recovery = new Recovery(scope, monitor, () => parts.refresh('restore ended'));
+    this.#deploys = parts.deploys;
     const pruner = new Pruner(scope, parts.deploys, recovery);
     this.monitor = monitor;
     this.recovery = recovery;
@@ -127,6 +129,7 @@ export class NodeController {
       this.#isCheckingHostFiles = false;
     });
     for (const name of stacks) {
+      this.#deploys.noteEdit(name);
       queue.resetBackoff(name);
       if (queue.isBusy(name)) queue.add(name, trigger);
     }

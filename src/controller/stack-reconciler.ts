@@ -531,7 +531,7 @@ export class StackReconciler {
       },
     };
     try {
-      const { failures, removed } = await deploys.track(name, snapshot, (superseded) =>
+      const { failures, removed } = await deploys.trackWithEdits(evaluated, snapshot, (superseded) =>
         deploy({
           ctx,
           stacks: [evaluated],

@@ -1,5 +1,7 @@
 // Version 2 of `web` migrates at its start, and is unhealthy until the test ends the migration.
-import { describe, expect, it } from 'vitest';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { triggerReconcile } from '../../src/app/system/controller-link.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -19,13 +21,16 @@ const DATA = 'volumes: ["data:/data"]';
 const START_FIRST = `${CHECK}, environment: [DB_HOST=db.example], deploy: { update_config: { order: start-first } }`;
 const proxy = (version: number) =>
   `  proxy: { image: "windlass-test/web:1", labels: [v=${version}], depends_on: { web: { condition: service_healthy } } }\n`;
-const declare = (version: number, { web = `${CHECK}, ${DATA}`, hasProxy = false, hooks = '', more = '' } = {}) =>
+const declare = (
+  version: number,
+  { web = `${CHECK}, ${DATA}`, hasProxy = false, hooks = '', more = '', settings = '' } = {},
+) =>
   shop({
     version,
     web,
     hooks,
     services: `${hasProxy ? proxy(version) : ''}${more}volumes: { data: {} }\n`,
-    settings: 'onFailure: rollback\ntimeout: 30s\n',
+    settings: `onFailure: rollback\ntimeout: 30s\n${settings}`,
   });
 type Options = Parameters<typeof declare>[1];
 
@@ -39,6 +44,14 @@ async function pushMigration(options?: Options): Promise<string> {
   const commit = fleet.sim.source.push(declare(2, options));
   await fleet.until(() => findNew()?.health === 'unhealthy' || findFailure());
   return commit;
+}
+
+async function askForReconcile(): Promise<void> {
+  const { sim } = fleet;
+  // The controller looks for triggers only after another connection has written to the store.
+  const store = openStore({ directory: sim.dir });
+  const cli = new OperationContext({ ...sim.deps, store, state: new State(store) });
+  expect(await sim.run(triggerReconcile(cli, 'shop', true, 30_000)).finally(() => store.close())).toBe(true);
 }
 
 async function expectHeal(): Promise<void> {
@@ -153,12 +166,76 @@ it('ends the wait for a rollback by hand', async () => {
   await pushMigration();
   await fleet.pass(4_000);
   await fleet.sim.run(recordRollback(fleet.sim.ctx, 'shop', undefined));
-  const { sim } = fleet;
-  // The controller looks for triggers only after another connection has written to the store.
-  const store = openStore({ directory: sim.dir });
-  const cli = new OperationContext({ ...sim.deps, store, state: new State(store) });
-  expect(await sim.run(triggerReconcile(cli, 'shop', true, 30_000)).finally(() => store.close())).toBe(true);
+  await askForReconcile();
   await fleet.until(() => !findNew(), 8_000);
+});
+
+function useHostFile(): (value: string) => void {
+  const overlay = join(fleet.sim.dir, 'overlay');
+  mkdirSync(join(overlay, 'shop'), { recursive: true });
+  const write = (value: string) => writeFileSync(join(overlay, 'shop/.env'), `TOKEN=${value}\n`);
+  write('typo');
+  fleet.sim.useOverlay(overlay);
+  return write;
+}
+
+const TOKEN = 'labels: ["token=$TOKEN"]';
+
+it.each<[string, Options]>([
+  ['with data', { web: `${CHECK}, ${DATA}, ${TOKEN}` }],
+  ['for which Compose waits', { web: `${CHECK}, ${DATA}, ${TOKEN}`, hasProxy: true }],
+  ['that starts first', { web: `${START_FIRST}, ${TOKEN}` }],
+])('ends the wait for a service %s when its host file is corrected', async (_title, options) => {
+  const write = useHostFile();
+  await pushMigration(options);
+  const { id } = findNew()!;
+  fleet.sim.world.setBehaviour('windlass-test/web:2', behaviours.serve);
+  write('corrected');
+  await fleet.until(() => fleet.condition()?.status === 'True' && findNew()?.id !== id, 15_000);
+  expect(findFailure()).toBeUndefined();
+});
+
+it('goes on waiting when a host file changes only another service', async () => {
+  const write = useHostFile();
+  await pushMigration({ more: `  other: { image: "windlass-test/web:1", ${TOKEN} }\n` });
+  const runs = fleet.runs();
+  write('changed');
+  await fleet.pass(12_000);
+  expect(fleet.runs()).toEqual(runs);
+});
+
+it('ends the wait for a changed secret only once someone asks for a reconcile', async () => {
+  let token = 'mistyped-token';
+  Object.assign(fleet.sim.deps, { providers: { file: { read: async () => token } } });
+  await pushMigration({ web: `${CHECK}, ${DATA}, ${TOKEN}`, settings: 'vars: { TOKEN: "ref+file://token" }\n' });
+  const { id } = findNew()!;
+  fleet.sim.world.setBehaviour('windlass-test/web:2', behaviours.serve);
+  token = 'corrected-token';
+  await fleet.pass(10_000);
+  expect(findNew()?.id).toBe(id);
+  await askForReconcile();
+  await fleet.until(() => fleet.condition()?.status === 'True' && findNew()?.id !== id, 10_000);
+  expect(findFailure()).toBeUndefined();
+});
+
+it.each([
+  { hasProxy: false, minutes: { interval: 5 }, isExplained: true },
+  { hasProxy: true, minutes: { interval: 5 }, isExplained: true },
+  { hasProxy: false, minutes: { interval: 5, start_period: 5 }, isExplained: false },
+  { hasProxy: false, minutes: { interval: 0.5 }, isExplained: false },
+])('names a long interval and its cure during the wait: %j', async ({ hasProxy, minutes, isExplained }) => {
+  const healthcheck = Object.fromEntries(Object.entries(minutes).map(([key, count]) => [key, count * 60e9]));
+  vi.spyOn(fleet.sim.deps.engine, 'readSettings').mockResolvedValue({
+    container: {},
+    image: {},
+    others: { healthcheck },
+  });
+  await fleet.deploy(declare(1, { hasProxy }));
+  fleet.sim.world.setBehaviour('windlass-test/web:2', behaviours.slowStart(25_000));
+  const commit = fleet.sim.source.push(declare(2, { hasProxy }));
+  await fleet.pass(18_000);
+  expect(/interval is 5m.*`start_period: 5m`/.test(fleet.condition()?.message ?? '')).toBe(isExplained);
+  await fleet.until(() => isReadyAt(commit));
 });
 
 it('ends the wait when the container stops', async () => {

@@ -1,7 +1,7 @@
 // Ends the work of a deploy that a newer revision has superseded.
 import { Fault } from '../fault.ts';
 
-export const SUPERSEDED_MESSAGE = 'superseded by another commit or a rollback';
+export const SUPERSEDED_MESSAGE = 'superseded by another commit, a rollback, or a changed secret or host file';
 
 /** The error of a run that was superseded by a newer revision or stopped by the operator. */
 export const createSupersededFault = (why?: string): Fault =>

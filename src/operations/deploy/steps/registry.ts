@@ -4,6 +4,7 @@ import type { Step } from '../../../engine/step.ts';
 import { afterMigrations, countMigrationWaits, outlastMigrations } from '../await-migrations.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
+import { explainSlowHealthchecks } from '../slow-healthchecks.ts';
 import { withStoppedClients } from '../stopped-clients.ts';
 import { watchServices } from '../watch-services.ts';
 import { askAfterUpdate } from './ask.ts';
@@ -29,7 +30,8 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
   // A timer fires at once if it is set for longer than this.
   const convergeMs = Math.min(maxTimeoutMs + Math.max(0, ...rolloutMs), 2 ** 31 - 1);
   const guard = (step: Step<DeployTarget>): Step<DeployTarget> => afterMigrations(run, watchServices(run, step));
-  const outlast = (step: Step<DeployTarget>): Step<DeployTarget> => outlastMigrations(run, watchServices(run, step));
+  const outlast = (step: Step<DeployTarget>): Step<DeployTarget> =>
+    explainSlowHealthchecks(run, outlastMigrations(run, watchServices(run, step)));
   return [
     createFinishHooksStep(run),
     mintSecrets(run),
