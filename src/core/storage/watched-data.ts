@@ -22,6 +22,8 @@ export interface WatchedUse extends Pick<Use, 'service' | 'target' | 'location' 
    * generated files. Absent if no entry was seen.
    */
   readonly filledAtMs?: number | null | undefined;
+  /** Set once a pass has seen data in the storage, so that an empty backup no longer excuses its loss. */
+  readonly wasFilled?: true;
 }
 
 export interface Sighting {
@@ -68,6 +70,9 @@ export interface WatchUpdate {
   readonly before: WatchedData | null;
   readonly after: WatchedData;
 }
+
+export const wasSeenFilled = ({ wasFilled, filledAtMs }: WatchedUse): boolean =>
+  wasFilled === true || filledAtMs !== undefined;
 
 /** A network share outlives its volume. */
 export function isWorthWatching({ isWritable, isEphemeral, location }: Use): boolean {

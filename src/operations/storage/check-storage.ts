@@ -5,6 +5,7 @@ import { type Carried, compareStorage, type Finding } from '../../core/storage/c
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { pathWithin } from '../stack-paths.ts';
 import { type Contents, holdsData, type InspectOptions, inspectLocation } from './inspect-location.ts';
 
 export interface StorageCheck extends Pick<InspectOptions, 'guessesInPreview'> {
@@ -42,7 +43,9 @@ export async function inspectFindings(check: StorageCheck): Promise<readonly Dat
     const { use, except } = finding;
     const deps = await locate(use.location);
     if (deps && (await leadsToSameData(deps, finding))) continue;
-    const options = { stack, except, isWritable: use.isWritable, tracked: check.findTracked?.(finding) };
+    const mounts = before.filter(({ service }) => service === use.service);
+    const mountPoints = mounts.flatMap(({ target }) => pathWithin(use.target, target) || []);
+    const options = { stack, except, mountPoints, isWritable: use.isWritable, tracked: check.findTracked?.(finding) };
     const contents = await inspectLocation(deps, use.location, { ...options, guessesInPreview });
     if (!deps || !(await isOnSharedDisk(deps, locate, finding, contents))) found.push({ ...finding, contents });
   }

@@ -13,7 +13,7 @@ import { type BackupDataSource, formatSourceGlob, isIncludedInBackup } from '../
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
-import type { Loss, VanishedData, WatchedUse } from '../../core/storage/watched-data.ts';
+import { type Loss, type VanishedData, type WatchedUse, wasSeenFilled } from '../../core/storage/watched-data.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
@@ -203,9 +203,9 @@ async function findLastArchive(
 }
 
 /** The first backup of a new application is often empty, so a backup counts only for as long as the storage had existed. */
-function isLikelyStillEmpty({ identity, filledAtMs }: WatchedUse, emptyAtMs: number, nowMs: number): boolean {
-  const ageMs = emptyAtMs - (readCreationTime(identity) ?? emptyAtMs);
-  return filledAtMs === undefined && nowMs - emptyAtMs < Math.min(Math.max(ageMs, MIN_EMPTY_FOR_MS), EMPTY_FOR_MS);
+function isLikelyStillEmpty(use: WatchedUse, emptyAtMs: number, nowMs: number): boolean {
+  const ageMs = emptyAtMs - (readCreationTime(use.identity) ?? emptyAtMs);
+  return !wasSeenFilled(use) && nowMs - emptyAtMs < Math.min(Math.max(ageMs, MIN_EMPTY_FOR_MS), EMPTY_FOR_MS);
 }
 
 /** An archive that cannot be read is no evidence that the data is in it. */

@@ -15,6 +15,8 @@ const MAX_ENTRIES = 500;
 const SECOND_MS = 1_000;
 /** How soon a container follows the volume that was created for it, and a service's first file follows its start. */
 const SET_UP_MS = 60_000;
+/** How soon a container starts after the engine has created a missing folder for it. */
+const START_MS = 2_000;
 const NO_DATA = /^(?:lost\+found|\.(?:git)?(?:keep|ignore))$|\.(?:pid|lock)$/;
 const EMPTIED: Sighting = { state: 'replaced', identity: null, isUncertain: true, isEmptied: true };
 
@@ -70,10 +72,12 @@ async function readFillTime(
 export async function describeStart(
   deps: Dependencies,
   stack: ObservedStack,
-  use: WatchedUse,
+  started: WatchedUse,
   earlier: WatchedUse | undefined,
 ): Promise<WatchedUse> {
-  const { identity, state } = await identifyStorage(deps, stack, use);
+  const { identity, state } = await identifyStorage(deps, stack, started);
+  const use: WatchedUse =
+    earlier?.wasFilled && earlier.identity === identity ? { ...started, wasFilled: true } : started;
   const before = earlier?.filledAtMs;
   const found = identity && state === 'present' ? await readFillTime(deps, stack, use) : null;
   if (found === null) return { ...use, identity };
@@ -133,18 +137,23 @@ async function examineFolder(
   // Editors replace a single file whenever they save it.
   if (root?.kind === 'file') return 'copy';
   if (entries.length === 0) return 'unknown';
+  const usedAtMs = parseTime(use.startedAt);
+  const mountedAtMs = container?.detail ? parseTime(container.detail.startedAt) : (container?.createdAtMs ?? Infinity);
   const origin = findContentOrigin({
     files: selectFiles(entries),
-    usedAtMs: parseTime(use.startedAt),
+    usedAtMs,
     imageUntilMs: 0,
     stoppedAtMs: parseTime(container?.detail?.finishedAt),
-    mountedAtMs: container?.detail ? parseTime(container.detail.startedAt) : (container?.createdAtMs ?? Infinity),
+    mountedAtMs,
   });
-  // A service that replaces all its files at a start does so in a copy too.
-  return origin === 'fresh' && use.filledAtMs === null ? 'unknown' : origin;
+  // A service may replace all files of a copy, as Redis does when it saves. New files therefore prove a loss only in a
+  // folder that is no copy: one that a missing disk has uncovered, or that the engine has created for this start.
+  const bornAtMs = root?.bornAtMs ?? 0;
+  const mayBeCopy = use.filledAtMs === null || (bornAtMs > usedAtMs && bornAtMs < mountedAtMs - START_MS);
+  return origin === 'fresh' && mayBeCopy ? 'unknown' : origin;
 }
 
-/** Returns null if the volume cannot be read, as in a container or without root. */
+/** Returns null if the volume has only new files, or cannot be read, as in a container or without root. */
 async function examineVolume(
   deps: Dependencies,
   { location, identity, startedAt }: WatchedUse,
@@ -160,13 +169,14 @@ async function examineVolume(
     const isUntouched = root.modifiedAtMs >= createdAtMs && root.modifiedAtMs < createdAtMs + SECOND_MS;
     return isUntouched ? 'copy' : 'fresh';
   }
-  return findContentOrigin({
+  const origin = findContentOrigin({
     files: selectFiles(entries),
     usedAtMs: parseTime(startedAt),
     imageUntilMs: createdAtMs,
     stoppedAtMs: Infinity,
     mountedAtMs: container?.createdAtMs ?? Infinity,
   });
+  return origin === 'fresh' ? null : origin;
 }
 
 async function listEntries(

@@ -1,16 +1,17 @@
 // Looks whether a location holds data. It only reads, and what it cannot read counts as data.
 import { join } from 'node:path';
-import { asFault } from '../../core/fault.ts';
+import { asFault, ignoreFault } from '../../core/fault.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findLocalData, type LocalDataQuery, listWrittenFiles } from '../overlay/local-data.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 
 const LOOK_TIMEOUT_MS = 30_000;
+const MAX_MOUNT_POINT_ENTRIES = 100;
 export const MAX_FILES_SHOWN = 5;
 
 export interface Contents {
-  /** A folder is `empty` if git can reproduce all that it holds. */
+  /** A folder is `empty` if git can reproduce all that it holds, and a volume if it holds only mount points. */
   readonly state: 'filled' | 'empty' | 'missing' | 'unreadable';
   /** Some of the files in a folder that are not from git. */
   readonly files: readonly string[];
@@ -28,6 +29,8 @@ export interface InspectOptions {
   readonly stack: string;
   /** Relative paths to ignore in a folder, as in `Finding.except`. */
   readonly except?: readonly string[];
+  /** The relative paths in a volume at which its container has other mounts. */
+  readonly mountPoints?: readonly string[];
   /** The files from git and the repository path of a folder that is somewhere else, such as in an old checkout. */
   readonly tracked?: Pick<LocalDataQuery, 'path' | 'files'> | undefined;
   /** In a read-only mount, an edited file from git is no data. Default: true. */
@@ -46,7 +49,7 @@ export async function inspectLocation(
   try {
     const path = getHostPath(location);
     if (path !== null) return await inspectPath(deps, path, options);
-    return await inspectVolume(deps, location.kind === 'volume' ? location.name : '');
+    return await inspectVolume(deps, location.kind === 'volume' ? location.name : '', options);
   } catch (error) {
     const fault = asFault(error, 'FILES_FAILED');
     if (fault.code === 'NOT_PREVIEWED' && !options.guessesInPreview) throw fault;
@@ -72,12 +75,38 @@ async function guessContents({ files, settings, store }: Dependencies, location:
   return { state: names.length > 0 ? 'filled' : 'empty', files: [] } as const;
 }
 
-async function inspectVolume({ payloads }: Dependencies, name: string): Promise<Contents> {
+async function inspectVolume(deps: Dependencies, name: string, options: InspectOptions): Promise<Contents> {
+  const { payloads } = deps;
   const contents =
     payloads && name !== ''
       ? await payloads.findContents({ kind: 'volume', name }, AbortSignal.timeout(LOOK_TIMEOUT_MS))
       : 'unknown';
-  return contents === 'unknown' ? toUnreadable('Windlass cannot look into the volume') : { state: contents, files: [] };
+  if (contents === 'unknown') return toUnreadable('Windlass cannot look into the volume');
+  const isUnused = contents === 'filled' && (await holdsOnlyMountPoints(deps, name, options).catch(ignoreFault));
+  return { state: isUnused ? 'empty' : contents, files: [] };
+}
+
+/** The engine creates an empty folder or file for each mount inside a volume. It stays when that mount is gone. */
+async function holdsOnlyMountPoints(
+  { payloads, hostFiles }: Dependencies,
+  name: string,
+  { mountPoints = [] }: InspectOptions,
+): Promise<boolean> {
+  const volume = await payloads?.inspectVolume(name, AbortSignal.timeout(LOOK_TIMEOUT_MS));
+  if (!volume) return false;
+  const host = (await hostFiles.getSides())?.node ?? hostFiles;
+  let count = 0;
+  for await (const { kind, path } of host.walk(volume.mountpoint)) {
+    const absolute = join(volume.mountpoint, path);
+    // The walk leaves out `.git`.
+    const isData =
+      kind === 'directory'
+        ? (await host.stat(join(absolute, '.git'))) !== null
+        : !(mountPoints.includes(path) && (await host.inspect(absolute))?.isEmpty);
+    if (isData || ++count > MAX_MOUNT_POINT_ENTRIES) return false;
+  }
+  // The first entry is the volume's own folder.
+  return count > 1;
 }
 
 async function inspectPath(deps: Dependencies, location: string, options: InspectOptions): Promise<Contents> {

@@ -1,5 +1,5 @@
 // Notices that a volume or folder of a deployed stack was deleted, and keeps the record of that until the data is restored
-// or the loss is acknowledged. It reads nothing from a node unless containers have started or are about to.
+// or the loss is acknowledged. Unless containers have started or are about to, it looks only into storage that may be empty.
 
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { startsContainer } from '../../core/diff/stages.ts';
@@ -21,6 +21,7 @@ import {
   type WatchedData,
   type WatchedUse,
   type WatchUpdate,
+  wasSeenFilled,
 } from '../../core/storage/watched-data.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
@@ -31,8 +32,10 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { describeVanished, EMPTY_FOR_MS, formatLoss, isInArchive } from './describe-vanished.ts';
 import { describeStart, examineStorage } from './examine-storage.ts';
 import { identifyStorage, MISSING, readCreationTime } from './identify-storage.ts';
+import { inspectLocation } from './inspect-location.ts';
 import { findRemovedData } from './removed-data.ts';
 import { isRestoring } from './review-deploy.ts';
+import { createLocator } from './swarm-nodes.ts';
 
 /** A point within a deploy. The deploy may itself have replaced folders, so only a volume can then count as vanished. */
 type DeployStage = 'changing' | 'deployed';
@@ -73,7 +76,7 @@ export async function reviewWatchedData(
     !hasNewCreationTime(index, use) &&
     !diff.changes.some(({ service }) => service === use.service || diff.situation !== 'drift');
   const isAtRest = record.uses.length === observed.length && record.uses.every(isUndisturbed);
-  if (before && !stage && isAtRest && record.vanished.length === 0) return undefined;
+  if (before && !stage && isAtRest && record.vanished.length === 0) return recordFilledStorage(deps, evaluated, before);
   if (!mayJudge(deps, evaluated)) return undefined;
   // An observation that is older than the record adds nothing to it, but the recorded losses still refuse a start.
   if (index.observed.atMs < record.atMs && record.atMs <= deps.clock.nowMs()) return { before, after: record };
@@ -118,7 +121,29 @@ export async function reviewWatchedData(
       unread,
       retriesUnwatched: stage !== undefined,
     });
-  return { before, after: { atMs: index.observed.atMs, uses, vanished } };
+  const after = { atMs: index.observed.atMs, uses, vanished };
+  const filled = stage ? undefined : await recordFilledStorage(deps, evaluated, after);
+  return { before, after: filled?.after ?? after };
+}
+
+/** Notes the storage that has got its first data. That matters only while a recent backup may have found it empty. */
+async function recordFilledStorage(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  before: WatchedData,
+): Promise<WatchUpdate | undefined> {
+  const { name: stack, index, diff } = evaluated;
+  const backedUpAtMs = deps.state.stack.lastBackups.get(stack)?.atMs ?? -Infinity;
+  if (deps.clock.nowMs() - backedUpAtMs > EMPTY_FOR_MS || diff.changes.length > 0) return undefined;
+  const filled: WatchedUse[] = [];
+  for (const use of before.uses.filter((use) => use.identity && !wasSeenFilled(use))) {
+    const holder = await createLocator(deps, index)(use.location);
+    const { state } = await inspectLocation(holder, use.location, { stack, guessesInPreview: true });
+    if (state === 'filled') filled.push(use);
+  }
+  if (filled.length === 0) return undefined;
+  const uses = before.uses.map((use): WatchedUse => (filled.includes(use) ? { ...use, wasFilled: true } : use));
+  return { before, after: { ...before, uses } };
 }
 
 /**

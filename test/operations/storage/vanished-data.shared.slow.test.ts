@@ -217,6 +217,46 @@ it.each([
   expect(shop.countAlerts()).toBe(1);
 });
 
+it('refuses the loss of a volume that a pass has seen filled since its empty backup', async () => {
+  const shop = await deployShop('one:/data', REFUSE);
+  const { volumes } = new SimArchives(shop.sim);
+  volumes.set('shop_one', {});
+  expect((await shop.run('backup shop')).code).toBe(0);
+  const findContents = vi.spyOn(shop.sim.deps.payloads!, 'findContents').mockResolvedValue('filled');
+  for (let pass = 0; pass < 2; pass++) await shop.run('apply --yes');
+  expect(findContents).toHaveBeenCalledTimes(1);
+  expect((await shop.run('stack restart shop')).code).toBe(0);
+  await shop.run('apply --yes');
+  shop.down();
+  await shop.run('apply --yes');
+  expect(shop.listNotices()).toMatchObject([{ isUnplanned: true }]);
+  expect(shop.listRunning('shop')).toEqual([]);
+});
+
+it.each([
+  ['only warns if it was made while the service was down', 10_000, false],
+  ['refuses if the engine has made it for the start', 300, true],
+])('finds a new folder with only new files, and %s', async (_name, leadMs, isUnplanned) => {
+  const shop = await deployShop('./data:/data', REFUSE);
+  const { clock, world, deps } = shop.sim;
+  const { hostFiles } = deps;
+  const [inspect, walk] = [hostFiles.inspect.bind(hostFiles), hostFiles.walk.bind(hostFiles)];
+  world.stop('shop-db-1');
+  await clock.advance(60_000);
+  world.start('shop-db-1');
+  const startedAtMs = clock.nowMs();
+  vi.spyOn(hostFiles, 'inspect').mockImplementation(async (path) => {
+    const found = await inspect(path);
+    return found && path === shop.folder ? { ...found, createdAtMs: startedAtMs - leadMs } : found;
+  });
+  vi.spyOn(hostFiles, 'walk').mockImplementation(async function* (path) {
+    for await (const entry of walk(path))
+      yield { ...entry, modifiedAtMs: startedAtMs, bornAtMs: entry.path === '' ? startedAtMs - leadMs : startedAtMs };
+  });
+  await shop.run('apply --yes');
+  expect(shop.listNotices()).toMatchObject([{ kind: 'vanished', isUnplanned }]);
+});
+
 it.each([
   ['a container was created with it', 'one:/data', true],
   ['another volume has kept its creation time', 'one:/data, two:/more', false],
