@@ -1,6 +1,6 @@
 // Runs each recipe on real servers: dumps one, and replays it into another that has other passwords and init scripts.
 // WINDLASS_SEEDS selects the generated databases.
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -138,6 +138,33 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
       }
       expect(docker('top', source.containerId, '-o', 'pid,comm')).not.toContain('dump');
     });
+
+    it('names the idle session whose lock a dump waits for', async () => {
+      expect(await source.listLockHolders()).toEqual([]);
+      const client = `${data.client} -h 127.0.0.1`;
+      const session = spawn('docker', ['exec', '-i', source.containerId, 'sh', '-c', client], { stdio: ['pipe'] });
+      onTestFinished(() => void session.stdin?.end());
+      const lock = kind === 'postgres' ? 'BEGIN; LOCK TABLE orders;' : 'LOCK TABLES orders WRITE;';
+      session.stdin?.write(`${lock}\n${kind === 'postgres' ? '\\! ' : 'system '}touch /tmp/locked\n`);
+      const isLocked = () => spawnSync('docker', ['exec', source.containerId, 'ls', '/tmp/locked']).status === 0;
+      await expect.poll(isLocked, { timeout: 60_000 }).toBe(true);
+      const dump = readDump();
+      await expect
+        .poll(() => source.listLockHolders(), { timeout: 60_000, interval: 1_000 })
+        .toEqual([{ address: expect.stringMatching(/^(?:127.0.0.1|localhost)$/), isIdle: true }]);
+      session.stdin?.end();
+      await dump;
+    });
+
+    if (kind === 'mariadb')
+      it('names the cure for system tables of an older version', async () => {
+        query(source, 'ALTER TABLE mysql.proc DROP aggregate');
+        onTestFinished(
+          () =>
+            void query(source, "ALTER TABLE mysql.proc ADD aggregate enum('NONE', 'GROUP') NOT NULL DEFAULT 'NONE'"),
+        );
+        expect(await source.inspect()).toEqual({ obstacle: expect.stringContaining('MARIADB_AUTO_UPGRADE=1') });
+      });
 
     it('does not crash the server, whenever a dump is cancelled', async () => {
       for (const delayMs of [50, 100, 150, 200, 300, 450, 600]) {

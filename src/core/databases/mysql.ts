@@ -31,6 +31,8 @@ is_ready() {
 }
 `;
 
+// A MariaDB whose system tables are older than itself works, but lists neither events nor routines, so its dump fails.
+// A disabled event scheduler gives the same error, which an upgrade would not cure.
 const inspect = `
 [ -z "$(setting MARIADB_RANDOM_ROOT_PASSWORD MYSQL_RANDOM_ROOT_PASSWORD)" ] ||
   obstacle 'the root password is random, so there is no superuser access'
@@ -44,6 +46,11 @@ case $answer in
 esac
 is_ready || obstacle 'the server is still being initialized'
 [ -z "$(sql -e 'SHOW REPLICA STATUS' 2>/dev/null)" ] || obstacle 'it is a replica'
+answer=$(sql -e "SELECT VERSION(); SHOW FUNCTION STATUS WHERE Db = ''; SHOW EVENTS FROM mysql" 2>&1) ||
+  case $answer in *MariaDB*)
+    { my_print_defaults --mysqld; tr '\\0' '\\n' </proc/1/cmdline; } 2>/dev/null | grep -qi '^--event.scheduler=disabled' ||
+      obstacle 'its system tables lack a run of mariadb-upgrade; set MARIADB_AUTO_UPGRADE=1 in its environment'
+  esac
 directory=$(sql -e 'SELECT @@datadir')
 printf 'directory %s\\n' "$(cd "$directory" && pwd -P)"
 sql -e "SELECT 'version', SUBSTRING_INDEX(VERSION(), '-', 1);
@@ -126,6 +133,21 @@ databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")
 }
 `;
 
+// Without a plugin or the performance schema, the server does not say who holds a table's lock. The candidates are the
+// sessions that have kept a transaction or a statement open. If there is none, a sleeping one has run LOCK TABLES.
+const lockHolders = `
+waits="COALESCE(state, '') LIKE 'Waiting for %'"
+sessions='FROM information_schema.processlist'
+blocked=$(sql -e "SELECT 1 $sessions WHERE user = 'root' AND host = 'localhost' AND $waits")
+[ -n "$blocked" ] || exit 0
+list() {
+  sql -e "SELECT CONCAT(LEFT(host, LENGTH(host) - LOCATE(':', REVERSE(host))), IF(command = 'Sleep', ' idle', ' busy'))
+    $sessions WHERE host LIKE '%:%' AND time >= 5 AND NOT $waits AND $1"
+}
+holders=$(list "(command IN ('Query', 'Execute') OR id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx))")
+if [ -n "$holders" ]; then printf '%s\\n' "$holders"; else list "command = 'Sleep'"; fi
+`;
+
 // Turns strict checks off for the replay. The dumped server accepted every table and row, perhaps before a setting
 // became stricter or while a check was off. Each kind and version of server has only some of these settings.
 const SESSION = `
@@ -161,8 +183,9 @@ const createRecipe = (imageAccounts: string, settingsFiles: string): Recipe => (
   findDataDirectory: () => '/var/lib/mysql',
   settingsFiles,
   prelude: `${prelude}image_accounts="${imageAccounts}"`,
-  scripts: { ready: 'is_ready', inspect, tables, dump, replay, execute: `${SESSION}execute`, inexact },
+  scripts: { ready: 'is_ready', inspect, tables, dump, lockHolders, replay, execute: `${SESSION}execute`, inexact },
   errorLine: /^ERROR \d+ (?:\(\w+\) )?at line (\d+)/,
+  lockTimeout: /^ERROR 1205 |: 1205: |\(1205\)$/,
   createScanner: (listener) => new MysqlScanner(listener),
   createDigester: () => new MysqlDigester(),
   createEditor: (skipsFailed) => new MysqlEditor(skipsFailed),

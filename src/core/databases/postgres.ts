@@ -96,6 +96,18 @@ WHERE c.relkind = 'r' \gexec"
 // Only with --clean does the dump have the owner, locale and settings of the databases `postgres` and `template1`.
 const dump = '$as_owner pg_dumpall -w --clean --if-exists --quote-all-identifiers --lock-wait-timeout=600000';
 
+const lockHolders = `
+sql <<'SQL'
+WITH RECURSIVE holders(pid) AS (
+  SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity WHERE application_name = 'windlass' AND wait_event_type = 'Lock'
+  UNION SELECT unnest(pg_blocking_pids(pid)) FROM holders
+)
+SELECT host(client_addr),
+  CASE WHEN state LIKE 'idle%' AND state_change < now() - interval '5 seconds' THEN 'idle' ELSE 'busy' END
+FROM holders JOIN pg_stat_activity USING (pid) WHERE client_addr IS NOT NULL;
+SQL
+`;
+
 // The loop edits the part of the dump that precedes the databases: the connected role can be neither dropped nor
 // created, and needs its password before the next connection. The number of lines stays the same, because psql reports
 // an error by its line. ANALYZE evaluates the expressions of indexes and may fail, which costs only statistics.
@@ -132,8 +144,10 @@ export const POSTGRES: Recipe = {
   settingsFiles: '*.conf */*.conf *.crt */*.crt *.key */*.key *.pem */*.pem *.crl */*.crl',
   logins: ['owner'],
   prelude,
-  scripts: { ready: 'is_ready', inspect, tables, dump, replay, ...POSTGRES_EXTENSION_SCRIPTS },
+  scripts: { ready: 'is_ready', inspect, tables, dump, lockHolders, replay, ...POSTGRES_EXTENSION_SCRIPTS },
   errorLine: /^psql:<stdin>:(\d+): (?!INFO:|WARNING:)/,
+  // The server's own message may be translated, but the tool also prints the statement.
+  lockTimeout: /: LOCK TABLE /,
   createScanner: (listener) => new PostgresScanner(listener),
   createDigester: () => new PostgresDigester(),
   createEditor: (skipsFailed) => new PostgresEditor(skipsFailed),

@@ -81,6 +81,11 @@ export interface Recipe {
      */
     readonly tables: string;
     readonly dump: string;
+    /**
+     * Prints `ADDRESS STATE` for each network session whose lock a running dump waits for, directly or behind another
+     * session. `STATE` is `idle` if the session has run no statement for five seconds, and otherwise `busy`.
+     */
+    readonly lockHolders: string;
     /** Replaces all that the server holds with the dump on standard input. The arguments are the logins of `inspect`. */
     readonly replay: string;
     /** Runs the statements on standard input. Only a recipe whose editor defers statements has it. */
@@ -94,6 +99,8 @@ export interface Recipe {
   };
   /** Captures the line of the replay's input in an error message of the client. */
   readonly errorLine: RegExp;
+  /** Matches a line of the dump tool's output if it has given up waiting for a lock. */
+  readonly lockTimeout: RegExp;
   createScanner(listener?: DumpListener): DumpScanner;
   createDigester(): SchemaDigester;
   /** With `skipsFailed`, an index or constraint that cannot be built does not fail the replay. */

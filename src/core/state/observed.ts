@@ -54,7 +54,8 @@ export interface ObservedContainer {
   readonly imageId: string;
   readonly workingDir: string;
   readonly labels: Readonly<Record<string, string>>;
-  readonly networks: readonly { readonly name: string; readonly id: string }[];
+  /** `ips` are the container's current addresses in that network. */
+  readonly networks: readonly { readonly name: string; readonly id: string; readonly ips?: readonly string[] }[];
   readonly mounts: readonly {
     readonly kind: string;
     readonly name: string;

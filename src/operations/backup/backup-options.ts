@@ -3,6 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { ChosenPart } from '../../state/records/restore-plan.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import type { TurnOptions } from './backup-turn.ts';
+import type { BackupSubject } from './recorded-subject.ts';
 
 export interface BackupOptions extends TurnOptions {
   /** Receives the routine steps in place of `note`. */
@@ -27,6 +28,9 @@ export interface BackupOptions extends TurnOptions {
    */
   readonly only?: readonly ChosenPart[] | undefined;
 }
+
+export const runsHooks = ({ obstacle }: BackupSubject, { isNested, isForClient }: BackupOptions): boolean =>
+  !isNested && !isForClient && obstacle === undefined;
 
 /** `need` is, for example, "stop db". */
 export const createDowntimeFault = (need: string): Fault =>

@@ -24,7 +24,7 @@ import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
-import type { BackupOptions } from './backup-options.ts';
+import { type BackupOptions, runsHooks } from './backup-options.ts';
 import { type BackupTurn, withBackupTurn } from './backup-turn.ts';
 import { avoidFutileStops, retryWithRoom } from './make-room.ts';
 import { type BackupSubject, loadBackupSubject } from './recorded-subject.ts';
@@ -74,9 +74,6 @@ export async function backup(parent: OperationContext, stack: string, options: B
   if (!options.isNested && !options.isForClient) await reviewAfterBackup(ctx.deps, stack, options.signal);
   return result;
 }
-
-const runsHooks = ({ obstacle }: BackupSubject, { isNested, isForClient }: BackupOptions): boolean =>
-  !isNested && !isForClient && obstacle === undefined;
 
 async function runBackup(
   ctx: OperationContext,
@@ -129,7 +126,7 @@ async function runBackup(
   if (runsHooks(subject, options)) await keepScaledFromHeals('pre_backup');
   const result = !runsHooks(subject, options)
     ? await work(mustBeCold || !(await refreshDumps(ctx, subject, options, run.addHook))).catch((error: unknown) => {
-        if (!(error instanceof Fault && error.code === 'DUMP_FAILED')) throw error;
+        if (!(error instanceof Fault && error.code === 'DUMP_FAILED') || error.data['needsDowntime']) throw error;
         options.note?.(describeColdBackup(error));
         return work(true);
       })
@@ -155,9 +152,10 @@ async function runBackup(
     const { madeAtMs: atMs, ...order } = takeNextOrder(ctx.deps);
     const last: LastBackup = { ...result, atMs, ...order, durationMs: Math.max(0, atMs - startedAtMs) };
     const other = state.stack.lastBackups.get(stack);
+    const lastWithHooks = runsHooks(subject, options) ? result.archive : other?.lastWithHooks;
     // A deploy may have taken a newer backup while this one was being stored.
     const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
-    if (!isOvertaken) state.stack.lastBackups.put(stack, last);
+    if (!isOvertaken) state.stack.lastBackups.put(stack, { ...last, ...(lastWithHooks && { lastWithHooks }) });
     // Let a deploy whose rehearsal was inconclusive try again, because an archive may be all that the rehearsal lacked.
     const attempt = ctx.deps.store.attempt(stack);
     if (attempt?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE' && !attempt.isCancelled)

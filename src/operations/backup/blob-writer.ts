@@ -43,9 +43,11 @@ export function createBlobWriter(
 }
 
 /** Returns the manifest of the stack's last backup, or null if there is none or it is unreadable or untrusted. */
-export async function readLastManifest({ archives, state }: Dependencies, stack: string): Promise<Manifest | null> {
-  const last = state.stack.lastBackups.get(stack);
-  if (!archives || !last) return null;
+export const readLastManifest = (deps: Dependencies, stack: string): Promise<Manifest | null> =>
+  readOwnManifest(deps, deps.state.stack.lastBackups.get(stack)?.archive);
+
+export async function readOwnManifest({ archives }: Dependencies, id: string | undefined): Promise<Manifest | null> {
+  if (!archives || id === undefined) return null;
   const store = archives.own ?? archives.store;
-  return (await readArchive({ ...archives, store }, last.archive).catch(ignoreFault))?.manifest ?? null;
+  return (await readArchive({ ...archives, store }, id).catch(ignoreFault))?.manifest ?? null;
 }

@@ -41,6 +41,7 @@ export interface DumpInput extends TransferListeners {
    */
   readonly toleratesFailure: boolean;
   readonly mustKeepServing?: boolean | undefined;
+  readonly isForClient?: boolean | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -96,12 +97,26 @@ async function dumpAtMostTwice(ctx: OperationContext, database: Database, input:
       note?.(isRetry ? error.message : `${error.message}; trying once more`);
       proofs.noteOutput(listOutput(error));
       if (!isRetry) continue;
+      assertNotLocked(database, error, input);
       proofs.reject(database.service, error.message);
       return useFiles(error.message);
     }
     if (result instanceof Fault) throw result;
     return result;
   }
+}
+
+/**
+ * A stop of the server would end the work that holds the lock, such as a migration. Only the deploy or restore of the
+ * server's own stack may do that, because it cannot go on without the archive.
+ */
+function assertNotLocked({ service, kind }: Database, error: Fault, input: DumpInput): void {
+  if (input.toleratesFailure && !input.isForClient) return;
+  if (!listOutput(error).some((line) => RECIPES[kind].lockTimeout.test(line))) return;
+  throw new Fault('DUMP_FAILED', `cannot dump database ${service}: another session has kept a table locked`, {
+    data: { ...error.data, needsDowntime: true, cure: 'let that session finish or end it, and run the backup again' },
+    cause: error,
+  });
 }
 
 /**

@@ -195,6 +195,14 @@ export class DatabaseServer {
     return databases;
   }
 
+  /** Lists the sessions for whose locks a dump of any Windlass process is waiting. */
+  async listLockHolders(): Promise<readonly { readonly address: string; readonly isIdle: boolean }[]> {
+    const script = this.#recipe.scripts.lockHolders;
+    const answer = await this.#query({ script, code: 'DUMP_FAILED', action: 'list the locks of' });
+    const lines = [...answer.matchAll(/^(\S+) (idle|busy)$/gm)];
+    return lines.map(([, address = '', state]) => ({ address, isIdle: state === 'idle' }));
+  }
+
   dump(): Dump {
     let summary: DumpSummary | undefined;
     const getSummary = (): DumpSummary => {

@@ -9,6 +9,8 @@ import { formatAge } from '../../core/status/format-condition.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
+import { runUnlessLocked } from '../databases/client-locks.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { isCancelledBy, withActivity } from '../guards/with-activity.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasBackups, optsOut } from '../hooks/stack-safeguards.ts';
@@ -37,6 +39,9 @@ export interface Provider {
 /** Whether an earlier attempt has run hooks or replaced containers, so that the rows may be migrated already. */
 export const hasBegunChanges = ({ attempt }: EvaluatedStack): boolean =>
   Boolean(attempt?.touched) || listOwedPhases(attempt).length > 0;
+
+export const isDownOrHalfDeployed = (deps: Dependencies, update: EvaluatedStack): boolean =>
+  isFixOfOutage(deps, update) || hasBegunChanges(update);
 
 /** Lists the stacks with a database that the old or the new version uses, and that this update has not dealt with. */
 export async function listDueProviders(
@@ -101,7 +106,7 @@ async function backUpProvider(
 ): Promise<BackupOutcome> {
   const { clock } = run.deps;
   if (provider.declared && optsOut(provider.declared)) return { obstacle: 'it has `backup.schedule: never`' };
-  const isFix = isFixOfOutage(run.deps, update) || hasBegunChanges(update);
+  const isFix = isDownOrHalfDeployed(run.deps, update);
   const limitMs = untilMs === undefined ? null : Math.max(0, Math.floor((untilMs - clock.nowMs()) * ACTION_TIME_SHARE));
   const limit = new AbortController();
   if (limitMs !== null)
@@ -110,13 +115,16 @@ async function backUpProvider(
       () => {},
     );
   try {
-    return await shareBackup(run, update, provider.name, {
-      signal: AbortSignal.any([signal, limit.signal]),
+    const options = {
       note,
       untilMs: limitMs === null ? undefined : clock.nowMs() + limitMs,
       isUrgent: isFix,
       mustKeepServing: await mayServeOthers(run, update.name, provider, signal),
-    });
+    };
+    const watch = { update, provider: provider.name, isFix, signal: AbortSignal.any([signal, limit.signal]) };
+    return await runUnlessLocked(run.ctx, watch, (signal) =>
+      shareBackup(run, update, provider.name, { ...options, signal }),
+    );
   } catch (error) {
     if (signal.aborted || isLeaseLost(error)) throw error;
     if (limit.signal.aborted) return { obstacle: 'the `timeout` of the `backup` action is too short for it' };

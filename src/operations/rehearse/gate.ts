@@ -16,6 +16,8 @@ import { isLeaseLost } from '../../state/lease-scope.ts';
 import { listRehearsals, storeRehearsal } from '../../state/rehearsal-results.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
+import { runUnlessLocked } from '../databases/client-locks.ts';
+import { isDownOrHalfDeployed } from '../deploy/database-backups.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listMembers, type Member } from '../restore/drill/copies.ts';
 import { backUpForCopy, findNeighbours, type Neighbour } from '../restore/drill/neighbours.ts';
@@ -80,7 +82,10 @@ async function listUnusableArchives(gate: Gate): Promise<readonly string[]> {
   return stacks;
 }
 
-async function takeBackups({ ctx, neighbours, options }: Gate, stacks: readonly string[]): Promise<readonly Backup[]> {
+async function takeBackups(
+  { ctx, update, neighbours, options }: Gate,
+  stacks: readonly string[],
+): Promise<readonly Backup[]> {
   const { signal, note, turn } = options;
   const backups: Backup[] = [];
   for (const stack of stacks) {
@@ -88,8 +93,10 @@ async function takeBackups({ ctx, neighbours, options }: Gate, stacks: readonly 
     const isEarlier = neighbours.find((other) => other.stack === stack)?.isDeclared ?? true;
     await turn.take();
     try {
-      await backUpForCopy(ctx, stack, isEarlier, signal);
-      backups.push({ stack, fault: null });
+      const watch = { update, provider: stack, isFix: isDownOrHalfDeployed(ctx.deps, update), signal };
+      const outcome = await runUnlessLocked(ctx, watch, (signal) => backUpForCopy(ctx, stack, isEarlier, signal));
+      if ('obstacle' in outcome) note(`warning: going on without a new backup of ${stack}: ${outcome.obstacle}`);
+      else backups.push({ stack, fault: null });
     } catch (error) {
       if (!(error instanceof Fault) || signal.aborted || error.code === 'CANCELLED' || isLeaseLost(error)) throw error;
       backups.push({ stack, fault: error });

@@ -18,6 +18,8 @@ export interface LastBackup extends BackupResult {
   /** Takes the place of `atMs` in the order of archives and restores. Set only after a wrong clock. */
   readonly orderMs?: number;
   readonly durationMs: number;
+  /** The ID of the latest archive for which the backup hooks ran. The backup before an update runs none. */
+  readonly lastWithHooks?: string;
 }
 
 /** A payload of the last backup. The next backup may reuse it if the volume or folder still has this fingerprint. */

@@ -71,6 +71,7 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     endDump: vi.fn((): number => 0),
     /** Returns the exit code of each replay. */
     endReplay: vi.fn(async (_signal: AbortSignal): Promise<number> => 0),
+    dumpError: '',
     replayedRows: 2,
     extensionTables: '',
     /** Returns the tables of each fresh installation of the extensions. */
@@ -88,6 +89,7 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     if (runs('listExtensionTables')) answer = server.extensionTables;
     if (runs('installExtensions')) answer = server.installExtensions();
     stdout?.write(Buffer.from(runs('dump') ? server.dump : `${answer}.`));
+    if (runs('dump') && server.dumpError) onLine({ stream: 'stderr', text: server.dumpError });
     const exitCode = runs('dump') ? server.endDump() : runs('replay') ? await server.endReplay(signal) : 0;
     return { exitCode, timedOut: false };
   };
@@ -104,6 +106,7 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     sim,
     server,
     note,
+    volumes: archives.volumes,
     countEvents: (wanted: EventReason) =>
       sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === wanted).length,
     listProblems: () => listDumpProblems(sim.deps.state, 'shop').map(({ kind }) => kind),
@@ -152,6 +155,33 @@ it('neither locks a server that must keep serving, nor stops it as a fallback', 
   await expect(shop.backUp(options)).rejects.toMatchObject(refusal);
   expect(shop.server.endDump).not.toHaveBeenCalled();
   expect(options.onDowntime).not.toHaveBeenCalled();
+});
+
+it.each<Partial<BackupOptions>>([{}, { isForClient: true }, { isForClient: true, isNested: true }])(
+  'does not stop a server whose dump has timed out on a lock, with %j',
+  async (options) => {
+    const shop = await deployShop(DATABASES);
+    shop.server.dumpError = 'pg_dump: detail: Query was: LOCK TABLE "public"."orders" IN ACCESS SHARE MODE';
+    shop.server.endDump.mockReturnValue(1);
+    const onDowntime = vi.fn();
+    await expect(shop.backUp({ ...options, onDowntime })).rejects.toMatchObject({ code: 'DUMP_FAILED' });
+    expect(shop.server.endDump).toHaveBeenCalledTimes(2);
+    expect(onDowntime).not.toHaveBeenCalled();
+    expect(shop.listProblems()).toEqual([]);
+  },
+);
+
+it('does not take a dump that a hook has deleted for an emptied volume, but still notices a loss', async () => {
+  const shop = await deployShop({ hooks: { pre_backup: [{ job: 'save' }], post_backup: [{ job: 'load' }] } });
+  const full = { '': '', file: 'rows' };
+  shop.volumes.set('shop_dump', full).set('shop_media', full);
+  await shop.backUp();
+  shop.volumes.set('shop_dump', {});
+  await shop.backUp({ isNested: true });
+  expect(shop.countEvents('DataEmptied')).toBe(0);
+  shop.volumes.set('shop_dump', full).set('shop_media', {});
+  await shop.backUp();
+  expect(shop.countEvents('DataEmptied')).toBe(1);
 });
 
 describe("a stack's dump jobs", () => {

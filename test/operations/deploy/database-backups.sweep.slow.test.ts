@@ -3,6 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { App } from '../../../src/app/app.ts';
 import { summarizeStacks } from '../../../src/app/stacks/status.ts';
 import { Controller } from '../../../src/controller/controller.ts';
+import { POSTGRES } from '../../../src/core/databases/postgres.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { findArchivesInUse } from '../../../src/operations/archive/archives-in-use.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
@@ -225,6 +226,47 @@ it('holds an update while the backup fails, but neither a fix nor a `backup` act
   expect(fleet.getDeploy('held').outcome).toBe('succeeded');
   expect(fleet.listArchives()).toHaveLength(1);
   expect(fleet.deps.state.stack.lastBackups.get('held')?.archive).not.toBe(outdated);
+});
+
+it.each([
+  { holder: 'a', state: 'idle', isDown: false, release: '2', isSkipped: true },
+  { holder: 'a', state: 'busy', isDown: true, release: '2', isSkipped: true },
+  { holder: 'a pool', state: 'idle', isDown: false, release: '2', isSkipped: true },
+  // A new password makes the rehearsal take a backup of its own.
+  { holder: 'a', state: 'idle', isDown: false, release: 'mongodb://app:changed@store', isSkipped: true },
+  { holder: 'a', state: 'busy', isDown: false, release: '2', isSkipped: false },
+  { holder: 'b', state: 'idle', isDown: true, release: '2', isSkipped: false },
+])('waits only briefly for a lock that the update ends: %j', async ({ holder, state, isDown, release, isSkipped }) => {
+  const fleet = await deployFleet(toClients(['a', 'b']));
+  const { engine, clock } = fleet.deps;
+  await fleet.apply({ 'db/stack.yaml': declare('Stack', { backup: LIVE, databases: { store: 'postgres' } }) });
+  const observe = engine.observe.bind(engine);
+  vi.spyOn(engine, 'observe').mockImplementation(async (options) => {
+    const observed = await observe(options);
+    const containers = observed.containers.map((one) => ({
+      ...one,
+      networks: one.networks.map((network) => ({
+        ...network,
+        ips: [one.project === holder ? '10.1.0.2' : '10.1.0.3'],
+      })),
+    }));
+    return { ...observed, containers };
+  });
+  const releasedAtMs = clock.nowMs() + 120_000;
+  vi.spyOn(engine, 'exec').mockImplementation(async (id, { command, stdout, signal }) => {
+    const listsLocks = command[2]?.includes(POSTGRES.scripts.lockHolders);
+    const isBlocked = !listsLocks && id === fleet.sim.world.container('db-store-1').id;
+    if (isBlocked) await clock.sleep(Math.max(0, releasedAtMs - clock.nowMs()), signal).catch(() => {});
+    stdout?.write(Buffer.from(listsLocks ? `10.1.0.2 ${state}\n.` : 'obstacle it is simulated\n.'));
+    return { exitCode: 0, timedOut: false };
+  });
+  if (isDown) fleet.sim.world.crash('a-app-1');
+  const before = structuredClone(fleet.sim.world.container('db-store-1'));
+  await fleet.apply(toClients(['a'], SAFE, release));
+  expect(fleet.getDeploy('a').outcome).toBe('succeeded');
+  expect(clock.nowMs() < releasedAtMs).toBe(isSkipped);
+  expect(fleet.listWarnings().some(({ message }) => message.includes('a lock'))).toBe(isSkipped);
+  expect(fleet.sim.world.container('db-store-1')).toEqual(before);
 });
 
 it('gives the database up before a `backup` action times out', async () => {

@@ -97,6 +97,8 @@ export interface ApiInspect {
 
 interface ApiEndpoint {
   readonly NetworkID?: string;
+  readonly IPAddress?: string;
+  readonly GlobalIPv6Address?: string;
   readonly Aliases?: readonly string[] | null;
   readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null;
 }
@@ -137,10 +139,10 @@ export function toObservedContainer(
     imageId: api.ImageID,
     workingDir: labels[composeLabel.workingDir] ?? '',
     labels,
-    networks: Object.entries(api.NetworkSettings?.Networks ?? {}).map(([name, network]) => ({
-      name,
-      id: network?.NetworkID ?? '',
-    })),
+    networks: Object.entries(api.NetworkSettings?.Networks ?? {}).map(([name, network]) => {
+      const ips = [network?.IPAddress, network?.GlobalIPv6Address].flatMap((ip) => ip || []);
+      return { name, id: network?.NetworkID ?? '', ...(ips.length > 0 && { ips }) };
+    }),
     mounts: (api.Mounts ?? []).map((mount) => ({
       kind: mount.Type,
       name: mount.Name ?? '',

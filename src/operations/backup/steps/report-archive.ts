@@ -6,8 +6,10 @@ import { describeEmptiedData } from '../../../core/archive/lost-data.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, markPartial } from '../../../core/archive/partial.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
-import type { BackupResult } from '../../../state/records/backup.ts';
-import { readLastManifest } from '../blob-writer.ts';
+import type { BackupResult, LastBackup } from '../../../state/records/backup.ts';
+import { type BackupOptions, runsHooks } from '../backup-options.ts';
+import { readOwnManifest } from '../blob-writer.ts';
+import type { BackupSubject } from '../recorded-subject.ts';
 import type { QuiesceChoice } from './choose-quiesce.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
@@ -15,6 +17,22 @@ import type { ArchiveContents } from './take-dumps.ts';
 export interface PublishedArchive {
   readonly archive: string;
   readonly manifest: Manifest;
+}
+
+/**
+ * Returns the archive against which emptied data shows. If one hook writes a dump and a later one deletes it, only the
+ * backups that run the hooks have that dump, so they are compared only with each other.
+ */
+function findComparableBackup(
+  last: LastBackup | null,
+  subject: BackupSubject,
+  options: BackupOptions,
+): string | undefined {
+  const { hooks } = subject.stack;
+  const mayDeleteDump = Object.keys(hooks).some((phase) => phase.startsWith('post_'));
+  if (!last?.lastWithHooks || !hooks['pre_backup']?.length || !mayDeleteDump) return last?.archive;
+  if (runsHooks(subject, options)) return last.lastWithHooks;
+  return last.archive === last.lastWithHooks ? undefined : last.archive;
 }
 
 export async function reportArchive(
@@ -39,7 +57,8 @@ export async function reportArchive(
   const unstopped = describeLiveData(manifest);
   const killed = describeKilledWriters(manifest);
   const caveats = (manifest.caveats ?? []).map(formatCaveat);
-  const previous = purpose === 'backup' ? await waits.waitBriefly(readLastManifest(deps, stack)) : null;
+  const previousId = findComparableBackup(deps.state.stack.lastBackups.get(stack), subject, options);
+  const previous = purpose === 'backup' ? await waits.waitBriefly(readOwnManifest(deps, previousId)) : null;
   const emptied = previous ? describeEmptiedData(previous, manifest) : [];
   for (const line of [...unstopped, ...killed, ...emptied, ...unproven, ...caveats]) note(`warning: ${line}`);
   for (const message of emptied)

@@ -52,6 +52,7 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
     proofs,
     toleratesFailure: isNested,
     mustKeepServing: plan.options.mustKeepServing,
+    isForClient: plan.options.isForClient,
     signal,
     note,
     onStep,
