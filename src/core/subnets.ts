@@ -16,11 +16,11 @@ export function parseAddress(text: string): bigint | null {
 function parseSubnet(text: string): { address: bigint; bits: number; prefix: number } | null {
   const address = parseAddress(text);
   const bits = text.includes(':') ? 128 : 32;
-  const prefix = Number(/\/(\d+)$/.exec(text)?.[1] ?? bits);
+  const prefix = Number(/\/(\d+)$/.exec(text)?.[1]);
   return address !== null && prefix <= bits ? { address, bits, prefix } : null;
 }
 
-/** Whether two subnets in CIDR notation have an address in common. A bare address stands for itself. */
+/** Whether two subnets in CIDR notation have an address in common. */
 export function subnetsOverlap(first: string, second: string): boolean {
   const [a, b] = [parseSubnet(first), parseSubnet(second)];
   if (!a || !b || a.bits !== b.bits) return false;

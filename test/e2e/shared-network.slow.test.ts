@@ -1,4 +1,4 @@
-// Stacks that share one network, with the real Compose.
+// Networks that stacks share or replace, with the real Compose.
 import { afterAll, expect, it } from 'vitest';
 import { containersOf, docker, Fleet } from './fleet.ts';
 
@@ -28,4 +28,27 @@ it('deploys all users of a network in one apply, and keeps it when its creator i
   expect(docker('network', 'inspect', '-f', '{{len .Containers}}', prefix)).toBe('2');
   expect(containersOf(`${prefix}-b`)).toEqual(before);
   expect(await fleet.windlass('plan', '--detailed-exitcode')).toMatchObject({ code: 0 });
+});
+
+it('stops nothing for a renamed network that the engine refuses', async () => {
+  const [project, subnet] = [`${prefix}-lan`, `10.213.${process.pid % 250}.0/24`];
+  const apply = (key: string, pools: object[], fields: object = {}) => {
+    fleet.push(stack('lan', key, { name: `${project}-${key}`, ipam: { config: pools }, ...fields }));
+    return fleet.windlass('apply', '--yes');
+  };
+  const mtu = (value: string) => ({ driver_opts: { 'com.docker.network.driver.mtu': value } });
+  expect(await apply('old', [{ subnet }])).toMatchObject({ code: 0 });
+  const readStart = () => docker('inspect', '-f', '{{.State.Running}} {{.State.StartedAt}}', `${project}-app-1`);
+  const before = readStart();
+
+  for (const [pools, fields] of [
+    [[{ subnet }, { subnet: '10.300.0.0/24' }], {}],
+    [[{ subnet }], mtu('large')],
+  ] as const) {
+    expect(await apply('new', [...pools], fields)).toMatchObject({ code: 1 });
+    expect(readStart()).toBe(before);
+  }
+
+  expect(await apply('new', [{ subnet }], mtu('1400'))).toMatchObject({ code: 0 });
+  expect(docker('network', 'ls', '--filter', `name=${project}`, '--format', '{{.Name}}')).toBe(`${project}-new`);
 });

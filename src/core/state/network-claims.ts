@@ -2,7 +2,7 @@
 import type { ComposeNetwork } from '../compose/project.ts';
 import { subnetsOverlap } from '../subnets.ts';
 
-const BRIDGE_NAME = 'com.docker.network.bridge.name';
+export const BRIDGE_NAME = 'com.docker.network.bridge.name';
 
 export interface NetworkClaims {
   readonly subnets: readonly string[];
@@ -19,26 +19,11 @@ export const readClaims = (
   bridge: String(options?.[BRIDGE_NAME] ?? ''),
 });
 
-/**
- * No other network makes way for one that the engine may refuse: one with an address outside its subnet, or with a
- * driver or options that only the engine can check.
- */
-export function readDeclaredClaims({ ipam, driver = 'bridge', driver_opts: options }: ComposeNetwork): NetworkClaims {
-  const hasOptions = Object.keys(options ?? {}).some((name) => name !== BRIDGE_NAME);
-  if (driver !== 'bridge' || (ipam?.driver ?? 'default') !== 'default' || hasOptions) return readClaims();
-  const pools = ipam?.config ?? [];
-  const isRefused = pools.some(({ subnet, gateway, ip_range: range, aux_addresses: reserved }) =>
-    [gateway, range, ...Object.values(reserved ?? {})].some(
-      (address) => subnet && address && !subnetsOverlap(subnet, address),
-    ),
+export const readDeclaredClaims = ({ ipam, driver_opts: options }: ComposeNetwork): NetworkClaims =>
+  readClaims(
+    ipam?.config?.map(({ subnet }) => subnet),
+    options,
   );
-  return isRefused
-    ? readClaims()
-    : readClaims(
-        pools.map(({ subnet }) => subnet),
-        options,
-      );
-}
 
 /** Whether the engine refuses to have both networks. */
 export function claimsCollide(first: NetworkClaims | undefined, second: NetworkClaims | undefined): boolean {

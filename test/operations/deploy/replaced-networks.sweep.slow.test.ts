@@ -32,6 +32,7 @@ async function apply(networks: Networks, stack = 'shop'): Promise<readonly unkno
 
 async function expectRunning(networks: Networks): Promise<void> {
   expect(await sim.evaluate()).toMatchObject([{ kind: 'evaluated', diff: { changes: [] } }]);
+  expect(sim.world.engine.findNetwork('shop_c-windlass-probe')).toBeUndefined();
   for (const [index, { ipam }] of Object.values(networks).entries()) {
     const { state, networks: attached } = sim.world.container(`shop-s${index}-1`);
     expect(state).toBe('running');
@@ -83,26 +84,6 @@ it('stops nothing for a subnet that another stack has too', async () => {
   expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name: 'shop_back' }] });
 });
 
-it.each([
-  [{ gateway: '10.9.1.1' }, 'shop_back'],
-  [{ ip_range: '10.9.1.0/28' }, 'shop_back'],
-  [{ aux_addresses: { printer: '10.9.1.9' } }, 'shop_back'],
-  [{ gateway: '10.9.0.254', ip_range: '10.9.0.16/28', aux_addresses: { printer: '10.9.0.9' } }, 'shop_lan'],
-])('stops nothing for an address outside the subnet, as %j may have', async (pool, name) => {
-  await apply({ back: net(ONE) });
-  await apply({ lan: { ipam: { config: [{ subnet: ONE, ...pool }] } } });
-  expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name }] });
-});
-
-it.each([{ driver: 'brigde' }, { driver_opts: { 'com.docker.network.driver.mtu': 'large' } }])(
-  'stops nothing for a network with %j, which only the engine can check',
-  async (fields) => {
-    await apply({ back: net(ONE) });
-    expect(await apply({ lan: { ...net(ONE), ...fields } })).toHaveLength(1);
-    expect(sim.world.container('shop-s0-1')).toMatchObject({ state: 'running', networks: [{ name: 'shop_back' }] });
-  },
-);
-
 it.each<[Networks, string | undefined]>([
   [{ lan: net(ONE) }, 'shop_back'],
   [{ back: net(TWO), lan: net(ONE) }, 'shop_back'],
@@ -120,7 +101,7 @@ it('goes on, or back, after a failure at any change', { tags: 'release-too' }, a
     { a: net(ONE), b: net(TWO) },
     { c: net(TWO), b: net(ONE) },
   ];
-  for (const call of sweep(countTo(8), everyNth(3)))
+  for (const call of sweep(countTo(14), everyNth(4)))
     for (const next of [before, after]) {
       sim.dispose();
       sim = new SimEnvironment();

@@ -455,9 +455,12 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       ),
     disconnect: (id, network, signal) =>
       mutateContainer('disconnect', id, signal, (container) => engine.disconnect(container, network)),
-    createNetwork: ({ Name: name, Labels, Internal }, signal) =>
+    createNetwork: ({ Name: name, Labels, Internal, IPAM }, signal) =>
       call({ method: 'createNetwork', mutating: true, target: name, signal }, () => {
-        engine.addNetwork({ name, internal: Internal === true, labels: Labels ?? {} });
+        const subnets = ((IPAM as { Config?: { Subnet?: string }[] })?.Config ?? []).flatMap(
+          (pool) => pool.Subnet ?? [],
+        );
+        engine.addNetwork({ name, internal: Internal === true, labels: Labels ?? {}, subnets });
       }),
     removeNetwork: (id, signal) =>
       call({ method: 'removeNetwork', mutating: true, target: id, signal }, () => engine.removeNetwork(id)),

@@ -2,6 +2,7 @@
 
 import { findFormerNetwork } from '../../../core/diff/networks.ts';
 import { Fault } from '../../../core/fault.ts';
+import { toNetworkSpec } from '../../../core/render/network-spec.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import type { ApiClient } from '../api/client.ts';
 import { type ApiContainer, type ApiNetwork, composeLabel, toObservedNetwork } from '../api/objects.ts';
@@ -50,30 +51,8 @@ export async function ensureNetwork(
   const { hash = '' } = desired.networks.find((network) => network.key === key) ?? {};
   const former = findFormerNetwork(desired, key, existing);
   if (former) return former.name;
-  const ipam = definition.ipam ?? {};
-  await client.send({
-    method: 'POST',
-    path: '/networks/create',
-    body: {
-      Name: name,
-      Driver: definition.driver ?? 'bridge',
-      Options: definition.driver_opts ?? {},
-      Internal: definition.internal === true,
-      Attachable: definition.attachable === true,
-      EnableIPv6: definition.enable_ipv6 === true,
-      IPAM: {
-        ...(ipam.driver ? { Driver: ipam.driver } : {}),
-        Config: (ipam.config ?? []).map((pool) => ({
-          ...(pool.subnet ? { Subnet: pool.subnet } : {}),
-          ...(pool.ip_range ? { IPRange: pool.ip_range } : {}),
-          ...(pool.gateway ? { Gateway: pool.gateway } : {}),
-          ...(pool.aux_addresses ? { AuxiliaryAddresses: pool.aux_addresses } : {}),
-        })),
-      },
-      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.network, key, hash) },
-    },
-    signal,
-  });
+  const body = toNetworkSpec(name, definition, buildComposeLabels(input, composeLabel.network, key, hash));
+  await client.send({ method: 'POST', path: '/networks/create', body, signal });
   return name;
 }
 

@@ -15,6 +15,7 @@ import type { ConvergeRun } from './converge-run.ts';
 import { recreatesNetwork, removeDisplacedNetworks } from './displaced-networks.ts';
 import { splitAtFailingDependencies } from './failing-dependencies.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
+import { probeNewNetworks } from './network-probe.ts';
 import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
 import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts';
 import { removeUnusedNetworks, repairInPlace } from './repairs.ts';
@@ -30,6 +31,7 @@ export async function converge(run: ConvergeRun): Promise<void> {
   const created = run.changes.filter(({ repair }) => repair === 'create' || repair === 'recreate');
   if (created.length > 0)
     await checkFileVariables(run.evaluated, new Set(created.map(({ service }) => service)), run.signal);
+  await probeNewNetworks(run);
   clearOwnersOfMissingVolumes(run);
   const stages = planStages(run);
   const removals = splitRemovals(run, stages);
