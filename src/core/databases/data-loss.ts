@@ -5,6 +5,8 @@ import type { TableRows } from './tables.ts';
 /** A smaller database may consist mostly of the defaults and the bookkeeping that migrations rewrite. */
 const MIN_ROWS_FOR_DELETION = 500;
 const MIN_ROWS_FOR_FRESH_START = 100;
+/** Unrelated applications share a few table names, such as `users`, `settings` and `migrations`. */
+const MAX_SHARED_NAMES = 3;
 const MIN_SQLITE_BYTES = 32 * 1024;
 /** The names of the tables that harmless updates purge. */
 const DISPOSABLE_TABLE = /session|cache|(?:^|_)te?mp(?:_|$)|(?:^|_)(?:token|nonce|lock|queue|log|old|bak|backup)s?$/i;
@@ -100,6 +102,8 @@ export function findFreshStarts(before: readonly ServerTable[], after: readonly 
   const known = new Set(before.map(toId));
   const filled = before.filter((table) => table.rows > 0 && !isDisposable(table));
   const added = after.filter((table) => !known.has(toId(table)) && !isDisposable(table));
+  const oldNames = new Set(before.map(toBareName));
+  const hasOldName = (table: ServerTable): boolean => oldNames.has(toBareName(table));
   const schemas = [...Map.groupBy(filled, toSchema).values()].sort((a, b) => addRows(b) - addRows(a));
   return [...Map.groupBy(added, toSchema)].flatMap(([schema, tables]) => {
     const counts = indexRows(tables, toBareName);
@@ -107,7 +111,9 @@ export function findFreshStarts(before: readonly ServerTable[], after: readonly 
       const repeated = old.filter((table) => counts.has(toBareName(table)));
       const afresh = repeated.filter((table) => counts.get(toBareName(table))! < table.rows / 2);
       const isMostlyAfresh = isMostOf(afresh, old);
-      const isOriginal = isMostlyAfresh || (repeated.length >= old.length / 2 && addRows(repeated) > addRows(old) / 2);
+      const isOriginal =
+        (repeated.length >= old.length / 2 && addRows(repeated) > addRows(old) / 2) ||
+        (isMostlyAfresh && afresh.length > MAX_SHARED_NAMES && isMostOf(tables.filter(hasOldName), tables));
       return isOriginal ? { first: old[0]!, repeated, afresh: isMostlyAfresh ? afresh : [] } : [];
     });
     if (!originals[0] || originals.some(({ repeated }) => addRows(repeated) === addRows(tables))) return [];

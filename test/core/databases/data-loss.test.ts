@@ -45,6 +45,18 @@ it.each<[string, string, Counts, Counts]>([
   ['holds', 'emptied tables beside a large, grown one', GALLERY, { 'shop.places': 226_000, ...fill('shop', 0) }],
   ['holds', 'another database with a large table', GALLERY, { ...GALLERY, ...STARTED }],
   ['holds', 'another database that has yet to get its large table', GALLERY, { ...GALLERY, ...fill('other', 1) }],
+  [
+    'passes',
+    'a second application with the usual table names',
+    { ...PLACES, ...fill('shop', 200, 'users settings migrations') },
+    { ...PLACES, ...fill('shop', 200, 'users settings migrations'), ...fill('blog', 1, 'users settings migrations') },
+  ],
+  [
+    'passes',
+    'a larger application that has the tables of a small one',
+    GALLERY,
+    { ...GALLERY, ...fill('other', 1), ...fill('other', 0, 'a b c d') },
+  ],
   ['passes', 'renamed tables', GALLERY, { ...PLACES, ...fill('shop', 3000, 'a b c d') }],
   ['passes', 'tables that are merged into a new one', GALLERY, { ...PLACES, 'shop.items': 12_000 }],
   ['passes', 'tables that become columns of another', GALLERY, { ...PLACES, 'shop.photos': 3000 }],
