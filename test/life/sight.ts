@@ -56,11 +56,15 @@ async function readContainer(engine: Engine, container: Container, token: string
   );
   const lines = [
     ...flatten('Config', { ...Config, Labels: omitBookkeeping(Config.Labels), Cmd: JSON.stringify(Config.Cmd) }),
-    ...flatten('HostConfig', { ...HostConfig, Binds: null, Mounts: null }),
+    // A completed one-shot does not run again when its provider is replaced, so it names a container that is gone.
+    ...flatten('HostConfig', { ...HostConfig, Binds: null, Mounts: null, ...(State.Running || { VolumesFrom: null }) }),
     `${State.Status} ${State.ExitCode}`,
   ];
-  for (const { Source: _, ...options } of HostConfig.Mounts ?? [])
-    lines.push(...flatten(`options ${options.Target}`, { ...options, Type: null, Target: null }));
+  for (const { Source: _, ...options } of HostConfig.Mounts ?? []) {
+    // Compose passes the labels of an anonymous volume only to the container for which the volume is created.
+    const VolumeOptions = { ...options.VolumeOptions, Labels: null };
+    lines.push(...flatten(`options ${options.Target}`, { ...options, VolumeOptions, Type: null, Target: null }));
+  }
   for (const mount of Mounts) lines.push(...(await describeMount(engine, mount)));
   for (const [name, endpoint] of Object.entries(State.Running ? NetworkSettings.Networks : {}))
     lines.push(...(await describeNetwork(engine, name, endpoint as Record<string, unknown>)));
