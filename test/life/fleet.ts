@@ -15,7 +15,7 @@ import type { Subject } from './subject.ts';
 const BOUND_MS = 300_000;
 /** Longer than the pause between the first retries. */
 const STALL_MS = 30_000;
-const POLL_MS = 400;
+const POLL_MS = 1_000;
 
 export class Fleet {
   readonly repository: Repository;

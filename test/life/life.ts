@@ -145,14 +145,17 @@ export function testLives(batch: Batch): void {
     });
 }
 
-/** Like `testLives`, with Compose 2.40 on an Engine 26 of the file's own. */
-export function testClassicLives(batch: Batch): void {
+/**
+ * Like `testLives`, on an engine of the file's own. The containerd store takes about 15 ms to list each container, so
+ * batches that shared an engine would slow each other down.
+ */
+export function testLivesOn(pair: 'classic' | 'newest', batch: Batch): void {
   let engine: PrivateEngine | undefined;
-  useCompose(2);
+  useCompose(pair === 'classic' ? 2 : 5);
   beforeAll(async () => {
-    engine = await startPrivateEngine({ pair: 'classic', images: [IMAGE, 'windlass-test/busybox:2'] });
+    engine = await startPrivateEngine({ pair, images: [IMAGE, 'windlass-test/busybox:2'] });
     vi.stubEnv('DOCKER_HOST', engine.host);
   });
   afterAll(() => engine?.stop());
-  testLives({ ...batch, projects: batch.projects.filter(({ needsNewest }) => !needsNewest) });
+  testLives({ ...batch, projects: batch.projects.filter(({ needsNewest }) => pair === 'newest' || !needsNewest) });
 }

@@ -1,5 +1,5 @@
 // Takes a batch of projects through their life beside plain Compose, on Engine 26 with Compose 2.40.
-import { testClassicLives } from '../life/life.ts';
+import { testLivesOn } from '../life/life.ts';
 import { BATCHES } from '../life/projects/all.ts';
 
-testClassicLives(BATCHES.storage!);
+testLivesOn('classic', BATCHES.storage!);

@@ -1,5 +1,5 @@
 // Takes a batch of projects through their life beside plain Compose, on the newest Docker.
-import { testLives } from '../life/life.ts';
+import { testLivesOn } from '../life/life.ts';
 import { BATCHES } from '../life/projects/all.ts';
 
-testLives(BATCHES['data-containers']!);
+testLivesOn('newest', BATCHES['data-containers']!);
