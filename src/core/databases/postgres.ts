@@ -94,7 +94,10 @@ WHERE c.relkind = 'r' \gexec"
 `;
 
 // Only with --clean does the dump have the owner, locale and settings of the databases `postgres` and `template1`.
-const dump = '$as_owner pg_dumpall -w --clean --if-exists --quote-all-identifiers --lock-wait-timeout=600000';
+// The server's messages are kept in English, so that `lockTimeout` matches them.
+const dump = `
+PGOPTIONS="$PGOPTIONS -c lc_messages=C"
+$as_owner pg_dumpall -w --clean --if-exists --quote-all-identifiers --lock-wait-timeout=600000`;
 
 const lockHolders = `
 sql <<'SQL'
@@ -146,8 +149,8 @@ export const POSTGRES: Recipe = {
   prelude,
   scripts: { ready: 'is_ready', inspect, tables, dump, lockHolders, replay, ...POSTGRES_EXTENSION_SCRIPTS },
   errorLine: /^psql:<stdin>:(\d+): (?!INFO:|WARNING:)/,
-  // The server's own message may be translated, but the tool also prints the statement.
-  lockTimeout: /: LOCK TABLE /,
+  // The tool sets a timeout only for the statements that lock the tables.
+  lockTimeout: /canceling statement due to statement timeout/,
   createScanner: (listener) => new PostgresScanner(listener),
   createDigester: () => new PostgresDigester(),
   createEditor: (skipsFailed) => new PostgresEditor(skipsFailed),

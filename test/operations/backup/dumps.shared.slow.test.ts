@@ -71,7 +71,7 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     endDump: vi.fn((): number => 0),
     /** Returns the exit code of each replay. */
     endReplay: vi.fn(async (_signal: AbortSignal): Promise<number> => 0),
-    dumpError: '',
+    dumpErrors: [] as string[],
     replayedRows: 2,
     extensionTables: '',
     /** Returns the tables of each fresh installation of the extensions. */
@@ -89,7 +89,7 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     if (runs('listExtensionTables')) answer = server.extensionTables;
     if (runs('installExtensions')) answer = server.installExtensions();
     stdout?.write(Buffer.from(runs('dump') ? server.dump : `${answer}.`));
-    if (runs('dump') && server.dumpError) onLine({ stream: 'stderr', text: server.dumpError });
+    if (runs('dump')) for (const text of server.dumpErrors) onLine({ stream: 'stderr', text });
     const exitCode = runs('dump') ? server.endDump() : runs('replay') ? await server.endReplay(signal) : 0;
     return { exitCode, timedOut: false };
   };
@@ -157,11 +157,25 @@ it('neither locks a server that must keep serving, nor stops it as a fallback', 
   expect(options.onDowntime).not.toHaveBeenCalled();
 });
 
+const toLockError = (reason: string): string[] => [
+  `pg_dump: error: query failed: ERROR:  ${reason}`,
+  'pg_dump: detail: Query was: LOCK TABLE "public"."orders" IN ACCESS SHARE MODE',
+];
+
+it('backs up the files of a server that has more tables than a dump can lock', async () => {
+  const shop = await deployShop(DATABASES);
+  shop.server.dumpErrors = toLockError('out of shared memory');
+  shop.server.endDump.mockReturnValue(1);
+  const { manifest } = await shop.backUp();
+  expect(manifest.databases ?? []).toEqual([]);
+  expect(manifest.payloads.map(({ name }) => name)).toContain('data');
+});
+
 it.each<Partial<BackupOptions>>([{}, { isForClient: true }, { isForClient: true, isNested: true }])(
   'does not stop a server whose dump has timed out on a lock, with %j',
   async (options) => {
     const shop = await deployShop(DATABASES);
-    shop.server.dumpError = 'pg_dump: detail: Query was: LOCK TABLE "public"."orders" IN ACCESS SHARE MODE';
+    shop.server.dumpErrors = toLockError('canceling statement due to statement timeout');
     shop.server.endDump.mockReturnValue(1);
     const onDowntime = vi.fn();
     await expect(shop.backUp({ ...options, onDowntime })).rejects.toMatchObject({ code: 'DUMP_FAILED' });
