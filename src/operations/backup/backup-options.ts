@@ -27,6 +27,8 @@ export interface BackupOptions extends TurnOptions {
    * `quiesce` settings would reach other data and other services.
    */
   readonly only?: readonly ChosenPart[] | undefined;
+  /** Set if the drill or rehearsal of another stack needs the archive. */
+  readonly isNeighbour?: boolean;
 }
 
 export const runsHooks = ({ obstacle }: BackupSubject, { isNested, isForClient }: BackupOptions): boolean =>

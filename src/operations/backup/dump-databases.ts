@@ -41,7 +41,7 @@ export interface DumpInput extends TransferListeners {
    */
   readonly toleratesFailure: boolean;
   readonly mustKeepServing?: boolean | undefined;
-  readonly isForClient?: boolean | undefined;
+  readonly isForOtherStack?: boolean | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -111,7 +111,7 @@ async function dumpAtMostTwice(ctx: OperationContext, database: Database, input:
  * server's own stack may do that, because it cannot go on without the archive.
  */
 function assertNotLocked({ service, kind }: Database, error: Fault, input: DumpInput): void {
-  if (input.toleratesFailure && !input.isForClient) return;
+  if (input.toleratesFailure && !input.isForOtherStack) return;
   if (!listOutput(error).some((line) => RECIPES[kind].lockTimeout.test(line))) return;
   throw new Fault('DUMP_FAILED', `cannot dump database ${service}: another session has kept a table locked`, {
     data: { ...error.data, needsDowntime: true, cure: 'let that session finish or end it, and run the backup again' },

@@ -94,7 +94,9 @@ async function takeBackups(
     await turn.take();
     try {
       const watch = { update, provider: stack, isFix: isDownOrHalfDeployed(ctx.deps, update), signal };
-      const outcome = await runUnlessLocked(ctx, watch, (signal) => backUpForCopy(ctx, stack, isEarlier, signal));
+      const outcome = await runUnlessLocked(ctx, watch, (signal) =>
+        backUpForCopy(ctx, stack, isEarlier, signal, stack !== update.name),
+      );
       if ('obstacle' in outcome) note(`warning: going on without a new backup of ${stack}: ${outcome.obstacle}`);
       else backups.push({ stack, fault: null });
     } catch (error) {

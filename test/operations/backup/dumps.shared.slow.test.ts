@@ -171,17 +171,30 @@ it('backs up the files of a server that has more tables than a dump can lock', a
   expect(manifest.payloads.map(({ name }) => name)).toContain('data');
 });
 
-it.each<Partial<BackupOptions>>([{}, { isForClient: true }, { isForClient: true, isNested: true }])(
-  'does not stop a server whose dump has timed out on a lock, with %j',
+it.each<Partial<BackupOptions>>([
+  {},
+  { isForClient: true },
+  { isForClient: true, isNested: true },
+  { isNeighbour: true, isNested: true },
+])('does not stop a server whose dump has timed out on a lock, with %j', async (options) => {
+  const shop = await deployShop(DATABASES);
+  shop.server.dumpErrors = toLockError('canceling statement due to statement timeout');
+  shop.server.endDump.mockReturnValue(1);
+  const onDowntime = vi.fn();
+  await expect(shop.backUp({ ...options, onDowntime })).rejects.toMatchObject({ code: 'DUMP_FAILED' });
+  expect(shop.server.endDump).toHaveBeenCalledTimes(2);
+  expect(onDowntime).not.toHaveBeenCalled();
+  expect(shop.listProblems()).toEqual([]);
+});
+
+it.each<Partial<BackupOptions>>([{ isNested: true }, SAFETY])(
+  "lets no lock block the update or restore of the server's own stack, with %j",
   async (options) => {
     const shop = await deployShop(DATABASES);
     shop.server.dumpErrors = toLockError('canceling statement due to statement timeout');
     shop.server.endDump.mockReturnValue(1);
-    const onDowntime = vi.fn();
-    await expect(shop.backUp({ ...options, onDowntime })).rejects.toMatchObject({ code: 'DUMP_FAILED' });
-    expect(shop.server.endDump).toHaveBeenCalledTimes(2);
-    expect(onDowntime).not.toHaveBeenCalled();
-    expect(shop.listProblems()).toEqual([]);
+    const { manifest } = await shop.backUp(options);
+    expect(manifest.payloads.map(({ name }) => name)).toContain('data');
   },
 );
 

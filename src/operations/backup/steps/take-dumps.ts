@@ -52,7 +52,7 @@ export async function takeDumps(plan: ArchivePlan, { writer, repository }: OpenS
     proofs,
     toleratesFailure: isNested,
     mustKeepServing: plan.options.mustKeepServing,
-    isForClient: plan.options.isForClient,
+    isForOtherStack: plan.options.isForClient || plan.options.isNeighbour,
     signal,
     note,
     onStep,

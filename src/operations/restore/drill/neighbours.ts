@@ -140,7 +140,13 @@ async function listDirectNeighbours(
  * share such a lease only if the neighbour was deployed first (`isEarlier`). Any other could be deployed during the
  * backup, so this throws LOCK_HELD.
  */
-export async function backUpForCopy(ctx: OperationContext, stack: string, isEarlier: boolean, signal: AbortSignal) {
+export async function backUpForCopy(
+  ctx: OperationContext,
+  stack: string,
+  isEarlier: boolean,
+  signal: AbortSignal,
+  isNeighbour = true,
+) {
   const isLeased = listCurrentLeases().some(({ stacks }) => stacks?.includes(stack));
-  return backup(ctx, stack, { signal, trigger: 'hook', isNested: isLeased && isEarlier });
+  return backup(ctx, stack, { signal, trigger: 'hook', isNested: isLeased && isEarlier, isNeighbour });
 }
