@@ -211,6 +211,26 @@ it('does not take a dump that a hook has deleted for an emptied volume, but stil
   expect(shop.countEvents('DataEmptied')).toBe(1);
 });
 
+it.each(['post_update', 'post_restore'])('notices a loss before an update in spite of a %s hook', async (phase) => {
+  const shop = await deployShop({ hooks: { pre_backup: [{ job: 'save' }], [phase]: [{ job: 'load' }] } });
+  shop.volumes.set('shop_media', { '': '', file: 'rows' });
+  await shop.backUp();
+  shop.volumes.set('shop_media', {});
+  await shop.backUp({ isNested: true });
+  expect(shop.countEvents('DataEmptied')).toBe(1);
+});
+
+it('notices the loss of data that only a backup without hooks has seen', async () => {
+  const shop = await deployShop({ hooks: { pre_backup: [{ job: 'save' }], post_backup: [{ job: 'load' }] } });
+  shop.volumes.set('shop_media', {});
+  await shop.backUp();
+  shop.volumes.set('shop_media', { '': '', file: 'rows' });
+  await shop.backUp({ isNested: true });
+  shop.volumes.set('shop_media', {});
+  await shop.backUp();
+  expect(shop.countEvents('DataEmptied')).toBe(1);
+});
+
 describe("a stack's dump jobs", () => {
   it("rebuild the server's excluded volume, and no other", async () => {
     const shop = await deployShop({ backup: JOBS });

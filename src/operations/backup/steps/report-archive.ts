@@ -6,10 +6,9 @@ import { describeEmptiedData } from '../../../core/archive/lost-data.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, markPartial } from '../../../core/archive/partial.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
-import type { BackupResult, LastBackup } from '../../../state/records/backup.ts';
-import { type BackupOptions, runsHooks } from '../backup-options.ts';
+import type { BackupResult } from '../../../state/records/backup.ts';
+import { runsHooks } from '../backup-options.ts';
 import { readOwnManifest } from '../blob-writer.ts';
-import type { BackupSubject } from '../recorded-subject.ts';
 import type { QuiesceChoice } from './choose-quiesce.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
@@ -20,27 +19,36 @@ export interface PublishedArchive {
 }
 
 /**
- * Returns the archive against which emptied data shows. If one hook writes a dump and a later one deletes it, only the
- * backups that run the hooks have that dump, so they are compared only with each other.
+ * Describes the data that has been emptied since the last backup. If `pre_backup` writes a dump that a later hook deletes,
+ * a backup without hooks lacks that dump. The comparison is then left to the next backup that runs the hooks.
  */
-function findComparableBackup(
-  last: LastBackup | null,
-  subject: BackupSubject,
-  options: BackupOptions,
-): string | undefined {
-  const { hooks } = subject.stack;
-  const mayDeleteDump = Object.keys(hooks).some((phase) => phase.startsWith('post_'));
-  if (!last?.lastWithHooks || !hooks['pre_backup']?.length || !mayDeleteDump) return last?.archive;
-  if (runsHooks(subject, options)) return last.lastWithHooks;
-  return last.archive === last.lastWithHooks ? undefined : last.archive;
+async function findEmptiedData(
+  { ctx: { deps }, subject, options }: Pick<ArchivePlan, 'ctx' | 'subject' | 'options'>,
+  manifest: Manifest,
+): Promise<readonly string[]> {
+  const { name, hooks } = subject.stack;
+  const { archive, lastWithHooks } = deps.state.stack.lastBackups.get(name) ?? {};
+  const mayDeleteDump = (isRestored: boolean): boolean =>
+    Boolean(
+      hooks['pre_backup']?.length && (hooks['post_backup']?.length || (isRestored && hooks['post_restore']?.length)),
+    );
+  const hasHooks = runsHooks(subject, options);
+  const emptied: string[] = [];
+  for (const id of new Set(hasHooks && mayDeleteDump(true) ? [archive, lastWithHooks] : [archive])) {
+    const earlier = await readOwnManifest(deps, id);
+    if (!hasHooks && id === lastWithHooks && mayDeleteDump(earlier?.restoredFrom !== manifest.restoredFrom)) continue;
+    if (earlier) emptied.push(...describeEmptiedData(earlier, manifest));
+  }
+  return [...new Set(emptied)];
 }
 
 export async function reportArchive(
-  { ctx: { deps }, subject, purpose, options, waits, note }: ArchivePlan,
+  { ctx, subject, purpose, options, waits, note }: ArchivePlan,
   { databases, dumps, proofs }: ArchiveContents,
   { modes, servers }: QuiesceChoice,
   { archive, manifest }: PublishedArchive,
 ): Promise<BackupResult> {
+  const { deps } = ctx;
   const stack = subject.stack.name;
   const unproven = options.move === undefined ? proofs.conclude(databases, manifest) : [];
   const { partial } = markPartial(manifest);
@@ -57,9 +65,8 @@ export async function reportArchive(
   const unstopped = describeLiveData(manifest);
   const killed = describeKilledWriters(manifest);
   const caveats = (manifest.caveats ?? []).map(formatCaveat);
-  const previousId = findComparableBackup(deps.state.stack.lastBackups.get(stack), subject, options);
-  const previous = purpose === 'backup' ? await waits.waitBriefly(readOwnManifest(deps, previousId)) : null;
-  const emptied = previous ? describeEmptiedData(previous, manifest) : [];
+  const emptied =
+    (purpose === 'backup' && (await waits.waitBriefly(findEmptiedData({ ctx, subject, options }, manifest)))) || [];
   for (const line of [...unstopped, ...killed, ...emptied, ...unproven, ...caveats]) note(`warning: ${line}`);
   for (const message of emptied)
     publishEvent(deps, { stack, level: 'warning', reason: 'DataEmptied', message, revision: '' });
