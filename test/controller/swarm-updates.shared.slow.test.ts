@@ -1,6 +1,9 @@
 // The controller leaves rescheduling and failed updates to Swarm, and steps in only where Swarm has given up on good tasks.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { CRASHING, SwarmFixture, WEB } from '../operations/runtime/swarm-fixture.ts';
+import { behaviours } from '../sim/docker/behaviour.ts';
 import { READY } from './node-fleet.ts';
 
 const withAction = (service: object, failure_action: string) => ({
@@ -242,5 +245,38 @@ describe('a replica that never crashed', () => {
     shop.swarm.crashTask(shop.swarm.liveTasks('shop_web')[0]!, 0);
     await shop.wait(20_000);
     expect(shop.listCalls()).toEqual(calls);
+  });
+});
+
+describe('a task that waits for its first health check', () => {
+  const SLOW = { image: 'windlass-test/web:2', healthcheck: { test: ['CMD', 'true'] } };
+
+  it('is explained if its interval is long', async () => {
+    const settings = { container: {}, image: {}, others: { healthcheck: { interval: 300e9 } } };
+    vi.spyOn(shop.sim.deps.engine, 'readSettings').mockResolvedValue(settings);
+    await start({ web: WEB });
+    shop.world.setBehaviour(SLOW.image, behaviours.slowStart(40_000));
+    shop.declare({ web: SLOW });
+    await shop.wait(8_000);
+    // Unlike the engine, the simulator names a task's container only once the task runs.
+    for (const { Status } of shop.swarm.liveTasks('shop_web'))
+      Object.assign(Status, { ContainerStatus: { ContainerID: 'starting', ExitCode: 0 } });
+    await shop.wait(17_000);
+    expect(shop.readReady('shop')?.message).toMatch(/service web, whose interval is 5m/);
+  });
+
+  it('is replaced when its host file is corrected', async () => {
+    const overlay = join(shop.sim.dir, 'overlay');
+    mkdirSync(join(overlay, 'stacks/shop'), { recursive: true });
+    writeFileSync(join(overlay, 'stacks/shop/.env'), 'TOKEN=typo\n');
+    shop.sim.useOverlay(overlay);
+    await start({ web: WEB });
+    shop.world.setBehaviour(SLOW.image, behaviours.slowStart(3_600_000));
+    shop.declare({ web: { ...SLOW, environment: { MODE: '$TOKEN' } } });
+    await shop.wait(10_000);
+    expect(shop.listCalls()).toEqual(['update shop_web']);
+    writeFileSync(join(overlay, 'stacks/shop/.env'), 'TOKEN=corrected\n');
+    await shop.wait(15_000);
+    expect(shop.listCalls()).toEqual(['update shop_web', 'update shop_web']);
   });
 });

@@ -274,6 +274,33 @@ it.each([
   expect(shop.listNotices()).toMatchObject([{ target: '/data', isUnplanned: true }]);
 });
 
+it.each([
+  ['only warns if it is older than its container, as after a move', 120_000, false],
+  ['refuses if it was created with its container', 0, true],
+])('finds a new volume with only new files, and %s', async (_name, leadMs, isUnplanned) => {
+  const shop = await deployShop('one:/data', REFUSE);
+  const { clock, world, deps } = shop.sim;
+  new SimArchives(shop.sim).volumes.set('shop_one', {});
+  const { watchedData } = deps.state.stack;
+  const record = watchedData.get('shop')!;
+  const { labels } = world.engine.volumes.get('shop_one')!;
+  await clock.advance(5_000);
+  shop.down();
+  world.engine.addVolume('shop_one', labels);
+  await clock.advance(leadMs);
+  // The heal stands in for `docker compose up`, so Windlass must forget what it has seen of it.
+  await shop.run('apply shop --without-data --yes');
+  watchedData.put('shop', record);
+  const walk = deps.hostFiles.walk.bind(deps.hostFiles);
+  const savedAtMs = clock.nowMs() + 5_000;
+  vi.spyOn(deps.hostFiles, 'walk').mockImplementation(async function* (path) {
+    if (path !== '/volumes/shop_one') return yield* walk(path);
+    for await (const entry of walk(shop.folder)) yield { ...entry, modifiedAtMs: savedAtMs, bornAtMs: savedAtMs };
+  });
+  await shop.run('apply --yes');
+  expect(shop.listNotices()).toMatchObject([{ kind: 'vanished', isUnplanned }]);
+});
+
 it('warns of a folder that was emptied in place, and refuses nothing', async () => {
   const shop = await deployShop('./data:/data', REFUSE);
   rmSync(join(shop.folder, 'orders'));
