@@ -56,8 +56,7 @@ async function readContainer(engine: Engine, container: Container, token: string
   );
   const lines = [
     ...flatten('Config', { ...Config, Labels: omitBookkeeping(Config.Labels), Cmd: JSON.stringify(Config.Cmd) }),
-    // A completed one-shot does not run again when its provider is replaced, so it names a container that is gone.
-    ...flatten('HostConfig', { ...HostConfig, Binds: null, Mounts: null, ...(State.Running || { VolumesFrom: null }) }),
+    ...flatten('HostConfig', { ...HostConfig, Binds: null, Mounts: null }),
     `${State.Status} ${State.ExitCode}`,
   ];
   for (const { Source: _, ...options } of HostConfig.Mounts ?? []) {
@@ -83,6 +82,9 @@ async function readContainer(engine: Engine, container: Container, token: string
   };
 }
 
+/** By short ID. It keeps removed containers, because a completed one-shot still names the one that it has joined. */
+const servicesById = new Map<string, string>();
+
 /** Replaces what differs between two runs of plain Compose. */
 function generalize(sight: string, view: View, { name, subnet }: Site): string {
   const listServices = (test: (container: ContainerView) => boolean | undefined): string =>
@@ -93,7 +95,7 @@ function generalize(sight: string, view: View, { name, subnet }: Site): string {
       /^(net|pid|ipc):\[\d+\]$/gm,
       (line, kind) => `${kind} of ${listServices((it) => it.sight?.includes(line))}`,
     )
-    .replace(/\b[0-9a-f]{12}([0-9a-f]{52})?\b/g, (id) => `ID(${listServices((it) => it.id.startsWith(id))})`)
+    .replace(/\b[0-9a-f]{12}([0-9a-f]{52})?\b/g, (id) => `ID(${servicesById.get(id.slice(0, 12)) ?? ''})`)
     .replace(/\b(10|172)(\.\d+){3}\b/g, (address) => (isFixed(address) ? address : 'dynamic'))
     .replace(/"(?!02:00:)([0-9a-f]{2}:){5}[0-9a-f]{2}"/g, 'dynamic')
     .replace(new RegExp(`(${name}-[a-z]+)-\\d+\\b`, 'g'), '$1-N')
@@ -104,6 +106,7 @@ function generalize(sight: string, view: View, { name, subnet }: Site): string {
 /** Each server first writes to its data, so that the view also shows which mounts share their files. */
 export async function readSights(engine: Engine, site: Site): Promise<View> {
   const containers = await engine.listContainers(site.name);
+  for (const container of containers) servicesById.set(container.Id.slice(0, 12), getService(container));
   const token = crypto.randomUUID();
   for (const container of await selectServers(engine, containers)) {
     const file = `$mount/written-by-${getService(container)}-\${mount##*/}`;

@@ -215,9 +215,9 @@ export async function remove(scene: Scene): Promise<void> {
   await scene.atOnce(async (subject) => {
     const found = new Map<string, string>();
     for (const server of await subject.listServers()) {
-      for (const { Destination, Source, Name } of server.Mounts) {
+      for (const { Type, Destination, Source, Name } of server.Mounts) {
         // A volume with a `device` shows its files only while a container uses it.
-        const volume = Name ? await subject.engine.get(`/volumes/${Name}`) : null;
+        const volume = Type === 'volume' ? await subject.engine.get(`/volumes/${Name}`) : null;
         const file = join(volume?.Options?.device ?? Source, 'records');
         if (Destination.startsWith('/data')) found.set(file, readFileSync(file, 'utf8'));
       }
