@@ -20,6 +20,8 @@ const PROBE = [
 /** Labels that record where and by what a thing was created. */
 const BOOKKEEPING = /^(dev\.windlass\.|com\.docker\.compose\.(?!project$|service$|network$|volume$))/;
 
+const KEY_LABEL = 'com.docker.compose.volume';
+
 const omitBookkeeping = (labels: object | null): object =>
   Object.fromEntries(Object.entries(labels ?? {}).filter(([key]) => !BOOKKEEPING.test(key)));
 
@@ -36,10 +38,10 @@ async function describeMount(engine: Engine, mount: Container['Mounts'][number] 
   if (Type !== 'volume') return lines;
   const { Driver, Options, Labels } = await engine.get(`/volumes/${Name}`);
   const isAnonymous = /^[0-9a-f]{64}$/.test(Name!);
-  return [
-    ...lines,
-    ...flatten(`volume ${Destination}`, { Name, Driver, Options, Labels: !isAnonymous && omitBookkeeping(Labels) }),
-  ];
+  // Several keys may give one `name`, and Compose then labels the volume with any of them.
+  const key = Labels?.[KEY_LABEL];
+  const labels = omitBookkeeping({ ...Labels, [KEY_LABEL]: key && (Name!.endsWith(`_${key}`) ? key : 'a key') });
+  return [...lines, ...flatten(`volume ${Destination}`, { Name, Driver, Options, Labels: !isAnonymous && labels })];
 }
 
 async function describeNetwork(engine: Engine, name: string, endpoint: Record<string, unknown>): Promise<string[]> {
