@@ -71,8 +71,8 @@ export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
 /** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
 export const RECORDED_FOLDER = '/tmp/windlass-pin';
 export const KIT_PASSPHRASE = 'the passphrase of the pinned kit';
-/** These goldens need Compose and an engine, so test/e2e compares them. */
-export const ENGINE_GOLDENS = ['validate', 'plan'];
+/** These goldens need Compose or an engine, so test/e2e compares them. */
+export const ENGINE_GOLDENS = ['validate', 'plan', 'request-by-hand'];
 
 const extract = (archive: string, folder: string) =>
   execFileSync('tar', ['--no-same-owner', '-xzf', archive, '-C', folder]);

@@ -14,12 +14,13 @@ function provideHostSecret(): void {
 }
 
 describe.each(sweep(RELEASES, [FIRST_RELEASE, RELEASES.at(-1)!]))('release $name', (release) => {
-  it.each(ENGINE_GOLDENS)('gave the same JSON for %s', async (name) => {
+  const goldens = release.listGoldens().filter((name) => ENGINE_GOLDENS.includes(name));
+  it.each(goldens)('gave the same JSON for %s', async (name) => {
     await using installation = await Installation.unpack(release);
     const { args, output } = release.readGolden(name);
     if (name === 'validate') provideHostSecret();
     // The state names the engine of the machine that recorded it.
-    if (name === 'plan') await installation.run(['nodes', 'accept', 'local', '--yes']);
+    if (name !== 'validate') await installation.run(['nodes', 'accept', 'local', '--yes']);
     // A plan's digest covers the id of the locally built image; test/compat/digests.shared.slow.test.ts pins it on the simulator.
     if (name === 'plan') output.digest = expect.stringMatching(/^sha256:[0-9a-f]{64}$/);
     expect(await installation.runJson(args)).toMatchObject(output);
