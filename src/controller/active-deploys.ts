@@ -28,8 +28,8 @@ export class ActiveDeploys {
     string,
     { readonly declaration: string | null; readonly rollback: string | null; readonly superseded: AbortController }
   >();
-  /** By stack, when a person may last have changed one of its secrets or host files. */
-  readonly #editedAtMs = new Map<string, number>();
+  /** By stack, when a command has last notified the controller, and when a host file has last changed. */
+  readonly #editedAtMs = { command: new Map<string, number>(), file: new Map<string, number>() };
 
   constructor(scope: ControllerScope) {
     this.#scope = scope;
@@ -79,10 +79,11 @@ export class ActiveDeploys {
     let readAtMs = planned.index.observed.atMs;
     let edited: readonly string[] = [];
     const check = async (ended: AbortSignal): Promise<void> => {
-      const editedAtMs = this.#editedAtMs.get(name) ?? 0;
+      const [askedAtMs = 0, writtenAtMs = 0] = [this.#editedAtMs.command.get(name), this.#editedAtMs.file.get(name)];
       // A value that cannot be resolved corrects nothing. The stack's next reconcile reports why.
-      if (editedAtMs > readAtMs) edited = (await listEditedServices(ctx, planned, ended).catch(ignoreUnresolved)) ?? [];
-      readAtMs = Math.max(readAtMs, editedAtMs);
+      if (Math.max(askedAtMs, writtenAtMs) > readAtMs)
+        edited = (await listEditedServices(ctx, planned, askedAtMs > readAtMs, ended).catch(ignoreUnresolved)) ?? [];
+      readAtMs = Math.max(readAtMs, askedAtMs, writtenAtMs);
       if (await isWaitingFor(ctx, planned, edited).catch(ignoreUnresolved))
         this.#deploying.get(name)?.superseded.abort();
     };
@@ -92,8 +93,8 @@ export class ActiveDeploys {
   }
 
   /** Call this when a person may have changed one of the stack's secrets or host files. */
-  noteEdit(name: string): void {
-    this.#editedAtMs.set(name, this.#scope.deps.clock.nowMs());
+  noteEdit(name: string, sign: 'command' | 'file'): void {
+    this.#editedAtMs[sign].set(name, this.#scope.deps.clock.nowMs());
   }
 
   /** Cancels the deploys whose declaration changed. It is debounced, so that a burst of pushes cancels them once. */

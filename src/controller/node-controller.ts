@@ -129,7 +129,7 @@ export class NodeController {
       this.#isCheckingHostFiles = false;
     });
     for (const name of stacks) {
-      this.#deploys.noteEdit(name);
+      this.#deploys.noteEdit(name, 'file');
       queue.resetBackoff(name);
       if (queue.isBusy(name)) queue.add(name, trigger);
     }

@@ -195,13 +195,32 @@ it.each<[string, Options]>([
   expect(findFailure()).toBeUndefined();
 });
 
-it('goes on waiting when a host file changes only another service', async () => {
+it.each([
+  ['another service', ''],
+  ['a service that waits too', ', depends_on: { web: { condition: service_healthy } }'],
+])('goes on waiting when a host file changes only %s', async (_title, fields) => {
   const write = useHostFile();
-  await pushMigration({ more: `  other: { image: "windlass-test/web:1", ${TOKEN} }\n` });
+  const other = `  other: { image: "windlass-test/web:1", ${TOKEN}${fields} }\n`;
+  await pushMigration({ more: other });
+  // As after its recreation, which Compose does not start before `web` is healthy.
+  if (fields) fleet.sim.world.engine.remove(fleet.container('other')!);
   const runs = fleet.runs();
   write('changed');
   await fleet.pass(12_000);
   expect(fleet.runs()).toEqual(runs);
+});
+
+it('ends the wait for a host file that the service can write only once someone asks for a reconcile', async () => {
+  const write = useHostFile();
+  const mount = `volumes: ["data:/data", "${join(fleet.sim.dir, 'overlay/shop')}:/app"]`;
+  await pushMigration({ web: `${CHECK}, ${mount}, ${TOKEN}` });
+  const { id } = findNew()!;
+  fleet.sim.world.setBehaviour('windlass-test/web:2', behaviours.serve);
+  write('migrating');
+  await fleet.pass(12_000);
+  expect(findNew()?.id).toBe(id);
+  await askForReconcile();
+  await fleet.until(() => fleet.condition()?.status === 'True' && findNew()?.id !== id, 10_000);
 });
 
 it('ends the wait for a changed secret only once someone asks for a reconcile', async () => {
