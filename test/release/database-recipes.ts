@@ -139,7 +139,7 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
       expect(docker('top', source.containerId, '-o', 'pid,comm')).not.toContain('dump');
     });
 
-    it('names the idle session whose lock a dump waits for', async () => {
+    it('names the session whose lock a dump waits for', async () => {
       expect(await source.listLockHolders()).toEqual([]);
       const client = `${data.client} -h 127.0.0.1`;
       const session = spawn('docker', ['exec', '-i', source.containerId, 'sh', '-c', client], { stdio: ['pipe'] });
@@ -151,7 +151,7 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
       const dump = readDump();
       await expect
         .poll(() => source.listLockHolders(), { timeout: 60_000, interval: 1_000 })
-        .toEqual([{ address: expect.stringMatching(/^(?:127.0.0.1|localhost)$/), isIdle: true }]);
+        .toEqual([{ address: expect.stringMatching(/^(?:127.0.0.1|localhost)$/), isIdle: kind === 'postgres' }]);
       session.stdin?.end();
       await dump;
     });

@@ -135,17 +135,19 @@ databases=$(sql -e "SELECT schema_name FROM $own_databases ORDER BY 1")
 
 // Without a plugin or the performance schema, the server does not say who holds a table's lock. The candidates are the
 // sessions that have kept a transaction or a statement open. If there is none, a sleeping one has run LOCK TABLES.
+// That may be any of them, so none is reported as idle in a transaction.
 const lockHolders = `
 waits="COALESCE(state, '') LIKE 'Waiting for %'"
 sessions='FROM information_schema.processlist'
 blocked=$(sql -e "SELECT 1 $sessions WHERE user = 'root' AND host = 'localhost' AND $waits")
 [ -n "$blocked" ] || exit 0
 list() {
-  sql -e "SELECT CONCAT(LEFT(host, LENGTH(host) - LOCATE(':', REVERSE(host))), IF(command = 'Sleep', ' idle', ' busy'))
+  sql -e "SELECT CONCAT(LEFT(host, LENGTH(host) - LOCATE(':', REVERSE(host))), IF($2, ' idle', ' busy'))
     $sessions WHERE host LIKE '%:%' AND time >= 5 AND NOT $waits AND $1"
 }
-holders=$(list "(command IN ('Query', 'Execute') OR id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx))")
-if [ -n "$holders" ]; then printf '%s\\n' "$holders"; else list "command = 'Sleep'"; fi
+holders=$(list "(command IN ('Query', 'Execute') OR id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx))" \\
+  "command = 'Sleep'")
+if [ -n "$holders" ]; then printf '%s\\n' "$holders"; else list "command = 'Sleep'" FALSE; fi
 `;
 
 // Turns strict checks off for the replay. The dumped server accepted every table and row, perhaps before a setting
