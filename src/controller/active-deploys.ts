@@ -28,7 +28,7 @@ export class ActiveDeploys {
     string,
     { readonly declaration: string | null; readonly rollback: string | null; readonly superseded: AbortController }
   >();
-  /** By stack, when a command has last notified the controller, and when a host file has last changed. */
+  /** By stack, when a person has last set a secret or asked for a reconcile, and when a host file has last changed. */
   readonly #editedAtMs = { command: new Map<string, number>(), file: new Map<string, number>() };
 
   constructor(scope: ControllerScope) {

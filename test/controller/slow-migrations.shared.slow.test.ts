@@ -46,12 +46,12 @@ async function pushMigration(options?: Options): Promise<string> {
   return commit;
 }
 
-async function askForReconcile(): Promise<void> {
+async function askForReconcile(fetch = true): Promise<void> {
   const { sim } = fleet;
   // The controller looks for triggers only after another connection has written to the store.
   const store = openStore({ directory: sim.dir });
   const cli = new OperationContext({ ...sim.deps, store, state: new State(store) });
-  expect(await sim.run(triggerReconcile(cli, 'shop', true, 30_000)).finally(() => store.close())).toBe(true);
+  expect(await sim.run(triggerReconcile(cli, 'shop', fetch, 30_000)).finally(() => store.close())).toBe(true);
 }
 
 async function expectHeal(): Promise<void> {
@@ -230,6 +230,8 @@ it('ends the wait for a changed secret only once someone asks for a reconcile', 
   const { id } = findNew()!;
   fleet.sim.world.setBehaviour('windlass-test/web:2', behaviours.serve);
   token = 'corrected-token';
+  // As after `suspend`, which only reports a changed state.
+  await askForReconcile(false);
   await fleet.pass(10_000);
   expect(findNew()?.id).toBe(id);
   await askForReconcile();

@@ -5,6 +5,7 @@ import type { OperationContext } from '../../operations/context.ts';
 
 /** A controller counts as stopped after this long without a heartbeat, even if it ran on another host. */
 const HEARTBEAT_TIMEOUT_MS = 15_000;
+const NOTIFY_TIMEOUT_MS = 10_000;
 
 /** The controller that runs on this state directory, if any. */
 export function findController(
@@ -22,6 +23,7 @@ interface TriggerOptions {
   /** How long the controller may take for each stack. */
   readonly timeoutMs: number;
   readonly by?: string | undefined;
+  readonly hasNewSecret?: true;
   readonly stop?: AbortSignal;
 }
 
@@ -32,12 +34,12 @@ interface TriggerOptions {
 export async function triggerStacks(
   ctx: OperationContext,
   stacks: readonly string[],
-  { fetch, timeoutMs, by, stop }: TriggerOptions,
+  { fetch, timeoutMs, by, hasNewSecret, stop }: TriggerOptions,
 ): Promise<boolean> {
   if (!findController(ctx)) return false;
   const { state, clock, settings } = ctx.deps;
   const queue = state.openReconcileTriggers();
-  const shared = { fetch, atMs: clock.nowMs(), ...(by !== undefined && { by }) };
+  const shared = { fetch, atMs: clock.nowMs(), ...(by !== undefined && { by }), ...(hasNewSecret && { hasNewSecret }) };
   const triggers = (stacks.length > 0 ? stacks : ['']).map((stack) => ({ ...shared, id: clock.id(), stack }));
   // All stacks are queued before the wait, so that a busy controller gets to each of them later.
   for (const trigger of triggers) queue.add(trigger);
@@ -75,5 +77,13 @@ export async function notifyController(
   fetch = false,
   by?: string,
 ): Promise<boolean> {
-  return (await triggerReconcile(ctx, stack, fetch, 10_000, by).catch(ignoreCodes('CONTROLLER_BUSY'))) ?? false;
+  return (
+    (await triggerReconcile(ctx, stack, fetch, NOTIFY_TIMEOUT_MS, by).catch(ignoreCodes('CONTROLLER_BUSY'))) ?? false
+  );
+}
+
+/** Like `notifyController`, and also ends the wait of a running deploy for a service that uses the changed secret. */
+export async function notifyOfSecret(ctx: OperationContext, stack: string): Promise<void> {
+  const options = { fetch: false, timeoutMs: NOTIFY_TIMEOUT_MS, hasNewSecret: true } as const;
+  await triggerStacks(ctx, [stack], options).catch(ignoreCodes('CONTROLLER_BUSY'));
 }

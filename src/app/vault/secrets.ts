@@ -3,7 +3,7 @@
 import type { OperationContext } from '../../operations/context.ts';
 import { forgetSecret } from '../../operations/resolve/secrets.ts';
 import type { Scope } from '../../ports/vault.ts';
-import { notifyController } from '../system/controller-link.ts';
+import { notifyOfSecret } from '../system/controller-link.ts';
 import {
   createMissingFault,
   emitAuditEvent,
@@ -66,7 +66,7 @@ export async function setSecret(ctx: OperationContext, { key, scope, value }: Se
     'SecretSet',
     `${describeSecret({ key, scope })} was ${before === null ? 'created' : 'changed'} manually`,
   );
-  await notifyController(ctx, getScopeStack(scope) ?? '');
+  await notifyOfSecret(ctx, getScopeStack(scope) ?? '');
   return { key, scope, result: before === null ? 'made' : 'changed' };
 }
 

@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import { parseJsonMap } from '../../core/json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Envelope, Scope } from '../../ports/vault.ts';
-import { notifyController } from '../system/controller-link.ts';
+import { notifyOfSecret } from '../system/controller-link.ts';
 import { emitAuditEvent, readSecretValue, requireVault, type SecretName } from './access.ts';
 import type { SecretValue } from './secrets.ts';
 
@@ -101,7 +101,7 @@ async function storeSecrets(
   const { made, changed } = result;
   if (made.length + changed.length > 0) {
     emitAuditEvent(ctx, eventScope, 'SecretsImported', `${action}: ${made.length} created, ${changed.length} changed`);
-    await notifyController(ctx, '');
+    await notifyOfSecret(ctx, '');
   }
   return result;
 }

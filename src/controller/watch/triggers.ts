@@ -40,7 +40,7 @@ export async function watchTriggers(
         if (hasUnresolvedFailure(deps.store.conditions(name)))
           deps.state.controller.pendingRetries.put(name, trigger.atMs);
         deploys.supersedeIfRolledBack(name);
-        deploys.noteEdit(name, 'command');
+        if (trigger.fetch || trigger.hasNewSecret) deploys.noteEdit(name, 'command');
         queue.resetBackoff(name);
         queue.add(name, trigger.by ?? 'nudge');
       }

@@ -8,4 +8,6 @@ export interface ReconcileTrigger {
   readonly atMs: number;
   /** Who asked, as the history shows it, for example `api:alice`. */
   readonly by?: string;
+  /** Set if a person has changed the vault. */
+  readonly hasNewSecret?: true;
 }
