@@ -326,7 +326,7 @@ describe('source layout', () => {
     ['.appendEvent(', ['state/event-bus.ts']],
     // The drill's call guards synchronous work, which needs no abort signal.
     ['acquireLeases(', ['operations/guards/with-leases.ts', 'operations/restore/drill/clean-up.ts', 'state/leases.ts']],
-    // Everything else takes its leases through the gate. Requests own the states that the gate checks.
+    // Everything else takes its leases through `withStackAccess`. Requests own the states that it checks.
     [
       'withLeases(',
       [

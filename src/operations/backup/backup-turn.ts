@@ -9,7 +9,7 @@ import { assertUnblocked } from '../guards/find-blocker.ts';
 import { retryWhileLocked } from '../guards/make-way.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { isCancelledBy, type RunningActivity, toCancelledFault, withActivity } from '../guards/with-activity.ts';
-import { type GateEntry, withGate, withStackRun } from '../guards/with-stack-run.ts';
+import { type StackAccess, withStackAccess, withStackRun } from '../guards/with-stack-run.ts';
 import { waitForJobs } from '../jobs/wait-for-jobs.ts';
 import { findBackupSubject } from './backup-subject.ts';
 
@@ -68,7 +68,7 @@ async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOp
   const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
   endTurn?.();
-  const entry: GateEntry = {
+  const entry: StackAccess = {
     operation: isNested ? 'backup-step' : 'backup',
     stack,
     request: move,
@@ -87,7 +87,7 @@ async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOp
 }
 
 interface TurnParts {
-  readonly entry: GateEntry;
+  readonly entry: StackAccess;
   readonly activity: RunningActivity;
   readonly signal: AbortSignal;
   /** Set if the backup is part of a deploy, restore or move. It then keeps other work off the stack until it ends. */
@@ -181,8 +181,8 @@ export class BackupTurn {
   #withLease<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { entry, options } = this.#parts;
     const leases = options.isNested ? [] : [entry.stack];
-    const gate = { signal, leases, exclusive: true, isBesideActivities: true };
-    return withGate(this.#deps, this.isInTheWay ? [] : [entry], gate, work);
+    const access = { signal, leases, exclusive: true, isBesideActivities: true };
+    return withStackAccess(this.#deps, this.isInTheWay ? [] : [entry], access, work);
   }
 
   async #isSameVersion(): Promise<boolean> {

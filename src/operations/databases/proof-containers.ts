@@ -3,7 +3,7 @@
 import { asFault, ignoreCodes } from '../../core/fault.ts';
 import { runUnfenced } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 
 const REMOVAL_TIMEOUT_MS = 2 * 60_000;
 
@@ -15,7 +15,7 @@ const withProofLease = <T>(
   container: string,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> => withGate(deps, [], { signal, leases: [`@${container}`], exclusive: true }, work);
+): Promise<T> => withStackAccess(deps, [], { signal, leases: [`@${container}`], exclusive: true }, work);
 
 async function removeContainer({ deps }: OperationContext, container: string, signal: AbortSignal): Promise<void> {
   await deps.jobs.remove(container, signal);

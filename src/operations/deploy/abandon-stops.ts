@@ -1,7 +1,7 @@
 // Starts the services that an unfinished deploy keeps stopped, when no deploy is about to replace them.
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { OperationContext } from '../context.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { restoreStoppedServices } from '../hooks/stopped-services.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -23,7 +23,7 @@ export async function abandonStops(
     ? isAttemptOf(attempt, blocked.evaluated)
     : attempt.revision === blocked.commit;
   if (isSameDeploy && !attempt.lastFault) return;
-  await withGate(ctx.deps, [{ operation: 'heal', stack }], { signal, outermost: true }, async () => {
+  await withStackAccess(ctx.deps, [{ operation: 'heal', stack }], { signal, outermost: true }, async () => {
     if (ctx.deps.store.attempt(stack)?.startedAtMs !== attempt.startedAtMs) return;
     const unfinished = await ctx.evaluator.evaluateStack(stack, await ctx.reader.read(attempt.revision), index);
     if (unfinished.kind === 'evaluated') await restoreStoppedServices(ctx, unfinished);

@@ -30,7 +30,7 @@ import type { OperationContext } from '../context.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
-import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
+import { type StackAccess, withStackAccess } from '../guards/with-stack-run.ts';
 import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
 import { restoreStoppedServices } from '../hooks/stopped-services.ts';
 import { isSuspended } from '../hooks/supersede.ts';
@@ -107,13 +107,13 @@ export interface DeployOutcome {
 export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const isNested = options.isNested || options.operation === 'restore';
   const entries = (options.dryRun ? [] : options.stacks).map(
-    (evaluated): GateEntry => ({
+    (evaluated): StackAccess => ({
       operation: isNested ? 'deploy-step' : getGuardedOperation(evaluated),
       stack: evaluated.name,
       ignoresJobs: overtakesJobs(options.ctx.deps, evaluated),
     }),
   );
-  return withGate(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) => {
+  return withStackAccess(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) => {
     for (const { stack, operation } of entries) if (operation !== 'heal') endRemedyTurn(options.ctx.deps, stack);
     return runDeploy({ ...options, signal, isNested });
   });

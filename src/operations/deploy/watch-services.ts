@@ -16,7 +16,7 @@ import type { OperationContext } from '../context.ts';
 import { listBackupStops } from '../guards/backup-stops.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { isRunOf } from '../hooks/resume-interrupted.ts';
 import { isSuspended } from '../hooks/supersede.ts';
 import { hasServerDown, isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
@@ -180,7 +180,7 @@ function withLease(
   const { name: stack, diff } = heal;
   if (listCurrentLeases().some(({ stacks }) => stacks?.includes(stack))) return work();
   const entry = { operation: 'repair', stack, services: diff.changes.map(({ service }) => service) } as const;
-  return withGate(run.deps, [entry], { signal, outermost: true }, work);
+  return withStackAccess(run.deps, [entry], { signal, outermost: true }, work);
 }
 
 /** Returns null if nothing may be healed now. */

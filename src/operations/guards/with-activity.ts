@@ -10,7 +10,7 @@ import {
 } from '../../state/records/activity.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { reserveRemedyTurn } from './remedy-turn.ts';
-import { withGate } from './with-stack-run.ts';
+import { withStackAccess } from './with-stack-run.ts';
 
 /** A rollback waits up to this long until the backup in its way notices the cancellation. */
 export const ACTIVITY_POLL_MS = 100;
@@ -59,7 +59,7 @@ export function withActivity<T>(
 ): Promise<T> {
   const { clock, state } = deps;
   const id = toActivityId(start.stack, slot);
-  return withGate(deps, [], { leases: [id], signal, exclusive: true }, async (leaseSignal) => {
+  return withStackAccess(deps, [], { leases: [id], signal, exclusive: true }, async (leaseSignal) => {
     let record: ActivityRecord = { ...start, id, instance: clock.id(), sinceMs: clock.nowMs() };
     const update: RunningActivity['update'] = (change) => {
       record = { ...record, ...change };

@@ -10,21 +10,21 @@ import { assertUnblocked, type GuardedOperation } from './find-blocker.ts';
 import { RunRecorder } from './run-recorder.ts';
 import { withLeases } from './with-leases.ts';
 
-export interface GateEntry extends GuardSubject {
+export interface StackAccess extends GuardSubject {
   readonly operation: GuardedOperation;
 }
 
-export interface GateOptions extends LeaseSharing {
+export interface StackAccessOptions extends LeaseSharing {
   readonly signal: AbortSignal | undefined;
   /** The leases to take. By default, those of the entries' stacks. */
   readonly leases?: readonly string[];
 }
 
 /** Throws the first blocker, or LOCK_HELD for a lease that is taken, before `work` starts. */
-export async function withGate<T>(
+export async function withStackAccess<T>(
   deps: Dependencies,
-  entries: readonly GateEntry[],
-  { leases = entries.map(({ stack }) => stack), ...options }: GateOptions,
+  entries: readonly StackAccess[],
+  { leases = entries.map(({ stack }) => stack), ...options }: StackAccessOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const check = (): void => {
@@ -42,16 +42,16 @@ export async function withGate<T>(
 }
 
 /**
- * Like `withGate`, and ends the run that `work` starts, unless `work` has ended it. Once the run has started, an error
+ * Like `withStackAccess`, and ends the run that `work` starts, unless `work` has ended it. Once the run has started, an error
  * that is no Fault gets the code `fallback`.
  */
 export function withStackRun<T>(
   deps: Dependencies,
-  entry: GateEntry,
-  { fallback = 'ENGINE_REFUSED', ...options }: GateOptions & { readonly fallback?: FaultCode },
+  entry: StackAccess,
+  { fallback = 'ENGINE_REFUSED', ...options }: StackAccessOptions & { readonly fallback?: FaultCode },
   work: (signal: AbortSignal, run: RunRecorder) => Promise<T>,
 ): Promise<T> {
-  return withGate(deps, [entry], options, async (signal) => {
+  return withStackAccess(deps, [entry], options, async (signal) => {
     const run = new RunRecorder(deps, entry.stack);
     try {
       const result = await work(signal, run);

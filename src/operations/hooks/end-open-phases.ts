@@ -9,7 +9,7 @@ import { findInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
 import { getActiveMove } from '../guards/quiesce-records.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { loadDeployedSubject, loadStackAtRevision } from './load-revision.ts';
 import { forgetPostPhase, listAbandonedPhases, type PhaseOwner, toOpenPhaseId } from './open-phases.ts';
@@ -49,8 +49,8 @@ export async function endPostPhase(
     const open = deps.state.stack.openPhases.get(toOpenPhaseId(owner));
     // Run nothing for a stack that is moving or has been replaced: an action could start a second writer on its data.
     if (!open || getActiveMove(ctx, stack) !== null || findReplacement(deps, stack) !== null) return [];
-    const gate = { signal: options.signal, leases: options.takesLease ? [stack] : [] };
-    return await withGate(deps, [{ operation: 'crash-recovery', stack }], gate, (signal) =>
+    const access = { signal: options.signal, leases: options.takesLease ? [stack] : [] };
+    return await withStackAccess(deps, [{ operation: 'crash-recovery', stack }], access, (signal) =>
       attemptPhase(ctx.forStack(stack), open, { ...options, signal }),
     );
   } catch (error) {

@@ -39,8 +39,8 @@ export async function runHookManually(
     throw broken ? new InvalidStack(broken) : unknownStackFault(name, snapshot.fleet, snapshot.revision);
   }
   if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
-  const gate = { signal: options.signal, fallback: 'HOOK_FAILED' } as const;
-  return withStackRun(deps, { operation: 'hooks', stack: name }, gate, async (signal, run) => {
+  const access = { signal: options.signal, fallback: 'HOOK_FAILED' } as const;
+  return withStackRun(deps, { operation: 'hooks', stack: name }, access, async (signal, run) => {
     await resumeInterruptedHooks(ctx, [name], { ...options, signal });
     const subject = applied
       ? await loadSubject(ctx, applied, snapshot, signal)

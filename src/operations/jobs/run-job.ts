@@ -21,7 +21,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { findCancellation, toCancelledFault } from '../guards/with-activity.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { type FollowOptions, JobAttempts } from '../hooks/job-attempts.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
@@ -79,7 +79,7 @@ export async function runJob(
       throw new Fault('LOCK_HELD', `job ${job} of ${name} is already running`, { data: { stack: name, cure } });
   };
   assertIdle();
-  return withGate(deps, [], { leases: [id], signal: options.signal, exclusive: true }, async (signal) => {
+  return withStackAccess(deps, [], { leases: [id], signal: options.signal, exclusive: true }, async (signal) => {
     const { trigger } = options;
     const startedAtMs = clock.nowMs();
     const subject = { id: clock.id(), stack: name, operation: 'job', job, trigger, revision, digest: desired.digest };
@@ -92,7 +92,7 @@ export async function runJob(
     };
     const operation = trigger === 'schedule' ? 'scheduled-job' : 'job';
     // Other work looks for jobs under the stack's lease, so either it sees this record or the job does not start.
-    await withGate(deps, [{ operation, stack: name, desired }], { signal, outermost: true }, async () => {
+    await withStackAccess(deps, [{ operation, stack: name, desired }], { signal, outermost: true }, async () => {
       assertIdle();
       if (options.onlyManual && isHalfDeployed(deps, name))
         throw new Fault('LOCK_HELD', `job ${job} cannot run: a deploy of ${name} has stopped halfway`, {
@@ -120,10 +120,15 @@ export function resumeJob(
   options: FollowOptions,
 ): Promise<FinishedJob | null> {
   const ctx = parent.forStack(job.run.stack);
-  return withGate(ctx.deps, [], { leases: [getId(job)], signal: options.signal, exclusive: true }, async (signal) => {
-    const running = ctx.deps.state.stack.jobs.get(getId(job))?.running;
-    return running ? followJob(ctx, running, 'reattach', { ...options, signal }) : null;
-  });
+  return withStackAccess(
+    ctx.deps,
+    [],
+    { leases: [getId(job)], signal: options.signal, exclusive: true },
+    async (signal) => {
+      const running = ctx.deps.state.stack.jobs.get(getId(job))?.running;
+      return running ? followJob(ctx, running, 'reattach', { ...options, signal }) : null;
+    },
+  );
 }
 
 function requireDeployed({ store, state }: Dependencies, stack: string): Applied {

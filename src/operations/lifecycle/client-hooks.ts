@@ -63,8 +63,8 @@ export async function runClientHooks(
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
   const { restoredProviders } = deps.state.stack;
-  const gate = { signal: options.signal, leases: takesLease ? [stack] : [], exclusive: true };
-  return withStackRun(deps, { operation: GUARD, stack }, gate, async (signal, run) => {
+  const access = { signal: options.signal, leases: takesLease ? [stack] : [], exclusive: true };
+  return withStackRun(deps, { operation: GUARD, stack }, access, async (signal, run) => {
     const [owed, applied] = [restoredProviders.get(stack), deps.store.applied(stack)];
     if (!owed || !applied) return null;
     const declared = (await readCurrentFleet(ctx))?.fleet.stacks.get(stack);

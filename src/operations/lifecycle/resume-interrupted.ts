@@ -4,7 +4,7 @@
 import { withSteps } from '../../state/current-steps.ts';
 import type { OperationContext } from '../context.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { endAbandonedPhases } from '../hooks/end-open-phases.ts';
 import { listAbandonedPhases } from '../hooks/open-phases.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
@@ -45,7 +45,7 @@ export async function resumeInterruptedWork(
   }: Options & { readonly onResumed: (phase: ResumedHookRun) => void },
 ): Promise<void> {
   const entry = { operation: 'crash-recovery', stack } as const;
-  await withGate(ctx.deps, [entry], { signal: options.signal, outermost: true }, async (held) => {
+  await withStackAccess(ctx.deps, [entry], { signal: options.signal, outermost: true }, async (held) => {
     const resume = async (note: (line: string) => void): Promise<void> => {
       for (const phase of await resumeInterruptedHooks(ctx, [stack], {
         ...options,

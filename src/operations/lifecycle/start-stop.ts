@@ -6,7 +6,7 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { makeWay } from '../guards/make-way.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
@@ -30,7 +30,7 @@ export async function runLifecycleAction(
   const operation = action === 'stop' ? 'stop' : 'start';
   if (action !== 'start')
     await makeWay(deps, { stack, operation, name: `a ${action}`, endsDeploys: false }, { signal });
-  return withGate(deps, [{ operation, stack }], { signal, outermost: true }, async (signal) => {
+  return withStackAccess(deps, [{ operation, stack }], { signal, outermost: true }, async (signal) => {
     endRemedyTurn(deps, stack);
     // A Compose project of this name may exist without being managed by Windlass.
     if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);

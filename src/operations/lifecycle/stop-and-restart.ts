@@ -13,7 +13,7 @@ import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import {
   type ComposeHookInput,
   createStopSettings,
@@ -250,17 +250,22 @@ async function rejoinOtherStacks(
     );
     if (cutOff.length === 0) continue;
     const fault = await catchRefusal(
-      withGate(deps, [{ operation: 'heal', stack: other, desired }], { signal, outermost: true }, async (signal) => {
-        const planned = await planQuiesce(ctx, other, new Map(cutOff.map(({ service }) => [service, 'stop'])));
-        const previous = deps.state.stack.quiesced.get(other);
-        if (previous) return;
-        deps.state.stack.quiesced.put(other, planned);
-        await stopContainers(ctx, other, planned, { signal, note });
-        const refusal = await new RestartRun(ctx, other, planned, { signal, note }).startAll();
-        // The record stays, so that the next operation on that stack tries once more.
-        if (refusal) throw refusal;
-        deps.state.stack.quiesced.delete(other);
-      }),
+      withStackAccess(
+        deps,
+        [{ operation: 'heal', stack: other, desired }],
+        { signal, outermost: true },
+        async (signal) => {
+          const planned = await planQuiesce(ctx, other, new Map(cutOff.map(({ service }) => [service, 'stop'])));
+          const previous = deps.state.stack.quiesced.get(other);
+          if (previous) return;
+          deps.state.stack.quiesced.put(other, planned);
+          await stopContainers(ctx, other, planned, { signal, note });
+          const refusal = await new RestartRun(ctx, other, planned, { signal, note }).startAll();
+          // The record stays, so that the next operation on that stack tries once more.
+          if (refusal) throw refusal;
+          deps.state.stack.quiesced.delete(other);
+        },
+      ),
     );
     if (fault)
       note(`warning: stack ${other} has not rejoined the namespaces of ${stack}: ${deps.redact(fault.message)}`);

@@ -6,7 +6,7 @@ import { isUpToDate, recordChoice, type Side } from '../../core/state/file-recor
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
@@ -42,7 +42,7 @@ export async function resolveConflicts(
   // A running controller may be healing the stack right now.
   for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isLocked(deps, name); waitedMs += LEASE_POLL_MS)
     await clock.sleep(LEASE_POLL_MS, signal);
-  return withGate(deps, [{ operation: 'resolve-files', stack: name }], { signal, outermost: true }, async () => {
+  return withStackAccess(deps, [{ operation: 'resolve-files', stack: name }], { signal, outermost: true }, async () => {
     const resolutions: Resolution[] = [];
     for (const selected of await selectFiles(deps, subject, paths)) {
       const { directory, path } = selected;

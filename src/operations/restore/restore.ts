@@ -11,7 +11,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { assertUnblocked } from '../guards/find-blocker.ts';
 import { describeStuckRollback, isReplaceable } from '../guards/stuck-rollback.ts';
-import { withGate } from '../guards/with-stack-run.ts';
+import { withStackAccess } from '../guards/with-stack-run.ts';
 import { withRemarks } from '../hooks/end-open-phases.ts';
 import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
@@ -87,7 +87,7 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
   await assertPlannedNodes(ctx, plan, options.signal);
   const volumes = await listProjectVolumes(ctx, plan);
   // `outermost` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
-  await withGate(
+  await withStackAccess(
     ctx.deps,
     [entry],
     { signal: options.signal, leases: listLeasedStacks(plan), outermost: true },
@@ -135,7 +135,7 @@ export async function resumeRestore(
   if (record.endedAtMs > 0) return;
   if (isRestoreRunning(ctx.deps, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
   // Do not overlap with the startup recovery of the stack's hooks and quiesced services.
-  await withGate(
+  await withStackAccess(
     ctx.deps,
     [{ operation: 'crash-recovery', stack: record.plan.target }],
     { signal: options.signal, leases: listLeasedStacks(record.plan), outermost: true },

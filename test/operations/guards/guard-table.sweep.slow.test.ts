@@ -1,5 +1,5 @@
 // Tries every operation in every blocking state, through the services of the CLI and the API and under the controller.
-// The states have no holds unless they consist of one, so that only the gate can refuse an operation.
+// The states have no holds unless they consist of one, so that only a blocker can refuse an operation.
 
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
@@ -13,7 +13,7 @@ import { repairDrift } from '../../../src/operations/deploy/repair-drift.ts';
 import { BLOCKING_STATES } from '../../../src/operations/guards/blocking-states.ts';
 import { BLOCKED_BY } from '../../../src/operations/guards/find-blocker.ts';
 import { reserveRemedyTurn } from '../../../src/operations/guards/remedy-turn.ts';
-import { withGate } from '../../../src/operations/guards/with-stack-run.ts';
+import { withStackAccess } from '../../../src/operations/guards/with-stack-run.ts';
 import { runJob } from '../../../src/operations/jobs/run-job.ts';
 import { markReplaced } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import { toActivityId } from '../../../src/state/records/activity.ts';
@@ -155,7 +155,7 @@ const runElsewhere =
 const BESIDE_BACKUP = ['abandon', 'heal', 'repair', 'resume', 'deploy-step', 'backup-step', 'drill'];
 const allBut = (...blocked: string[]) => Object.keys(BLOCKED_BY).filter((row) => !blocked.includes(row));
 
-/** Each with the rows that pass the gate. test/controller/slow-work-table.sweep.slow.test.ts runs the real operations. */
+/** Each with the rows that get access. test/controller/slow-work-table.sweep.slow.test.ts runs the real operations. */
 const ACTIVITY_STATES: Record<string, [(fleet: Fleet) => void, readonly string[]]> = {
   backup: [runElsewhere('backup', { kind: 'backup', isInTheWay: true }), BESIDE_BACKUP],
   'stopped-for-backup': [
@@ -211,7 +211,7 @@ const deployEvaluated = (options: object) => async (fleet: Fleet) => {
   if (failures.has(stack)) throw failures.get(stack);
 };
 const passGate = (operation: string) => ({
-  run: ({ deps }: Fleet) => withGate(deps, [{ operation, stack }], { signal }, async () => {}),
+  run: ({ deps }: Fleet) => withStackAccess(deps, [{ operation, stack }], { signal }, async () => {}),
 });
 
 /** The word before a colon is the row of the product's table. */

@@ -12,7 +12,7 @@ import { findServer } from '../../databases/find-server.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { awaitsRecovery, findClientStopCause } from '../../guards/client-stops.ts';
 import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
-import { withGate } from '../../guards/with-stack-run.ts';
+import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { ignoreUnresolved } from '../drill/neighbours.ts';
@@ -89,7 +89,7 @@ export async function startClient(ctx: OperationContext, stack: string, signal: 
   try {
     const entry = { operation: 'crash-recovery', stack } as const;
     // With a lease that can be joined, the controller would try to heal the services that are just starting.
-    const fault = await withGate(ctx.deps, [entry], { signal, exclusive: true }, (signal) =>
+    const fault = await withStackAccess(ctx.deps, [entry], { signal, exclusive: true }, (signal) =>
       unquiesceStack(ctx, stack, signal),
     );
     return fault && `did not come back (${fault.message}): see \`windlass get ${stack}\``;

@@ -13,7 +13,7 @@ import { findIrreplaceableServices } from '../../backup/hostname-caveats.ts';
 import type { OperationContext } from '../../context.ts';
 import { findReplacement, listRunningJobs } from '../../guards/blocking-states.ts';
 import { findClientStopCause } from '../../guards/client-stops.ts';
-import { withGate } from '../../guards/with-stack-run.ts';
+import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { observeStack } from '../../lifecycle/replaced-copies.ts';
@@ -121,13 +121,18 @@ async function reserveClient(ctx: OperationContext, stack: string, id: string, s
     if (!stop.restores.includes(id)) clientStops.put(stack, { ...stop, restores: [...stop.restores, id] });
   };
   if (findClientStopCause(ctx.deps, stack) !== null) return record();
-  await withGate(ctx.deps, [{ operation: 'crash-recovery', stack }], { signal, outermost: true }, async (signal) => {
-    // Crash recovery would otherwise resume this work, and start services, in the middle of the switch.
-    await resumeInterruptedHooks(ctx, [stack], { signal }).catch(ignoreUnresolved);
-    await unquiesceStack(ctx, stack, signal).catch(ignoreFault);
-    signal.throwIfAborted();
-    record();
-  });
+  await withStackAccess(
+    ctx.deps,
+    [{ operation: 'crash-recovery', stack }],
+    { signal, outermost: true },
+    async (signal) => {
+      // Crash recovery would otherwise resume this work, and start services, in the middle of the switch.
+      await resumeInterruptedHooks(ctx, [stack], { signal }).catch(ignoreUnresolved);
+      await unquiesceStack(ctx, stack, signal).catch(ignoreFault);
+      signal.throwIfAborted();
+      record();
+    },
+  );
 }
 
 async function findRunningWork(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<string | null> {

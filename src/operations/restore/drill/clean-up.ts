@@ -18,7 +18,7 @@ import type { OperationContext } from '../../context.ts';
 import { removeAbandonedProofs } from '../../databases/proof-containers.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { closeRun } from '../../guards/interrupted-runs.ts';
-import { withGate } from '../../guards/with-stack-run.ts';
+import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { findKeepTag } from '../../images/keep-images.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
@@ -96,7 +96,7 @@ export async function cleanUpDrills(
     try {
       if (leases.every((lease) => heldLeases.includes(lease))) await cleanUp(signal);
       else if (record.isOpened || (record.lane ?? FIRST_LANE) !== FIRST_LANE)
-        await withGate(deps, [], { leases, signal, exclusive: true }, cleanUp).catch(ignoreCodes('LOCK_HELD'));
+        await withStackAccess(deps, [], { leases, signal, exclusive: true }, cleanUp).catch(ignoreCodes('LOCK_HELD'));
     } catch (error) {
       errors.push(error);
     }

@@ -13,7 +13,7 @@ import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
-import { withGate } from '../../guards/with-stack-run.ts';
+import { withStackAccess } from '../../guards/with-stack-run.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import {
   archiveStatelessNeighbours,
@@ -151,7 +151,7 @@ async function withFreeNames<T>(
     const leases = [...new Set(copies)].flatMap((copy) => [toFirstBootName(copy), copy]).map(toOpenLease);
     let hasStarted = false;
     try {
-      return await withGate(ctx.deps, [], { leases, signal, exclusive: true }, async (signal) => {
+      return await withStackAccess(ctx.deps, [], { leases, signal, exclusive: true }, async (signal) => {
         await assertNamesFree(ctx, copies);
         hasStarted = true;
         return work(toName, signal);
