@@ -10,8 +10,9 @@ import { LOCAL_NODE } from '../core/state/placement.ts';
 import { SudoNeededError, UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
 import type { SourceSpec } from '../ports/source.ts';
+import type { OpenDependencies } from './dependencies.ts';
 import { assertBootstrapFinished } from './new-host/unfinished.ts';
-import { loadSettings } from './settings/load.ts';
+import { type LoadedSettings, loadSettings } from './settings/load.ts';
 import { findNamedSource, locateSettings } from './settings/locate.ts';
 import { findEnclosingClone, isInRepository } from './settings/source.ts';
 
@@ -26,18 +27,8 @@ export async function openApp(
   warn: (line: string) => void,
   isBootstrap = false,
 ): Promise<OpenedApp> {
-  const detached = needs === 'scratch' || needs === 'snapshot';
-  const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
-  const isOnClone = detached && (findNamedSource(flags) !== undefined || isInRepository('.'));
-  const user = isOnClone ? 'clone' : needs === 'controller' ? needs : 'command';
-  let settings = await loadSettings(flags, { detached, user });
-  // A configured remote has no working tree, so --worktree means the checkout that contains the working directory.
-  const wantsCheckout = snapshot === 'worktree' && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
-  if (detached && (settings.source === null || wantsCheckout))
-    settings = await loadSettings(
-      { ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' },
-      { detached, user },
-    );
+  const detached = isDetached(needs);
+  const settings = await loadSettingsFor(flags, needs);
   const { source, unsupported, pollMs, intervalMs, schedule, api, warning, rootsFolder, ...configured } = settings;
   // This decides whether the user should have used sudo. Any command that root runs leaves a state directory behind, so
   // that alone proves no installation. Unless root has settings too, `doctor` may still check a new installation of
@@ -59,6 +50,7 @@ export async function openApp(
   const isScratch = detached && flags['state'] === undefined;
   if (isScratch) await (await import('../adapters/files/scratch-folders.ts')).cleanTemporaryScratch(tmpdir());
   const scratch = isScratch ? mkdtempSync(join(tmpdir(), 'windlass-')) : null;
+  const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
   const options = {
     ...configured,
     stateDir: scratch ?? configured.stateDir,
@@ -81,17 +73,7 @@ export async function openApp(
   }
   if (detached && options.settingsFile === undefined)
     deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
-  // Only other nodes get the warning about an unencrypted address. For `local`, such an address is usually a socket
-  // proxy on this host, so only `nodes` and `doctor` mention it.
-  for (const [node, { isUnencrypted }] of deps.nodeConnections ?? [])
-    if (checksPaths && isUnencrypted && node !== LOCAL_NODE) warn(`warning: ${describeUnencrypted(node)}`);
-  if (checksPaths)
-    await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
-      // The command reports an unreachable engine itself, and the check runs again before the first deploy.
-      if (error.code !== 'PATH_NOT_SHARED') return;
-      await deps.close();
-      throw error;
-    });
+  if (checksPaths) await checkNodes(deps, warn);
   const app = new App(deps);
   // A bootstrap backs the controller up itself, once its state is complete.
   const backUpChanges = isBootstrap ? null : watchChanges(deps, warn);
@@ -119,6 +101,35 @@ export async function openApp(
       if (scratch) rmSync(scratch, { recursive: true, force: true });
     },
   };
+}
+
+const isDetached = (needs: RequiredResources): boolean => needs === 'scratch' || needs === 'snapshot';
+
+/** A detached command falls back to the clone that contains the working directory. */
+async function loadSettingsFor(flags: Flags, needs: RequiredResources): Promise<LoadedSettings> {
+  const detached = isDetached(needs);
+  const isOnClone = detached && (findNamedSource(flags) !== undefined || isInRepository('.'));
+  const user = isOnClone ? 'clone' : needs === 'controller' ? needs : 'command';
+  const settings = await loadSettings(flags, { detached, user });
+  // A configured remote has no working tree, so --worktree means the checkout that contains the working directory.
+  const wantsCheckout = flags['worktree'] && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
+  if (detached && (settings.source === null || wantsCheckout))
+    return loadSettings({ ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' }, { detached, user });
+  return settings;
+}
+
+/** Warns of unencrypted connections. Closes `deps` and throws if the engine does not see this host's paths. */
+async function checkNodes(deps: OpenDependencies, warn: (line: string) => void): Promise<void> {
+  // Only other nodes get the warning about an unencrypted address. For `local`, such an address is usually a socket
+  // proxy on this host, so only `nodes` and `doctor` mention it.
+  for (const [node, { isUnencrypted }] of deps.nodeConnections ?? [])
+    if (isUnencrypted && node !== LOCAL_NODE) warn(`warning: ${describeUnencrypted(node)}`);
+  await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
+    // The command reports an unreachable engine itself, and the check runs again before the first deploy.
+    if (error.code !== 'PATH_NOT_SHARED') return;
+    await deps.close();
+    throw error;
+  });
 }
 
 /** Whether the state directory has a database. Throws UsageError for invalid settings. */

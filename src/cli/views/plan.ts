@@ -2,10 +2,12 @@
 
 import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts';
 import {
+  type EvaluatedOutline,
   type HandoverOutline,
   listActiveStacks,
   type PlannedRollback,
   type PlanOutline,
+  type StackOutline,
   type Waiting,
 } from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
@@ -36,37 +38,8 @@ export function formatPlan(io: Painter, view: PlanOutline, { showsDigest = true 
   let inSync = 0;
   for (const stack of listActiveStacks(view).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     if (view.unknown.includes(stack.name)) continue;
-    const hold = view.held.get(stack.name);
-    const settings = formatSettings(io, view, stack.name);
-    const rollback = view.rollbacks?.[stack.name];
-    if (rollback) {
-      const [state, waiting] = describePlannedRollback(stack.name, rollback);
-      lines.push(`${io.paint('bold', stack.name)}: ${state}`, `    ${io.paint('yellow', waiting)}`, '');
-    }
-    if (stack.kind === 'invalid')
-      for (const diagnostic of sortDiagnosticsByPosition(stack.diagnostics))
-        lines.push(formatDiagnostic(io, diagnostic), '');
-    else if (stack.kind === 'refused') {
-      if (stack.evaluated) lines.push(...paintDiff(io, formatStackDiff(stack.evaluated.diff)), ...settings);
-      lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
-    } else if (stack.diff.changes.length === 0 && stack.diff.warnings.length === 0) {
-      if (settings.length > 0) lines.push(`${io.paint('bold', stack.name)}: settings changed`, ...settings, '');
-      else if (!rollback) inSync++;
-      if (view.work.includes(stack) && stack.attempt)
-        lines.push(
-          `${io.paint('bold', stack.name)}: finish the last deploy (wait until it is stable)`,
-          ...formatHooks(io, view, stack.name),
-          '',
-        );
-    } else
-      lines.push(
-        ...paintDiff(io, formatStackDiff(stack.diff)),
-        ...settings,
-        ...formatHooks(io, view, stack.name),
-        ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; these changes are not applied`] : []),
-        ...formatWaiting(io, view.waiting.get(stack.name)),
-        '',
-      );
+    lines.push(...formatStack(io, view, stack));
+    if (isInSync(view, stack)) inSync++;
   }
   for (const [node, fault] of view.unreachable)
     lines.push(
@@ -80,25 +53,7 @@ export function formatPlan(io: Painter, view: PlanOutline, { showsDigest = true 
       `    ${io.paint('cyan', 'first')} finish this interrupted work and restore the replica count of every service`,
       '',
     );
-  for (const candidate of view.prunePlan.removable)
-    lines.push(
-      `${io.paint('bold', candidate.stack)}: removed from git`,
-      view.prunePlan.guard === null
-        ? `  ${io.paint('red', '-')} uninstall: containers and networks; volumes are kept${formatHandover(view, candidate.stack)}`
-        : '    needs confirmation: see below',
-      ...formatHooks(io, view, candidate.stack),
-      ...formatLostHooks(io, view.lostHooks.get(candidate.stack)),
-      '',
-    );
-  for (const candidate of view.prunePlan.kept) lines.push(formatRetainedStack(candidate.stack, view.byRequest), '');
-  if (view.prunePlan.guard)
-    lines.push(
-      io.paint(
-        'yellow',
-        `prune is blocked: ${view.prunePlan.guard}; \`windlass prune --confirm ${view.prunePlan.digest}\``,
-      ),
-      '',
-    );
+  lines.push(...formatPrune(io, view));
   if (view.rejection) lines.push(formatFault(io, view.rejection), '');
   if (
     !hasErrors(view.snapshot.fleet.diagnostics) &&
@@ -118,6 +73,74 @@ export function formatPlan(io: Painter, view: PlanOutline, { showsDigest = true 
   if (inSync > 0) lines.push(`${inSync} in sync`);
   lines.push(formatSummary(view) + (showsDigest && view.digest ? `; digest ${view.digest}` : ''));
   return lines.join('\n');
+}
+
+const hasNoDiff = ({ diff }: EvaluatedOutline): boolean => diff.changes.length === 0 && diff.warnings.length === 0;
+
+const listSettings = ({ reviews = [] }: PlanOutline, stack: string) =>
+  reviews.find(({ name }) => name === stack)?.settings ?? [];
+
+const isInSync = (view: PlanOutline, stack: StackOutline): boolean =>
+  stack.kind === 'evaluated' &&
+  hasNoDiff(stack) &&
+  listSettings(view, stack.name).length === 0 &&
+  !view.rollbacks?.[stack.name];
+
+function formatStack(io: Painter, view: PlanOutline, stack: StackOutline): string[] {
+  const lines: string[] = [];
+  const name = io.paint('bold', stack.name);
+  const hold = view.held.get(stack.name);
+  const settings = formatSettings(io, view, stack.name);
+  const rollback = view.rollbacks?.[stack.name];
+  if (rollback) {
+    const [state, waiting] = describePlannedRollback(stack.name, rollback);
+    lines.push(`${name}: ${state}`, `    ${io.paint('yellow', waiting)}`, '');
+  }
+  if (stack.kind === 'invalid')
+    for (const diagnostic of sortDiagnosticsByPosition(stack.diagnostics))
+      lines.push(formatDiagnostic(io, diagnostic), '');
+  else if (stack.kind === 'refused') {
+    if (stack.evaluated) lines.push(...paintDiff(io, formatStackDiff(stack.evaluated.diff)), ...settings);
+    lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
+  } else if (hasNoDiff(stack)) {
+    if (settings.length > 0) lines.push(`${name}: settings changed`, ...settings, '');
+    if (view.work.includes(stack) && stack.attempt)
+      lines.push(`${name}: finish the last deploy (wait until it is stable)`, ...formatHooks(io, view, stack.name), '');
+  } else
+    lines.push(
+      ...paintDiff(io, formatStackDiff(stack.diff)),
+      ...settings,
+      ...formatHooks(io, view, stack.name),
+      ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; these changes are not applied`] : []),
+      ...formatWaiting(io, view.waiting.get(stack.name)),
+      '',
+    );
+  return lines;
+}
+
+/** Lists the stacks that git no longer declares, and what happens to each. */
+function formatPrune(io: Painter, view: PlanOutline): string[] {
+  const lines: string[] = [];
+  for (const candidate of view.prunePlan.removable)
+    lines.push(
+      `${io.paint('bold', candidate.stack)}: removed from git`,
+      view.prunePlan.guard === null
+        ? `  ${io.paint('red', '-')} uninstall: containers and networks; volumes are kept${formatHandover(view, candidate.stack)}`
+        : '    needs confirmation: see below',
+      ...formatHooks(io, view, candidate.stack),
+      ...formatLostHooks(io, view.lostHooks.get(candidate.stack)),
+      '',
+    );
+  for (const candidate of view.prunePlan.kept) lines.push(formatRetainedStack(candidate.stack, view.byRequest), '');
+  if (view.prunePlan.guard)
+    lines.push(
+      io.paint(
+        'yellow',
+        `prune is blocked: ${view.prunePlan.guard}; \`windlass prune --confirm ${view.prunePlan.digest}\``,
+      ),
+      '',
+    );
+  return lines;
 }
 
 /** Returns the stack's state, and what the commit in git waits for. */
@@ -142,8 +165,8 @@ function formatRisks(io: Painter, { reviews = [] }: PlanOutline): string[] {
   return lines.length === 0 ? [] : [io.paint('bold', 'Risks'), ...lines, ''];
 }
 
-function formatSettings(io: Painter, { reviews = [] }: PlanOutline, stack: string): string[] {
-  const settings = reviews.find(({ name }) => name === stack)?.settings ?? [];
+function formatSettings(io: Painter, view: PlanOutline, stack: string): string[] {
+  const settings = listSettings(view, stack);
   if (settings.length === 0) return [];
   return paintDiff(io, ['', '  ~ settings', ...settings.map((field) => `      ${formatField(field)}`)]).slice(1);
 }

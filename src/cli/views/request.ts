@@ -162,31 +162,51 @@ export function formatRequest(io: Painter, view: RequestView): string {
   // Once the controller has claimed a request for execution, show the signatures that counted at that time.
   for (const { type, principal, oid } of claimed?.signatures ?? [])
     lines.push(`  ${type === 'request' ? 'requester' : 'approved '}  ${principal} (${oid.slice(0, 12)})`);
-  if (evaluation && !hasStarted) {
-    const { requester, approvals, missing, mayStillSign, ignored } = evaluation;
-    if (requester) lines.push(`  requester  ${requester.principal} (${requester.oid.slice(0, 12)})`);
-    for (const approval of approvals) lines.push(`  approved   ${approval.principal} (${approval.oid.slice(0, 12)})`);
-    if (missing > 0) lines.push(`  missing    ${missing}, of ${mayStillSign.join(', ')}`);
-    const remedies = formatRemedies(view.id, evaluation);
-    lines.push(...remedies);
-    for (const statement of ignored)
-      lines.push(
-        `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
-        `             ${getRequestHelp(statement.reason, view.id)}`,
-      );
-    // Omit the generic help for an unsigned request if a specific cause was printed above.
-    const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
-    if (status === evaluation && evaluation.state === 'refused' && !isExplained)
-      lines.push(`  help       ${getRequestHelp(evaluation.reason, view.id)}`);
-    if (status === evaluation && evaluation.gitCommand) lines.push(`  with git   ${evaluation.gitCommand}`);
-  }
+  if (evaluation && !hasStarted) lines.push(...formatSignatures(view.id, evaluation, status === evaluation));
   for (const { type, principal, oid, reason } of view.said)
     if (type !== 'request' || reason !== request?.reason)
       lines.push(`  comment    ${principal} (${type}, ${oid.slice(0, 12)}): ${oneLine(reason)}`);
+  lines.push(...formatEffects(view, status.state, hasStarted));
+  for (const { item, state } of view.items)
+    lines.push(`  item       ${oneLine(formatItemName(item))}: ${oneLine(state)}`);
+  for (const transition of snapshot?.history ?? [])
+    lines.push(
+      `  ${new Date(transition.atMs).toISOString()}  ${transition.state}${transition.reason ? ` (${transition.reason})` : ''}`,
+    );
+  return lines.join('\n');
+}
+
+/** `decidesState` is set if the request's state is that of the evaluation, and not one that the controller stored. */
+function formatSignatures(id: string, evaluation: RequestEvaluation, decidesState: boolean): string[] {
+  const { requester, approvals, missing, mayStillSign, ignored } = evaluation;
+  const lines: string[] = [];
+  if (requester) lines.push(`  requester  ${requester.principal} (${requester.oid.slice(0, 12)})`);
+  for (const approval of approvals) lines.push(`  approved   ${approval.principal} (${approval.oid.slice(0, 12)})`);
+  if (missing > 0) lines.push(`  missing    ${missing}, of ${mayStillSign.join(', ')}`);
+  const remedies = formatRemedies(id, evaluation);
+  lines.push(...remedies);
+  for (const statement of ignored)
+    lines.push(
+      `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
+      `             ${getRequestHelp(statement.reason, id)}`,
+    );
+  if (!decidesState) return lines;
+  // Omit the generic help for an unsigned request if a specific cause was printed above.
+  const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
+  if (evaluation.state === 'refused' && !isExplained)
+    lines.push(`  help       ${getRequestHelp(evaluation.reason, id)}`);
+  if (evaluation.gitCommand) lines.push(`  with git   ${evaluation.gitCommand}`);
+  return lines;
+}
+
+/** Says what the request does, or did, to the data. */
+function formatEffects(view: RequestView, state: string, hasStarted: boolean): string[] {
+  const { evaluation } = view;
+  const lines: string[] = [];
   for (const discard of view.discards ?? [])
-    if (!hasStarted || UNFINISHED_CLAIM_STATES.has(status.state))
+    if (!hasStarted || UNFINISHED_CLAIM_STATES.has(state))
       lines.push(`  discards   ${oneLine(formatDiscard(discard))}`);
-    else if (status.state === 'succeeded') lines.push(`  discarded  ${oneLine(formatDiscarded(discard))}`);
+    else if (state === 'succeeded') lines.push(`  discarded  ${oneLine(formatDiscarded(discard))}`);
     // A failed restore replaced no data, but a failed purge may have deleted some of its volumes.
     else if (discard.sinceMs === null) lines.push(`  targeted   ${oneLine(formatDiscarded(discard))}`);
   if (view.discards === null && !hasStarted && evaluation?.request)
@@ -197,11 +217,5 @@ export function formatRequest(io: Painter, view: RequestView): string {
   for (const { stack, uncovered } of view.partial ?? [])
     for (const omission of uncovered) lines.push(`  partial    not in the archive of ${stack}: ${oneLine(omission)}`);
   for (const line of view.caveats ?? []) lines.push(`  warning    ${oneLine(line)}`);
-  for (const { item, state } of view.items)
-    lines.push(`  item       ${oneLine(formatItemName(item))}: ${oneLine(state)}`);
-  for (const transition of snapshot?.history ?? [])
-    lines.push(
-      `  ${new Date(transition.atMs).toISOString()}  ${transition.state}${transition.reason ? ` (${transition.reason})` : ''}`,
-    );
-  return lines.join('\n');
+  return lines;
 }

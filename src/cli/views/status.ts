@@ -157,28 +157,15 @@ function formatGateHelp({ name, conditions }: Pick<StackSummary, 'name' | 'condi
   return problem ? [problem.help] : [];
 }
 
+type Row = [key: string, text: string];
+
 export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
   const { lastRun } = status;
   // The gate's failure is shown once, at the end.
   const held = findGateFailure(status.conditions)?.message;
   const quote = (message: string): string => (message === held ? '(see below)' : message);
   const conditions = status.conditions.map((condition) => ({ ...condition, message: quote(condition.message) }));
-  const rows: [string, string][] = [['stack', io.paint('bold', status.name)]];
-  if (status.node !== LOCAL_NODE) rows.push(['node', status.node]);
-  if (status.swarm) rows.push(['runtime', 'swarm']);
-  if (status.applied) {
-    const version = status.restoredFrom
-      ? `archive ${status.restoredFrom.slice(0, 12)}`
-      : status.applied.revision.slice(0, 12);
-    rows.push(['deployed', `${version}, ${formatAge(nowMs - status.applied.atMs)} ago`]);
-    for (const service of status.swarm?.services?.length ? [] : status.applied.desired.services)
-      rows.push([
-        'service',
-        // This row shows the deployed spec. The conditions below show the live state.
-        `${service.name}  ${service.image}  ×${service.replicas}${status.applied.roles[service.name] === 'completed' ? '  one-shot' : ''}`,
-      ]);
-  } else rows.push(['deployed', lastRun?.operation === 'uninstall' ? 'no longer' : 'never']);
-  if (status.swarm) rows.push(...formatSwarm(io, status.swarm));
+  const rows: Row[] = [['stack', io.paint('bold', status.name)], ...formatDeployed(io, status, nowMs)];
   if (status.attempt) {
     const { count, revision, lastFault } = status.attempt;
     rows.push([
@@ -186,26 +173,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`,
     ]);
   }
-  for (const line of formatRequest(status)) rows.push(['request', line]);
-  for (const line of formatActivities(status, nowMs)) rows.push(['running', line]);
-  for (const line of formatSteps(status, nowMs)) rows.push(['step', line]);
-  for (const { path, change } of status.serviceFiles ?? [])
-    rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
-  for (const line of formatLeftBehind(io, status)) rows.push(['data', line]);
-  for (const line of formatDroppedIncludes(status)) rows.push(['include', line]);
-  for (const line of formatUpdates(status, nowMs)) rows.push(['update', line]);
-  if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
-  if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
-  if (status.protection?.state === 'off') rows.push(['backups', 'off (`backup.schedule: never`)']);
-  for (const { message, help } of [status.protection?.warnings ?? [], status.blindSpot ?? []].flat())
-    rows.push(['warning', io.paint('yellow', oneLine(`${message}; ${help}`))]);
-  for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
-  if (status.lastRehearsal) {
-    const { revision, outcome, step, atMs } = status.lastRehearsal;
-    const result = outcome === 'failed' ? `failed at ${step}` : outcome;
-    rows.push(['rehearsal', `${revision.slice(0, 12)} on a copy, ${formatAge(nowMs - atMs)} ago: ${result}`]);
-    for (const line of listObservations(status.lastRehearsal)) rows.push(['warning', io.paint('yellow', line)]);
-  }
+  rows.push(...formatOpenMatters(io, status, nowMs), ...formatUpkeep(io, status, nowMs));
   for (const hold of status.holds) rows.push(['hold', formatHold(hold)]);
   if (lastRun)
     rows.push([
@@ -228,6 +196,58 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   ].join('\n');
 }
 
+function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] {
+  const { node, swarm, applied, restoredFrom, lastRun } = status;
+  const rows: Row[] = [];
+  if (node !== LOCAL_NODE) rows.push(['node', node]);
+  if (swarm) rows.push(['runtime', 'swarm']);
+  if (applied) {
+    const version = restoredFrom ? `archive ${restoredFrom.slice(0, 12)}` : applied.revision.slice(0, 12);
+    rows.push(['deployed', `${version}, ${formatAge(nowMs - applied.atMs)} ago`]);
+    // These rows show the deployed spec. The conditions show the live state.
+    for (const { name, image, replicas } of swarm?.services?.length ? [] : applied.desired.services)
+      rows.push([
+        'service',
+        `${name}  ${image}  ×${replicas}${applied.roles[name] === 'completed' ? '  one-shot' : ''}`,
+      ]);
+  } else rows.push(['deployed', lastRun?.operation === 'uninstall' ? 'no longer' : 'never']);
+  if (swarm) rows.push(...formatSwarm(io, swarm));
+  return rows;
+}
+
+const toRows = (key: string, lines: readonly string[]): Row[] => lines.map((line) => [key, line]);
+
+/** Lists the work that is under way, and what waits for a person. */
+const formatOpenMatters = (io: Painter, status: StackStatus, nowMs: number): Row[] => [
+  ...toRows('request', formatRequest(status)),
+  ...toRows('running', formatActivities(status, nowMs)),
+  ...toRows('step', formatSteps(status, nowMs)),
+  ...(status.serviceFiles ?? []).map(
+    ({ path, change }): Row => ['file', `${oneLine(path)}  owned by the service (${change})`],
+  ),
+  ...toRows('data', formatLeftBehind(io, status)),
+  ...toRows('include', formatDroppedIncludes(status)),
+  ...toRows('update', formatUpdates(status, nowMs)),
+];
+
+/** Lists the stack's backups, drills and jobs, and its last rehearsal. */
+function formatUpkeep(io: Painter, status: StackStatus, nowMs: number): Row[] {
+  const rows: Row[] = [];
+  if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
+  if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
+  if (status.protection?.state === 'off') rows.push(['backups', 'off (`backup.schedule: never`)']);
+  for (const { message, help } of [status.protection?.warnings ?? [], status.blindSpot ?? []].flat())
+    rows.push(['warning', io.paint('yellow', oneLine(`${message}; ${help}`))]);
+  for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
+  if (status.lastRehearsal) {
+    const { revision, outcome, step, atMs } = status.lastRehearsal;
+    const result = outcome === 'failed' ? `failed at ${step}` : outcome;
+    rows.push(['rehearsal', `${revision.slice(0, 12)} on a copy, ${formatAge(nowMs - atMs)} ago: ${result}`]);
+    for (const line of listObservations(status.lastRehearsal)) rows.push(['warning', io.paint('yellow', line)]);
+  }
+  return rows;
+}
+
 /** Whether a service fails although no update is under way. A failed update has its own advice. */
 const isFailingUnchanged = ({ conditions, attempt, request }: StackStatus): boolean =>
   (attempt?.operation ?? 'heal') === 'heal' &&
@@ -237,15 +257,17 @@ const isFailingUnchanged = ({ conditions, attempt, request }: StackStatus): bool
       type === 'Healthy' && status === 'False' && (reason === 'CrashLoop' || reason === 'Unhealthy'),
   );
 
-function formatSwarm(io: Painter, { services, error }: SwarmStatus): [string, string][] {
+function formatSwarm(io: Painter, { services, error }: SwarmStatus): Row[] {
   if (error) return [['tasks', io.paint('yellow', `unknown: ${oneLine(error.message)}`)]];
   if (services.length === 0) return [['tasks', io.paint('red', 'none: the Swarm has no service of this stack')]];
-  return services.flatMap(({ service, image, mode, running, desired, tasks }): [string, string][] => [
+  return services.flatMap(({ service, image, mode, running, desired, tasks }): Row[] => [
     ['service', `${service}  ${image}  ${running}/${desired} running${mode === 'replicated' ? '' : `  ${mode}`}`],
-    ...tasks.map(({ name, node, state, error }): [string, string] => [
-      '  task',
-      `${name}  ${oneLine(node ?? '-')}  ${error === null ? state : io.paint('red', `${state}: ${oneLine(error)}`)}`,
-    ]),
+    ...tasks.map(
+      ({ name, node, state, error }): Row => [
+        '  task',
+        `${name}  ${oneLine(node ?? '-')}  ${error === null ? state : io.paint('red', `${state}: ${oneLine(error)}`)}`,
+      ],
+    ),
   ]);
 }
 
@@ -277,8 +299,8 @@ function formatDrill(
   io: Painter,
   { last, verified, ...timing }: NonNullable<StackStatus['drill']>,
   nowMs: number,
-): [string, string][] {
-  const rows: [string, string][] = [];
+): Row[] {
+  const rows: Row[] = [];
   if (last) {
     const text = `${last.archive.slice(0, 12) || 'no archive'}, ${last.outcome} ${formatAge(nowMs - last.atMs)} ago, took ${formatElapsed(last.durationMs)}: ${oneLine(last.message)}`;
     rows.push(['drill', last.outcome === 'failed' || last.outcome === 'partial' ? io.paint('red', text) : text]);
@@ -293,8 +315,8 @@ function formatBackup(
   io: Painter,
   { last, failing, overdueSinceMs, ...timing }: NonNullable<StackStatus['backup']>,
   nowMs: number,
-): [string, string][] {
-  const rows: [string, string][] = [];
+): Row[] {
+  const rows: Row[] = [];
   if (last)
     rows.push([
       'backup',

@@ -10,11 +10,12 @@ import type { ControllerScope } from '../scope.ts';
 const TRIGGER_POLL_MS = 200;
 
 export async function watchTriggers(
-  { deps, revision, queue, reporter, stop }: ControllerScope,
+  scope: ControllerScope,
   deploys: ActiveDeploys,
   refresh: (trigger: string) => Promise<void>,
   onStateChanged: () => void = () => {},
 ): Promise<void> {
+  const { deps, reporter, stop } = scope;
   const stored = deps.state.openReconcileTriggers();
   const { clock } = deps;
   while (!stop.aborted) {
@@ -31,21 +32,28 @@ export async function watchTriggers(
     }
     for (const trigger of triggers) {
       if (trigger.fetch) await refresh(trigger.by ?? 'nudge');
-      const declared = [...(revision.snapshot?.fleet.stacks.keys() ?? []), ...revision.listRequestStacks()];
-      for (const name of trigger.stack === '' ? declared : trigger.stack === FLEET ? [] : [trigger.stack]) {
-        // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
-        if (trigger.fetch) resetOneShotAttempts(deps, name);
-        // The status goes on showing an old failure while the stack is retried. The retry is recorded, so that
-        // `windlass wait` does not take the old failure for the result of this trigger.
-        if (hasUnresolvedFailure(deps.store.conditions(name)))
-          deps.state.controller.pendingRetries.put(name, trigger.atMs);
-        deploys.supersedeIfRolledBack(name);
-        if (trigger.fetch || trigger.hasNewSecret) deploys.noteEdit(name, 'command');
-        queue.resetBackoff(name);
-        queue.add(name, trigger.by ?? 'nudge');
-      }
+      queueStacks(scope, deploys, trigger);
       stored.acknowledge(trigger, clock.nowMs());
       if (!trigger.fetch) onStateChanged();
     }
+  }
+}
+
+function queueStacks(
+  { deps, revision, queue }: ControllerScope,
+  deploys: ActiveDeploys,
+  trigger: ReconcileTrigger,
+): void {
+  const declared = [...(revision.snapshot?.fleet.stacks.keys() ?? []), ...revision.listRequestStacks()];
+  for (const name of trigger.stack === '' ? declared : trigger.stack === FLEET ? [] : [trigger.stack]) {
+    // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
+    if (trigger.fetch) resetOneShotAttempts(deps, name);
+    // The status goes on showing an old failure while the stack is retried. The retry is recorded, so that
+    // `windlass wait` does not take the old failure for the result of this trigger.
+    if (hasUnresolvedFailure(deps.store.conditions(name))) deps.state.controller.pendingRetries.put(name, trigger.atMs);
+    deploys.supersedeIfRolledBack(name);
+    if (trigger.fetch || trigger.hasNewSecret) deploys.noteEdit(name, 'command');
+    queue.resetBackoff(name);
+    queue.add(name, trigger.by ?? 'nudge');
   }
 }

@@ -51,26 +51,10 @@ export async function summariseRequest(
   const { state, reason, detail } = resolveRequestStatus(snapshot, evaluation);
   const isFinished = (snapshot !== null && isTerminal(snapshot.state)) || (!receipt && evaluation?.isFinal === true);
   const isPending = !receipt && !isFinished;
-  const warnings = new Set<string>();
-  const attempt = <T>(read: Promise<T>): Promise<T | null> =>
-    read.catch((error: unknown) => {
-      if (!(error instanceof Fault) || signal.aborted) throw error;
-      if (isPending) warnings.add(error.message);
-      return null;
-    });
-  const archive = request && (await attempt(describeArchive(deps, request, listing, isPending ? warnings : new Set())));
-  const discards =
-    isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
-  if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
-  if (isPending && archive && request)
-    for (const line of (await attempt(describeRequestSharing(ctx, request, signal))) ?? []) warnings.add(line);
-  if (isPending && archive && request)
-    for (const line of (await attempt(reviewRequestSecrets(ctx, request, signal)))?.lines ?? []) warnings.add(line);
-  const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;
-  for (const obstacle of storage?.obstacles ?? []) warnings.add(`the request cannot run yet: ${obstacle}`);
-  const account = isPending
-    ? request && (await foreseeAccount(ctx, request, { details: storage?.lines, discards }, signal))
-    : receipt && deps.state.request.discards.get(id)?.account;
+  const { archive, discards, storage, account, warnings } =
+    isPending && request
+      ? await reviewPending(ctx, request, listing, signal)
+      : await readStored(deps, { id, request, listing, isClaimed: receipt !== null }, signal);
   const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));
   const listSigners = (type: string) => signatures?.flatMap((entry) => (entry.type === type ? entry.principal : []));
   return {
@@ -92,11 +76,65 @@ export async function summariseRequest(
     mayStillSign: isPending ? (evaluation?.mayStillSign ?? []) : [],
     archive,
     discards,
-    ...(storage && { storage: storage.lines }),
-    warnings: [...warnings],
+    ...(storage && { storage }),
+    warnings,
     // The figures of a running transfer change constantly, and each change would be published.
     items: listRequestProgress(deps, id).filter(({ transfer }) => transfer === undefined),
     snapshot,
+  };
+}
+
+interface Findings extends Pick<RequestSummary, 'archive' | 'discards' | 'warnings'> {
+  readonly storage?: RequestSummary['storage'] | undefined;
+  readonly account: RequestSummary['account'] | undefined;
+}
+
+/** Returns null if the read ends in a Fault, whose message is then added to `warnings`. */
+const tryRead = <T>(read: Promise<T>, signal: AbortSignal, warnings?: Set<string>): Promise<T | null> =>
+  read.catch((error: unknown) => {
+    if (!(error instanceof Fault) || signal.aborted) throw error;
+    warnings?.add(error.message);
+    return null;
+  });
+
+/** Works out what the request would do if it ran now. */
+async function reviewPending(
+  ctx: OperationContext,
+  request: Request,
+  listing: SummaryInput['listing'],
+  signal: AbortSignal,
+): Promise<Findings> {
+  const warnings = new Set<string>();
+  const attempt = <T>(read: Promise<T>): Promise<T | null> => tryRead(read, signal, warnings);
+  const archive = await attempt(describeArchive(ctx.deps, request, listing, warnings));
+  const discards = await attempt(listRequestDiscards(ctx, request, signal));
+  for (const warning of listMismatches(ctx.deps, request, archive)) warnings.add(warning);
+  if (archive) {
+    for (const line of (await attempt(describeRequestSharing(ctx, request, signal))) ?? []) warnings.add(line);
+    for (const line of (await attempt(reviewRequestSecrets(ctx, request, signal)))?.lines ?? []) warnings.add(line);
+  }
+  const storage = await attempt(checkRequestStorage(ctx, request, signal));
+  for (const obstacle of storage?.obstacles ?? []) warnings.add(`the request cannot run yet: ${obstacle}`);
+  const account = await foreseeAccount(ctx, request, { details: storage?.lines, discards }, signal);
+  return { archive, discards, storage: storage?.lines, account, warnings: [...warnings] };
+}
+
+/** Reads what is recorded about a request that is claimed, finished or unreadable. Nobody has to be warned of it. */
+async function readStored(
+  deps: Dependencies,
+  {
+    id,
+    request,
+    listing,
+    isClaimed,
+  }: Omit<SummaryInput, 'evaluation'> & { request: Request | null; isClaimed: boolean },
+  signal: AbortSignal,
+): Promise<Findings> {
+  return {
+    archive: request && (await tryRead(describeArchive(deps, request, listing, new Set()), signal)),
+    discards: getStoredDiscards(deps, id),
+    account: isClaimed ? deps.state.request.discards.get(id)?.account : undefined,
+    warnings: [],
   };
 }
 

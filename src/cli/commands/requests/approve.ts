@@ -1,7 +1,13 @@
 // `windlass approve|reject|withdraw` and `request sign`: sign a statement about a request, and publish it.
 
+import type { CloneRemote } from '../../../app/clone/clone-service.ts';
 import { findEarlierSignature } from '../../../app/clone/earlier-signature.ts';
-import { formatTitle, type RequestAction, signCommittedRequest } from '../../../app/clone/sign-request.ts';
+import {
+  formatTitle,
+  type RequestAction,
+  type SignRequestInput,
+  signCommittedRequest,
+} from '../../../app/clone/sign-request.ts';
 import { listWarnings } from '../../../app/clone/signing-warnings.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { oneLine } from '../../../core/escape-text.ts';
@@ -38,6 +44,8 @@ import { locateInHead, locateOnRemote } from './locate-request.ts';
 import { knowsRequest, readAccount } from './read-account.ts';
 import { readSharedData, warnOfClients, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
 
+const isCancellation = (action: RequestAction): boolean => action === 'reject' || action === 'withdraw';
+
 const defineSigningCommand = (
   action: RequestAction,
   path: readonly string[],
@@ -60,10 +68,9 @@ const defineSigningCommand = (
     expires: {
       type: 'string',
       value: 'WHEN',
-      help:
-        action === 'reject' || action === 'withdraw'
-          ? 'recorded only: a rejection or withdrawal never expires'
-          : 'when the signature expires; default: with the request',
+      help: isCancellation(action)
+        ? 'recorded only: a rejection or withdrawal never expires'
+        : 'when the signature expires; default: with the request',
     },
     reason: { type: 'string', value: 'TEXT', help: 'a comment for the other signers' },
     verbose: verboseFlag("the request's file, and the full digests"),
@@ -98,7 +105,7 @@ export const signRequest = defineSigningCommand(
 );
 
 async function signStatement(context: CommandContext, action: RequestAction): Promise<number> {
-  const { io, json, flags } = context;
+  const { io, flags } = context;
   const id = context.args[0] ?? '';
   if (parseRequestPath(requestPath(id)) === null)
     throw new UsageError(`${id} is not a valid request ID; \`windlass requests\` lists them`);
@@ -121,9 +128,8 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const reading = await readPublishedStatus(service.clone, Date.now(), authority.commit, textFlag(flags, 'remote'));
   const published = describePublishedRequest(reading, { id, subject, request }, service.nowMs());
   const isLocal = !published.account && (await knowsRequest(context, authority.hint.fleet, request));
-  const isCancellation = action === 'reject' || action === 'withdraw';
   // A plan would open the secret references in someone else's `vars` before the signer has read them.
-  const plans = !isCancellation && before.requester !== null && !('vars' in request);
+  const plans = !isCancellation(action) && before.requester !== null && !('vars' in request);
   const account = published.account ?? (await readAccount(context, request, { isLocal, plans })).account;
   const source = reading.kind === 'verified' && !isLocal ? reading.document : null;
   const warnings = [
@@ -152,27 +158,12 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
     ].join('\n'),
   );
-  // A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed.
-  const isBlocked =
-    before.isFinal ||
-    before.reason === 'request-copied' ||
-    (action === 'approve' && before.reason === 'request-cancelled');
-  if ((action === 'approve' || action === 'request') && isBlocked) {
-    io.log(
-      [
-        `${io.stderrPainter.paint('red', `error[${before.reason}]`)}: ${before.state} ${before.detail}`.trimEnd(),
-        formatDetailRow('help', AUTHORISATION_CODES[before.reason].help),
-      ].join('\n'),
-    );
-    if (json)
-      io.json({ id, refused: before.reason, detail: before.detail, help: AUTHORISATION_CODES[before.reason].help });
-    return EXIT.refused;
-  }
+  if (isBlocked(action, before)) return reportBlocked(context, id, before);
   if (earlier) io.log('you have already signed this, so it is only pushed');
   await requireConfirmation(context, `${formatTitle(action, id)}?`);
 
   const expiresMs = instantFlag(flags, 'expires', service.nowMs());
-  const { result, details } = await signCommittedRequest(service, authority, {
+  const signed = await signCommittedRequest(service, authority, {
     action,
     id,
     subject,
@@ -183,6 +174,33 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     expiresMs,
     earlier,
   });
+  return publishStatement(context, signed, { action, id, rules, remote, branch });
+}
+
+/** A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed. */
+const isBlocked = (action: RequestAction, { isFinal, reason }: RequestEvaluation): boolean =>
+  !isCancellation(action) &&
+  (isFinal || reason === 'request-copied' || (action === 'approve' && reason === 'request-cancelled'));
+
+function reportBlocked({ io, json }: CommandContext, id: string, { state, reason, detail }: RequestEvaluation): number {
+  const { help } = AUTHORISATION_CODES[reason];
+  const headline = `${io.stderrPainter.paint('red', `error[${reason}]`)}: ${state} ${detail}`.trimEnd();
+  io.log(`${headline}\n${formatDetailRow('help', help)}`);
+  if (json) io.json({ id, refused: reason, detail, help });
+  return EXIT.refused;
+}
+
+interface PublishOptions extends Pick<SignRequestInput, 'action' | 'id' | 'rules'> {
+  readonly remote: CloneRemote | null;
+  /** The branch that has the signed commit. Null if there is only a tag. */
+  readonly branch: string | null;
+}
+
+async function publishStatement(
+  { io, json }: CommandContext,
+  { result, details }: Awaited<ReturnType<typeof signCommittedRequest>>,
+  { action, id, rules, remote, branch }: PublishOptions,
+): Promise<number> {
   const { statement, evaluation: after } = details;
   const { lacks, principal } = statement;
   // A signature is published if it counts or may count later. A rejection or withdrawal never expires, so it also stops
@@ -190,7 +208,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const mayCount =
     lacks === null ||
     lacks.untilMs !== undefined ||
-    (isCancellation && after.state === 'refused' && principal !== null && rules.approvers.includes(principal));
+    (isCancellation(action) && after.state === 'refused' && principal !== null && rules.approvers.includes(principal));
   const publication = await publish(mayCount ? remote : null, {
     tags: result.tags,
     ...(branch === null ? {} : { branch: { name: branch, commit: statement.oid } }),
@@ -205,7 +223,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       ...formatStatementResult(io.stderrPainter, statement),
       ...(lacks === null ? formatState(after) : []),
       ...(mayCount ? formatPublication(io.stderrPainter, publication, next) : ['not published']),
-      ...(isCancellation && mayCount && publication.state !== 'published'
+      ...(isCancellation(action) && mayCount && publication.state !== 'published'
         ? [formatDetailRow('warning', 'the request can still run until this is published')]
         : []),
     ].join('\n'),

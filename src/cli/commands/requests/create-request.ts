@@ -21,7 +21,7 @@ import {
 import { fetchFleet, getFetchedRef, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
 import { signCommittedRequest } from '../../../app/clone/sign-request.ts';
 import type { RequestAccount } from '../../../core/request/account.ts';
-import { getRequestOperation } from '../../../core/spec/kinds/request.ts';
+import { getRequestOperation, type Request } from '../../../core/spec/kinds/request.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type CommandContext, type Flags, textFlag } from '../../command.ts';
@@ -43,10 +43,7 @@ type DocumentBuilder = (args: readonly string[], flags: Flags) => RequestDocumen
 export async function createRequest(context: CommandContext, buildDocument: DocumentBuilder): Promise<number> {
   const { io, args, flags } = context;
   const isPullRequest = flags['pr'] === true;
-  const reason = singleLineFlag(flags, 'reason');
-  const mayOmitReason = isPullRequest || flags['push'] || flags['wait'] || (io.interactive && !flags['yes']);
-  if (reason === undefined && !mayOmitReason)
-    throw new UsageError('--reason is missing; approvers need to know why you are making this request');
+  const reason = readReasonFlag(context);
   checkRouteFlags(context);
   // Only the check of a pull request reads `allowBlocked`, and --wait opens none.
   const given: RequestDocument = {
@@ -112,14 +109,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   };
   if (!(await reviewRequest(context, service, authority, review))) return EXIT.refused;
   if (pending) io.log(`resuming ${id}, which an earlier run signed`);
-  const operation = getRequestOperation(request);
-  const isImplied = route.isDirect || route.isWatched;
-  await requireConfirmation(
-    context,
-    isImplied && approves && isAlone
-      ? `Sign this ${operation} and run it now?`
-      : `Request${approves ? ' and approve' : ''} this ${operation}${route.isDirect ? ', and push it' : ''}?`,
-  );
+  await requireConfirmation(context, formatQuestion(request, route, approves, review.isSufficient));
 
   const base = destination === null ? local : await local.at(destination.parent);
   const signed = pending?.signed ?? (await commitRequest(base, authority, draft, localBranch));
@@ -130,6 +120,20 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
     approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
   const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
   return publishRequest(context, { local, authority, draft, signed, approval, target, route, account });
+}
+
+function readReasonFlag({ io, flags }: CommandContext): string | undefined {
+  const reason = singleLineFlag(flags, 'reason');
+  const mayOmitReason = flags['pr'] === true || flags['push'] || flags['wait'] || (io.interactive && !flags['yes']);
+  if (reason === undefined && !mayOmitReason)
+    throw new UsageError('--reason is missing; approvers need to know why you are making this request');
+  return reason;
+}
+
+function formatQuestion(request: Request, route: Route, approves: boolean, isSufficient: boolean): string {
+  const operation = getRequestOperation(request);
+  if ((route.isDirect || route.isWatched) && isSufficient) return `Sign this ${operation} and run it now?`;
+  return `Request${approves ? ' and approve' : ''} this ${operation}${route.isDirect ? ', and push it' : ''}?`;
 }
 
 /** Reads the service, image and mounts of an upgrade from the request's base commit, unless flags gave them. */

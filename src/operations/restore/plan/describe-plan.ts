@@ -30,7 +30,6 @@ export async function describeRestorePlan(
   isVerified: boolean,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { store, state, clock } = ctx.deps;
   const { target } = plan;
   const bytes = listManifestBlobs({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
     (sum, blob) => sum + blob.sizeBytes,
@@ -43,22 +42,8 @@ export async function describeRestorePlan(
       ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
       : `boots once: ${plan.boot.why}`,
     ...describeUnfinishedDeploy(ctx.deps, manifest),
+    ...(await describeReplacedData(ctx, plan, manifest, signal)),
   ];
-  const current = store.applied(target);
-  if (current) {
-    const last = state.stack.lastBackups.get(target);
-    lines.push(
-      plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
-      last?.atMs
-        ? `the live data was last backed up at ${formatUtcMinute(last.atMs)}`
-        : 'the live data has no backup yet',
-    );
-    const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
-    const replaced = plan.replaced.filter((data) => !isKeptWhole(plan.kept, data));
-    for (const discard of await measureDiscards(ctx, target, replaced, manifest.madeAtMs, signal))
-      lines.push(`${formatDiscard(discard)}; the old copy is kept until ${keptUntil}`);
-    lines.push(...describeOtherVolumes(plan, current.desired));
-  } else lines.push(`${target} is not deployed and will be created`);
   for (const volume of plan.volumes)
     if (volume.payload === null)
       lines.push(
@@ -80,17 +65,40 @@ export async function describeRestorePlan(
   lines.push(...listCaveats(manifest).map(formatRestoreCaveat));
   for (const { scope, key } of plan.currentSecrets ? [] : plan.vaultKeys)
     lines.push(`secret ${key} of ${scope} is restored to the vault`);
-  const declared = live?.fleet.stacks.get(target);
-  lines.push(
-    plan.followGit
-      ? declared
-        ? 'afterwards the stack follows git: the declared version is deployed on the restored data'
-        : `git does not declare ${target}: it stays at the restored version`
-      : declared
-        ? 'afterwards the stack is held at the restored version until a commit changes it or you resume it'
-        : `git does not declare ${target}: add it to the fleet to keep it up to date`,
-  );
+  lines.push(describeAfterwards(plan, live));
   return lines;
+}
+
+async function describeReplacedData(
+  ctx: OperationContext,
+  plan: SwitchedPlan,
+  { madeAtMs }: Manifest,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const { store, state, clock } = ctx.deps;
+  const { target } = plan;
+  const current = store.applied(target);
+  if (!current) return [`${target} is not deployed and will be created`];
+  const last = state.stack.lastBackups.get(target);
+  const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
+  const replaced = plan.replaced.filter((data) => !isKeptWhole(plan.kept, data));
+  const discards = await measureDiscards(ctx, target, replaced, madeAtMs, signal);
+  return [
+    plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
+    last?.atMs
+      ? `the live data was last backed up at ${formatUtcMinute(last.atMs)}`
+      : 'the live data has no backup yet',
+    ...discards.map((discard) => `${formatDiscard(discard)}; the old copy is kept until ${keptUntil}`),
+    ...describeOtherVolumes(plan, current.desired),
+  ];
+}
+
+function describeAfterwards({ target, followGit }: RestorePlan, live: FleetSnapshot | null): string {
+  if (!live?.fleet.stacks.has(target))
+    return `git does not declare ${target}: ${followGit ? 'it stays at the restored version' : 'add it to the fleet to keep it up to date'}`;
+  return followGit
+    ? 'afterwards the stack follows git: the declared version is deployed on the restored data'
+    : 'afterwards the stack is held at the restored version until a commit changes it or you resume it';
 }
 
 const MAX_DIFFERENCES = 20;
