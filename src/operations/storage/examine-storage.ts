@@ -17,6 +17,8 @@ const SECOND_MS = 1_000;
 const SET_UP_MS = 60_000;
 /** How soon a container starts after the engine has created a missing folder for it. */
 const START_MS = 2_000;
+/** A service that saves by replacing all of its files has only a few. */
+const MAX_REPLACED_FILES = 2;
 const NO_DATA = /^(?:lost\+found|\.(?:git)?(?:keep|ignore))$|\.(?:pid|lock)$/;
 const EMPTIED: Sighting = { state: 'replaced', identity: null, isUncertain: true, isEmptied: true };
 
@@ -146,10 +148,13 @@ async function examineFolder(
     stoppedAtMs: parseTime(container?.detail?.finishedAt),
     mountedAtMs,
   });
-  // A service may replace all files of a copy, as Redis does when it saves. New files therefore prove a loss only in a
-  // folder that is no copy: one that a missing disk has uncovered, or that the engine has created for this start.
-  const bornAtMs = root?.bornAtMs ?? 0;
-  const mayBeCopy = use.filledAtMs === null || (bornAtMs > usedAtMs && bornAtMs < mountedAtMs - START_MS);
+  // A service may replace all files of a copy, as Redis does when it saves. So in a folder that a person made while the
+  // service was down, new files prove a loss only if there are many, and no subfolder is older than they are.
+  const isMadeByHand = ({ bornAtMs = 0 }: FileTimes): boolean =>
+    bornAtMs > usedAtMs && bornAtMs < mountedAtMs - START_MS;
+  const fileCount = entries.filter(({ kind, path }) => kind === 'file' && !NO_DATA.test(path)).length;
+  const mayBeReplaced = fileCount <= MAX_REPLACED_FILES || entries.some(isMadeByHand);
+  const mayBeCopy = use.filledAtMs === null || (isMadeByHand(root!) && mayBeReplaced);
   return origin === 'fresh' && mayBeCopy ? 'unknown' : origin;
 }
 

@@ -234,9 +234,11 @@ it('refuses the loss of a volume that a pass has seen filled since its empty bac
 });
 
 it.each([
-  ['only warns if it was made while the service was down', 10_000, false],
-  ['refuses if the engine has made it for the start', 300, true],
-])('finds a new folder with only new files, and %s', async (_name, leadMs, isUnplanned) => {
+  ['only warns if it was made while the service was down', 10_000, ['dump.rdb', 'nodes.conf', 'a.pid'], false],
+  ['refuses if the service has set up many files in it', 10_000, ['a', 'b', 'c'], true],
+  ['only warns if a subfolder was there before the start', 10_000, ['old/', 'old/a', 'old/b', 'old/c'], false],
+  ['refuses if the engine has made it for the start', 300, ['dump.rdb'], true],
+])('finds a new folder with only new files, and %s', async (_name, leadMs, names, isUnplanned) => {
   const shop = await deployShop('./data:/data', REFUSE);
   const { clock, world, deps } = shop.sim;
   const { hostFiles } = deps;
@@ -250,8 +252,12 @@ it.each([
     return found && path === shop.folder ? { ...found, createdAtMs: startedAtMs - leadMs } : found;
   });
   vi.spyOn(hostFiles, 'walk').mockImplementation(async function* (path) {
-    for await (const entry of walk(path))
-      yield { ...entry, modifiedAtMs: startedAtMs, bornAtMs: entry.path === '' ? startedAtMs - leadMs : startedAtMs };
+    if (path !== shop.folder) return yield* walk(path);
+    for (const name of ['', ...names]) {
+      const isFolder = name === '' || name.endsWith('/');
+      const times = { modifiedAtMs: startedAtMs, bornAtMs: startedAtMs - (isFolder ? leadMs : 0) };
+      yield { path: name, kind: isFolder ? 'directory' : 'file', blobId: async () => null, ...times };
+    }
   });
   await shop.run('apply --yes');
   expect(shop.listNotices()).toMatchObject([{ kind: 'vanished', isUnplanned }]);
