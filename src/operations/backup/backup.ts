@@ -26,11 +26,13 @@ import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import { type BackupOptions, runsHooks } from './backup-options.ts';
 import { type BackupTurn, withBackupTurn } from './backup-turn.ts';
+import { listOutlastingData } from './emptied-data.ts';
 import { avoidFutileStops, retryWithRoom } from './make-room.ts';
 import { type BackupSubject, loadBackupSubject } from './recorded-subject.ts';
 import { openResticWriter } from './restic-writer.ts';
+import type { ArchivePlan } from './steps/plan-archive.ts';
 import { StoreWaits } from './store-waits.ts';
-import { writeArchive } from './write-archive.ts';
+import { type ArchiveListener, writeArchive } from './write-archive.ts';
 
 /** Marks the post-backup phases as completed, so that they are skipped. */
 const SKIP_POST_BACKUP = {
@@ -107,11 +109,16 @@ async function runBackup(
   if (!options.isNested)
     await retryWithRoom(ctx, stack, options, () => waits.waitFor(probeRepository(ctx, subject.stack, signal)));
   const restartFaults: Fault[] = [];
+  const plans: ArchivePlan[] = [];
+  const listener: ArchiveListener = {
+    onPlanned: (plan) => plans.push(plan),
+    onRestartFault: (fault) => restartFaults.push(fault),
+  };
   const mustBeCold = options.move !== undefined || options.only !== undefined;
   const work = async (isCold = mustBeCold): Promise<BackupResult> => {
     const written = await retryWithRoom(ctx, stack, options, async (options, isRepeat) => {
       if (isRepeat) await turn.resumeRead();
-      return writeArchive(ctx, { subject, isCold, options, turn }, (fault) => void restartFaults.push(fault));
+      return writeArchive(ctx, { subject, isCold, options, turn }, listener);
     });
     if (written) return written;
     await turn.resumeRead();
@@ -148,19 +155,7 @@ async function runBackup(
         },
       );
   // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
-  if (purpose === 'backup') {
-    const { madeAtMs: atMs, ...order } = takeNextOrder(ctx.deps);
-    const last: LastBackup = { ...result, atMs, ...order, durationMs: Math.max(0, atMs - startedAtMs) };
-    const other = state.stack.lastBackups.get(stack);
-    const lastWithHooks = runsHooks(subject, options) ? result.archive : other?.lastWithHooks;
-    // A deploy may have taken a newer backup while this one was being stored.
-    const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
-    if (!isOvertaken) state.stack.lastBackups.put(stack, { ...last, ...(lastWithHooks && { lastWithHooks }) });
-    // Let a deploy whose rehearsal was inconclusive try again, because an archive may be all that the rehearsal lacked.
-    const attempt = ctx.deps.store.attempt(stack);
-    if (attempt?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE' && !attempt.isCancelled)
-      resetOneShotAttempts(ctx.deps, stack);
-  }
+  if (purpose === 'backup') await recordLastBackup(ctx, plans.at(-1)!, result, startedAtMs);
   state.archive.backupDurationMs.put(result.archive, Math.max(0, clock.nowMs() - startedAtMs));
   for (const { code, message, data } of restartFaults) {
     const summary = `archive ${result.archive} is complete, but after the backup ${message}`;
@@ -170,6 +165,33 @@ async function runBackup(
   }
   run.finish('succeeded', formatBackupRunMessage(result.archive));
   return result;
+}
+
+async function recordLastBackup(
+  ctx: OperationContext,
+  plan: ArchivePlan,
+  result: BackupResult,
+  startedAtMs: number,
+): Promise<void> {
+  const { state } = ctx.deps;
+  const { subject, options } = plan;
+  const stack = subject.stack.name;
+  const ownHooks = runsHooks(subject, options) && {
+    lastWithHooks: result.archive,
+    outlastsHooks: options.move === undefined ? await listOutlastingData(plan) : undefined,
+  };
+  const { madeAtMs: atMs, ...order } = takeNextOrder(ctx.deps);
+  const last: LastBackup = { ...result, atMs, ...order, durationMs: Math.max(0, atMs - startedAtMs) };
+  const other = state.stack.lastBackups.get(stack);
+  const { lastWithHooks, outlastsHooks } = ownHooks || (other ?? {});
+  const ofHooks = { ...(lastWithHooks && { lastWithHooks }), ...(outlastsHooks && { outlastsHooks }) };
+  // A deploy may have taken a newer backup while this one was being stored.
+  const isOvertaken = other !== null && other.atMs <= last.atMs && other.atMs - other.durationMs > startedAtMs;
+  if (!isOvertaken) state.stack.lastBackups.put(stack, { ...last, ...ofHooks });
+  // Let a deploy whose rehearsal was inconclusive try again, because an archive may be all that the rehearsal lacked.
+  const attempt = ctx.deps.store.attempt(stack);
+  if (attempt?.lastFault?.code === 'REHEARSAL_INCONCLUSIVE' && !attempt.isCancelled)
+    resetOneShotAttempts(ctx.deps, stack);
 }
 
 /**

@@ -6,11 +6,16 @@ import type { OperationContext } from '../context.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { chooseQuiesce } from './steps/choose-quiesce.ts';
 import { openStore } from './steps/open-store.ts';
-import { type ArchiveOrder, planArchive } from './steps/plan-archive.ts';
+import { type ArchiveOrder, type ArchivePlan, planArchive } from './steps/plan-archive.ts';
 import { readData } from './steps/read-data.ts';
 import { reportArchive } from './steps/report-archive.ts';
 import { takeDumps } from './steps/take-dumps.ts';
 import { StoreWaits } from './store-waits.ts';
+
+export interface ArchiveListener {
+  onPlanned(plan: ArchivePlan): void;
+  onRestartFault(fault: Fault): void;
+}
 
 /**
  * Reads the stack's data and stores one archive. Returns null, and leaves no archive, if a database dump failed its trial
@@ -19,19 +24,20 @@ import { StoreWaits } from './store-waits.ts';
 export function writeArchive(
   ctx: OperationContext,
   order: ArchiveOrder,
-  onRestartFault: (fault: Fault) => void,
+  listener: ArchiveListener,
 ): Promise<BackupResult | null> {
   const waits = new StoreWaits(ctx.deps.clock, order.options.signal);
-  return waits.supervise(runSteps(ctx, order, waits, onRestartFault), ctx.deps.archives?.isRemote ?? false);
+  return waits.supervise(runSteps(ctx, order, waits, listener), ctx.deps.archives?.isRemote ?? false);
 }
 
 async function runSteps(
   ctx: OperationContext,
   order: ArchiveOrder,
   waits: StoreWaits,
-  onRestartFault: (fault: Fault) => void,
+  { onPlanned, onRestartFault }: ArchiveListener,
 ): Promise<BackupResult | null> {
   const plan = await planArchive(ctx, order, waits);
+  onPlanned(plan);
   const store = await openStore(plan);
   try {
     const contents = await takeDumps(plan, store);

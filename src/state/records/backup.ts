@@ -20,6 +20,8 @@ export interface LastBackup extends BackupResult {
   readonly durationMs: number;
   /** The ID of the latest archive for which the backup hooks ran. The backup before an update runs none. */
   readonly lastWithHooks?: string;
+  /** The keys of the data that was seen to be still there after the `post_backup` hooks of that archive. */
+  readonly outlastsHooks?: readonly string[];
 }
 
 /** A payload of the last backup. The next backup may reuse it if the volume or folder still has this fingerprint. */

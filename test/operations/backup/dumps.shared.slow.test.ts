@@ -99,7 +99,12 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
     ...sim.deps,
     engine: { ...sim.deps.engine, exec },
     archives: backend,
-    payloads: { ...sim.deps.payloads!, findDisk: async () => ({ id: 'disk', path: '/', freeBytes: server.freeBytes }) },
+    payloads: {
+      ...sim.deps.payloads!,
+      findDisk: async () => ({ id: 'disk', path: '/', freeBytes: server.freeBytes }),
+      // The volume `dump` is empty once the hooks have ended.
+      findContents: async ({ name }) => (name === 'shop_dump' ? 'empty' : 'filled'),
+    },
   });
   const note = vi.fn();
   return {
@@ -211,14 +216,17 @@ it('does not take a dump that a hook has deleted for an emptied volume, but stil
   expect(shop.countEvents('DataEmptied')).toBe(1);
 });
 
-it.each(['post_update', 'post_restore'])('notices a loss before an update in spite of a %s hook', async (phase) => {
-  const shop = await deployShop({ hooks: { pre_backup: [{ job: 'save' }], [phase]: [{ job: 'load' }] } });
-  shop.volumes.set('shop_media', { '': '', file: 'rows' });
-  await shop.backUp();
-  shop.volumes.set('shop_media', {});
-  await shop.backUp({ isNested: true });
-  expect(shop.countEvents('DataEmptied')).toBe(1);
-});
+it.each(['post_backup', 'post_update', 'post_restore'])(
+  'notices a loss before an update in spite of a %s hook',
+  async (phase) => {
+    const shop = await deployShop({ hooks: { pre_backup: [{ job: 'save' }], [phase]: [{ job: 'load' }] } });
+    shop.volumes.set('shop_media', { '': '', file: 'rows' });
+    await shop.backUp();
+    shop.volumes.set('shop_media', {});
+    await shop.backUp({ isNested: true });
+    expect(shop.countEvents('DataEmptied')).toBe(1);
+  },
+);
 
 it('notices the loss of data that only a backup without hooks has seen', async () => {
   const shop = await deployShop({ hooks: { pre_backup: [{ job: 'save' }], post_backup: [{ job: 'load' }] } });

@@ -2,13 +2,11 @@
 
 import { describeAutoQuiesce } from '../../../core/archive/auto-quiesce.ts';
 import { formatCaveat } from '../../../core/archive/caveats.ts';
-import { describeEmptiedData } from '../../../core/archive/lost-data.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, markPartial } from '../../../core/archive/partial.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { BackupResult } from '../../../state/records/backup.ts';
-import { runsHooks } from '../backup-options.ts';
-import { readOwnManifest } from '../blob-writer.ts';
+import { findEmptiedData } from '../emptied-data.ts';
 import type { QuiesceChoice } from './choose-quiesce.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
@@ -18,36 +16,13 @@ export interface PublishedArchive {
   readonly manifest: Manifest;
 }
 
-/**
- * Describes the data that has been emptied since the last backup. If `pre_backup` writes a dump that a later hook deletes,
- * a backup without hooks lacks that dump. The comparison is then left to the next backup that runs the hooks.
- */
-async function findEmptiedData(
-  { ctx: { deps }, subject, options }: Pick<ArchivePlan, 'ctx' | 'subject' | 'options'>,
-  manifest: Manifest,
-): Promise<readonly string[]> {
-  const { name, hooks } = subject.stack;
-  const { archive, lastWithHooks } = deps.state.stack.lastBackups.get(name) ?? {};
-  const mayDeleteDump = (isRestored: boolean): boolean =>
-    Boolean(
-      hooks['pre_backup']?.length && (hooks['post_backup']?.length || (isRestored && hooks['post_restore']?.length)),
-    );
-  const hasHooks = runsHooks(subject, options);
-  const emptied: string[] = [];
-  for (const id of new Set(hasHooks && mayDeleteDump(true) ? [archive, lastWithHooks] : [archive])) {
-    const earlier = await readOwnManifest(deps, id);
-    if (!hasHooks && id === lastWithHooks && mayDeleteDump(earlier?.restoredFrom !== manifest.restoredFrom)) continue;
-    if (earlier) emptied.push(...describeEmptiedData(earlier, manifest));
-  }
-  return [...new Set(emptied)];
-}
-
 export async function reportArchive(
-  { ctx, subject, purpose, options, waits, note }: ArchivePlan,
+  plan: ArchivePlan,
   { databases, dumps, proofs }: ArchiveContents,
   { modes, servers }: QuiesceChoice,
   { archive, manifest }: PublishedArchive,
 ): Promise<BackupResult> {
+  const { ctx, subject, purpose, options, waits, note } = plan;
   const { deps } = ctx;
   const stack = subject.stack.name;
   const unproven = options.move === undefined ? proofs.conclude(databases, manifest) : [];
@@ -65,8 +40,7 @@ export async function reportArchive(
   const unstopped = describeLiveData(manifest);
   const killed = describeKilledWriters(manifest);
   const caveats = (manifest.caveats ?? []).map(formatCaveat);
-  const emptied =
-    (purpose === 'backup' && (await waits.waitBriefly(findEmptiedData({ ctx, subject, options }, manifest)))) || [];
+  const emptied = (purpose === 'backup' && (await waits.waitBriefly(findEmptiedData(plan, manifest)))) || [];
   for (const line of [...unstopped, ...killed, ...emptied, ...unproven, ...caveats]) note(`warning: ${line}`);
   for (const message of emptied)
     publishEvent(deps, { stack, level: 'warning', reason: 'DataEmptied', message, revision: '' });
