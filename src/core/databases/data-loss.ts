@@ -96,9 +96,13 @@ const mayHaveAbsorbed = (table: ServerTable, dropped: ServerTable): boolean =>
 
 /**
  * Finds the schemas and databases in which the tables of another one have appeared anew with far fewer rows, either in
- * total or in most of those tables.
+ * total or in most of those tables. If the update `onlyAddsServices`, such as a second instance, only the total counts.
  */
-export function findFreshStarts(before: readonly ServerTable[], after: readonly ServerTable[]): readonly DataLoss[] {
+export function findFreshStarts(
+  before: readonly ServerTable[],
+  after: readonly ServerTable[],
+  onlyAddsServices = false,
+): readonly DataLoss[] {
   const known = new Set(before.map(toId));
   const filled = before.filter((table) => table.rows > 0 && !isDisposable(table));
   const added = after.filter((table) => !known.has(toId(table)) && !isDisposable(table));
@@ -109,12 +113,15 @@ export function findFreshStarts(before: readonly ServerTable[], after: readonly 
     const counts = indexRows(tables, toBareName);
     const originals = schemas.flatMap((old) => {
       const repeated = old.filter((table) => counts.has(toBareName(table)));
-      const afresh = repeated.filter((table) => counts.get(toBareName(table))! < table.rows / 2);
+      const afresh = repeated.filter((table) => !onlyAddsServices && counts.get(toBareName(table))! < table.rows / 2);
       const isMostlyAfresh = isMostOf(afresh, old);
       const isOriginal =
         (repeated.length >= old.length / 2 && addRows(repeated) > addRows(old) / 2) ||
         (isMostlyAfresh && afresh.length > MAX_SHARED_NAMES && isMostOf(tables.filter(hasOldName), tables));
-      return isOriginal ? { first: old[0]!, repeated, afresh: isMostlyAfresh ? afresh : [] } : [];
+      // A table that is back with the same count was filled by the application itself, and says nothing about the data.
+      const differing = old.filter((table) => counts.get(toBareName(table)) !== table.rows);
+      const isAfresh = isMostlyAfresh || (afresh.length > MAX_SHARED_NAMES && isMostOf(afresh, differing));
+      return isOriginal ? { first: old[0]!, repeated, afresh: isAfresh ? afresh : [] } : [];
     });
     if (!originals[0] || originals.some(({ repeated }) => addRows(repeated) === addRows(tables))) return [];
     const { first, repeated, afresh } = originals[0];

@@ -10,8 +10,9 @@ import {
 import { listDatabases } from '../../core/databases/declared.ts';
 import type { Database } from '../../core/databases/recipe.ts';
 import { judgeUpdate } from '../../core/databases/tables.ts';
+import { diffFields } from '../../core/diff/fields.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { findServer } from '../databases/find-server.ts';
 import type { DatabaseServer } from '../databases/server.ts';
@@ -45,6 +46,8 @@ export class TableWatch {
   /** The databases that could not be compared. */
   readonly gaps: string[] = [];
   readonly #watched: Watched[] = [];
+  /** The copy's services before the update. */
+  #services: readonly DesiredService[] = [];
   #losses: readonly DataLoss[] = [];
   #latest: readonly ServerTable[] = [];
   /** When a count last showed a shrunken table filling. */
@@ -77,6 +80,7 @@ export class TableWatch {
         return this.gaps.push(`the tables of database ${label} are not compared, because it cannot be queried`);
       });
     });
+    this.#services = findCopy(planned.name)!.services;
     const servers = listDatabases(planned.stack).map(({ service }) => service);
     const files = watchSqliteFiles(ctx, findCopy(planned.name)!, servers, signal);
     [this.#compareFiles] = await Promise.all([files, ...counts]);
@@ -102,7 +106,8 @@ export class TableWatch {
     if (this.#obstacle && this.#recountFromMs !== null) return;
     const [before, after] = [servers.flatMap(({ before }) => before), servers.flatMap(({ after }) => after)];
     this.lost = servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`));
-    this.#losses = [...findDeletions(before, after), ...findFreshStarts(before, after), ...files];
+    const freshStarts = findFreshStarts(before, after, onlyAddsServices(this.#services, desired.services));
+    this.#losses = [...findDeletions(before, after), ...freshStarts, ...files];
     if (isFilling(before, this.#latest, after)) this.#grewAtMs = ctx.deps.clock.nowMs();
     this.#latest = after;
     const tookMs = ctx.deps.clock.nowMs() - startedAtMs;
@@ -148,6 +153,16 @@ export class TableWatch {
 
 const hasService = ({ services }: Desired, { service }: Database): boolean =>
   services.some(({ name }) => name === service);
+
+/** Whether the update adds services, and changes neither the settings nor the mounted files of the others. */
+function onlyAddsServices(before: readonly DesiredService[], after: readonly DesiredService[]): boolean {
+  const listFiles = ({ mounts }: DesiredService): string => mounts.map(({ digest }) => digest).join();
+  const isKept = (old: DesiredService): boolean =>
+    after.some(
+      (one) => one.name === old.name && diffFields(old, one).length === 0 && listFiles(old) === listFiles(one),
+    );
+  return after.length > before.length && before.every(isKept);
+}
 
 const count = async (server: DatabaseServer | null, label: string): Promise<readonly ServerTable[] | null> =>
   (await server?.countRows().catch(ignoreFault))?.map((table) => ({ ...table, server: label })) ?? null;

@@ -57,6 +57,18 @@ it.each<[string, string, Counts, Counts]>([
     GALLERY,
     { ...GALLERY, ...fill('other', 1), ...fill('other', 0, 'a b c d') },
   ],
+  [
+    'holds',
+    'another database with a large table and many lists that the application fills',
+    { ...GALLERY, ...fill('shop', 9, 'a b c d e') },
+    { ...GALLERY, ...fill('shop', 9, 'a b c d e'), ...STARTED, ...fill('other', 9, 'a b c d e') },
+  ],
+  [
+    'passes',
+    'a move to another database that purges a few tables',
+    { ...GALLERY, ...fill('shop', 9, 'a b c d e') },
+    { ...STARTED, 'other.photos': 3000, ...fill('other', 9, 'a b c d e') },
+  ],
   ['passes', 'renamed tables', GALLERY, { ...PLACES, ...fill('shop', 3000, 'a b c d') }],
   ['passes', 'tables that are merged into a new one', GALLERY, { ...PLACES, 'shop.items': 12_000 }],
   ['passes', 'tables that become columns of another', GALLERY, { ...PLACES, 'shop.photos': 3000 }],
@@ -85,6 +97,12 @@ it.each<[string, string, Counts, Counts]>([
   const losses = [findDeletions, findFreshStarts].flatMap((find) => find(toTables(before), toTables(after)));
   expect(toVerdict(losses)).toBe(verdict);
   for (const { summary } of losses) expect(summary).not.toMatch(/shop|orders|\d/);
+});
+
+it('takes new tables beside a large one for a second instance if the update only adds services', () => {
+  expect(findFreshStarts(toTables(GALLERY), toTables({ ...GALLERY, ...STARTED }), true)).toEqual([]);
+  const started = { ...SHOP, 'other.public.orders': 0, 'other.public.users': 1 };
+  expect(toVerdict(findFreshStarts(toTables(SHOP), toTables(started), true))).toBe('holds');
 });
 
 it.each<[boolean, string, Counts, Counts]>([
