@@ -5,6 +5,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { Health } from '../../core/status/health.ts';
+import { readHealthInterval } from '../../core/status/health-interval.ts';
 import { FIRST_RANDOM_PORT, findLiveStack } from '../ask/first-answers.ts';
 import type { AskedStack } from '../ask/service-client.ts';
 import type { OperationContext, Readiness } from '../context.ts';
@@ -23,7 +24,7 @@ export class ReadinessWatch implements Readiness {
   checkedEarly: readonly string[] = [];
   readonly #ctx: OperationContext;
   #isActive: boolean;
-  /** Since when the update has waited only for healthchecks that passed before it, and with which containers. */
+  /** Since when the update has waited only for healthchecks that may be run early, and with which containers. */
   #stable: { readonly starts: string; readonly sinceMs: number } | null = null;
   /** By `STACK SERVICE`, the ports on which the live service listens. */
   readonly #livePorts = new Map<string, readonly number[]>();
@@ -47,7 +48,12 @@ export class ReadinessWatch implements Readiness {
     const awaitsOnlyChecks = problems.every(({ containerId }) => starting.some(({ id }) => id === containerId));
     const signal = AbortSignal.any([stop, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
     if (!this.#isActive) {
-      if (!this.#hasSettled(containers, awaitsOnlyChecks ? starting : [])) return false;
+      const awaited = awaitsOnlyChecks ? starting : [];
+      const mayCheck = await haveAllPassed(
+        awaited.map((container) => this.#mayCheckEarly(container, signal)),
+        signal,
+      );
+      if (!this.#hasSettled(containers, mayCheck && awaited.length > 0)) return false;
       const checks = starting.map(({ service, id }) => this.#passesHealthcheck(copy, service, id, signal));
       const isReady = await haveAllPassed(checks, signal);
       if (isReady) this.checkedEarly = starting.map(({ service }) => service);
@@ -76,12 +82,18 @@ export class ReadinessWatch implements Readiness {
   }
 
   /**
-   * Whether the update has waited out the settle time, except for the first check of containers that it has left running.
-   * Otherwise, the time that the earlier stages have saved would be spent on the update.
+   * A container that the update has left running would spend the time that the earlier stages have saved. One that it has
+   * started waits for the engine's check, which also shows that it stays up, unless that check has a long interval.
    */
-  #hasSettled(containers: readonly ObservedContainer[], awaited: readonly ObservedContainer[]): boolean {
+  async #mayCheckEarly(container: ObservedContainer, signal: AbortSignal): Promise<boolean> {
+    if (this.#ready.has(toStartKey(container))) return true;
+    return readHealthInterval(await this.#ctx.deps.engine.readSettings(container.id, signal)).isLong;
+  }
+
+  /** Whether the same containers have run for the settle time, while the update awaited only their first checks. */
+  #hasSettled(containers: readonly ObservedContainer[], awaitsOnlyChecks: boolean): boolean {
     const { clock, settings } = this.#ctx.deps;
-    if (awaited.length === 0 || !awaited.every((container) => this.#ready.has(toStartKey(container)))) {
+    if (!awaitsOnlyChecks) {
       this.#stable = null;
       return false;
     }

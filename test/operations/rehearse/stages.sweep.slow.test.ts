@@ -79,6 +79,18 @@ describe('the stages before the update', () => {
     expect((await tryUpdate({}, { version: 4, note: breakCheck })).updateMs).toBeGreaterThan(250_000);
   });
 
+  it('run a rare healthcheck of a recreated container after the settle time', async () => {
+    const { sim, tryUpdate } = await deployShop({ healthcheck: { interval: '5m' } });
+    sim.world.engine.behaviours.set('shop-drill/app', { kind: 'serve', readyMs: 300_000 });
+    const container = { healthcheck: { test: ['CMD', 'true'] } };
+    const others = { healthcheck: { interval: 300e9 } };
+    vi.spyOn(sim.deps.engine, 'readSettings').mockResolvedValue({ container, image: container, others });
+    const { outcome, updateMs } = await tryUpdate();
+    expect(outcome).toBe('passed');
+    expect(updateMs).toBeGreaterThanOrEqual(SETTLE_MS);
+    expect(updateMs).toBeLessThan(2 * SETTLE_MS);
+  });
+
   it('blame a crash after 8 s on the update, unless the version before it never answered and does the same', async () => {
     const { sim, tryUpdate, backUp } = await deployShop();
     sim.world.serve = () => answer(200);
