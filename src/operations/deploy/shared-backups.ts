@@ -50,7 +50,8 @@ export async function shareBackup(
   const { state, clock } = run.deps;
   const backups = backupsByState.get(state) ?? new Map<string, SharedBackup | 'running'>();
   backupsByState.set(state, backups);
-  options.note(`backing up the database in ${provider} before the update`);
+  const wayOut = options.isUrgent ? `; to go on without this backup, run \`windlass stack cancel ${provider}\`` : '';
+  options.note(`backing up the database in ${provider} before the update${wayOut}`);
   for (let refusedAtMs: number | undefined; ; await clock.sleep(POLL_MS, options.signal)) {
     const latest = backups.get(provider);
     if (latest === 'running' || run.scheduler.isDeploying(provider)) continue;
