@@ -324,6 +324,8 @@ describe('source layout', () => {
 
   it.each([
     ['.appendEvent(', ['state/event-bus.ts']],
+    ['.putAttempt(', ['state/attempts.ts']],
+    ['.deleteAttempt(', ['state/attempts.ts']],
     // The drill's call guards synchronous work, which needs no abort signal.
     ['acquireLeases(', ['operations/guards/with-leases.ts', 'operations/restore/drill/clean-up.ts', 'state/leases.ts']],
     // Everything else takes its leases through `withStackAccess`. Requests own the states that it checks.

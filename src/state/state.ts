@@ -3,6 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import type { HookJournal } from '../ports/hooks.ts';
 import type { StateStore } from '../ports/store.ts';
+import { attempts } from './attempts.ts';
 import { fenceStore } from './fence.ts';
 import { createHookJournal } from './hook-journal.ts';
 import { ReconcileTriggers } from './reconcile-triggers.ts';
@@ -93,7 +94,7 @@ export class State {
       ...lost
     } = this.stack;
     for (const repository of Object.values(lost)) repository.deleteAllOf(name);
-    this.#store.deleteAttempt(name);
+    attempts(this.#store, name).abandon();
     this.#store.putWritten(name, {});
     this.#store.putConditions(name, []);
     installing.delete(name);

@@ -136,6 +136,9 @@ export interface Attempt {
   readonly lastFault: { readonly code: string; readonly message: string } | null;
 }
 
+/** What an attempt deploys. */
+export type AttemptTarget = Pick<Attempt, 'stack' | 'digest' | 'revision' | 'imageUpdates'>;
+
 /** Whether the attempt was for this desired state and these images. */
 export const hasSameTarget = (attempt: Attempt | null, digest: string, imageUpdates: ImagePins): boolean =>
   attempt?.digest === digest && haveSameImages(attempt.imageUpdates, imageUpdates);
@@ -143,13 +146,6 @@ export const hasSameTarget = (attempt: Attempt | null, digest: string, imageUpda
 /** Whether containers may come from an unfinished deploy of another desired state, or of other images. */
 export const hasPartialDeploy = (attempt: Attempt | null, digest: string, imageUpdates: ImagePins): boolean =>
   attempt?.touched === true && (!hasSameTarget(attempt, digest, imageUpdates) || attempt.followsPartialDeploy === true);
-
-/**
- * Records the replica counts of stopped services. An existing count stays, because it is the one from before the first
- * stop.
- */
-export const withStoppedServices = (attempt: Attempt, counts: Readonly<Record<string, number>>): Attempt =>
-  Object.keys(counts).length === 0 ? attempt : { ...attempt, stopped: { ...counts, ...attempt.stopped } };
 
 export const listStoppedServices = (attempt: Attempt | null): readonly string[] => Object.keys(attempt?.stopped ?? {});
 

@@ -8,6 +8,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import { isMainOrderKnown, recordFormerOrder, takeNextOrder } from '../../state/archive-order.ts';
+import { attempts } from '../../state/attempts.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { dumpsInHooks, getBackupSettings, resolveBackupSettings } from '../archive/backup-settings.ts';
@@ -48,11 +49,7 @@ export const createBackupAction =
       return (await backup(ctx, stack, { signal, trigger: 'hook', untilMs, isForClient: true, ...forClient })).archive;
     const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true, untilMs });
     const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, archive);
-    const attempt = ctx.deps.store.attempt(stack);
-    const isBeforeUpdate =
-      attempt?.operation === 'update' && !attempt.lastFault && !attempt.completedPhases.includes('pre_update');
-    if (isBeforeUpdate && !attempt.backup)
-      ctx.deps.store.putAttempt({ ...attempt, backup: archive, backupGaps: findBackupGaps(manifest) });
+    attempts(ctx.deps.store, stack).recordBackup(archive, findBackupGaps(manifest));
     return archive;
   };
 

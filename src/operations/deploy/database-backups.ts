@@ -1,4 +1,5 @@
 // Backs up the databases that an update uses in other stacks, because its migrations change their rows.
+
 import { listDatabaseServers } from '../../core/databases/servers.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
@@ -6,6 +7,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { sharesNetwork } from '../../core/state/service-fields.ts';
 import { isOutOfReach } from '../../core/status/circumstance.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
+import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -92,9 +94,7 @@ export async function backUpProviders(
     );
     if ('obstacle' in outcome) warnOfMissingBackup(run, update, provider.name, outcome.obstacle, options);
     const archive = 'archive' in outcome && !hasBegunChanges(update) ? outcome.archive : null;
-    const attempt = store.attempt(stack);
-    if (attempt)
-      store.putAttempt({ ...attempt, databaseBackups: { ...attempt.databaseBackups, [provider.name]: archive } });
+    attempts(store, stack).recordDatabaseBackup(provider.name, archive);
   }
 }
 

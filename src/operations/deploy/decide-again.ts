@@ -3,6 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
+import { attempts } from '../../state/attempts.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findBlocker } from '../guards/find-blocker.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
@@ -32,7 +33,7 @@ export function assertStillDue(
 function forgetUnstartedAttempt(deps: Dependencies, stack: string): void {
   const attempt = deps.store.attempt(stack);
   if (!isHalfDeployed(deps, stack) && !attempt?.stopped && listOwedPhases(attempt).length === 0)
-    deps.store.deleteAttempt(stack);
+    attempts(deps.store, stack).abandon();
 }
 
 function describeWait(outcome: Outcome): string {

@@ -3,28 +3,21 @@
 import type { Semaphore } from '../../core/async/concurrency.ts';
 import { createSupersededFault } from '../../core/async/superseded.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
+import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
-import {
-  type Applied,
-  type Attempt,
-  countOneShotFailures,
-  hasPartialDeploy,
-  listStoppedServices,
-} from '../../core/state/applied.ts';
+import { type Applied, type Attempt, listStoppedServices } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
-import { hasLimitedAttempts, isCancelledRehearsal } from '../../core/status/limited-attempts.ts';
-import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import { DeadlineError } from '../../engine/deadline.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
 import { multiplex, type Observer } from '../../engine/observer.ts';
 import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
 import { Plan } from '../../engine/plan.ts';
+import { attempts } from '../../state/attempts.ts';
 import { filterByNode, isInInventory, markInstalling } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
@@ -34,7 +27,7 @@ import { type StackAccess, withStackAccess } from '../guards/with-stack-run.ts';
 import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
 import { restoreStoppedServices } from '../hooks/stopped-services.ts';
 import { isSuspended } from '../hooks/supersede.ts';
-import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
+import { getAttemptTarget, hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
@@ -214,7 +207,7 @@ async function runDeploy(options: DeployOptions & Pick<DeployRun, 'isNested'>): 
       const message = deps.redact(fault.message);
       // On a full disk either write may fail, so try both.
       try {
-        if (attempt && !cancelled) store.putAttempt(withFailure(attempt, fault, message));
+        if (!cancelled) attempts(store, stack).fail(fault, message);
       } finally {
         finish(stack, superseded ? 'superseded' : cancelled ? 'cancelled' : 'failed', message);
       }
@@ -309,17 +302,6 @@ function describeCancellation(attempt: Attempt | null): string {
   return `cancelled before the deploy finished${stopped.length > 0 ? `; the next deploy starts ${stopped.join(', ')} again` : ''}`;
 }
 
-function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
-  const counted = hasLimitedAttempts(fault)
-    ? {
-        oneShotFailures: (attempt.oneShotFailures ?? 0) + 1,
-        isLimited: true,
-        ...(isCancelledRehearsal(fault) && { isCancelled: true }),
-      }
-    : {};
-  return { ...attempt, ...counted, lastFault: { code: fault.code, message } };
-}
-
 /**
  * Adds to a failed update's error how to restore the backup from before it, because a rollback cannot undo what a
  * migration did to the data.
@@ -412,14 +394,6 @@ function listUnblocked(
   return waiting.filter((evaluated) => !blocked.has(evaluated.name));
 }
 
-/** The backups from before an update stay its way back, because a new one might hold migrated data. */
-function selectKeptBackups(before: Attempt | null, isRetry: boolean): Partial<Attempt> {
-  if (!before) return {};
-  const { backup, backupGaps, databaseBackups, touched } = before;
-  if (!isRetry && !touched) return {};
-  return { ...(backup && { backup, backupGaps }), ...(databaseBackups && { databaseBackups }) };
-}
-
 /** Stores the attempt and the run record, so that the intent is on disk before the first mutation. */
 function recordStart(
   run: DeployRun,
@@ -438,12 +412,6 @@ function recordStart(
   if (!isRetry && operation !== 'heal')
     for (const [id, marker] of state.stack.hookOnceMarkers.entries(`${evaluated.name}/`))
       if (isNewImage || marker.digest !== digest) state.stack.hookOnceMarkers.delete(id);
-  const completedPhases = listCompletedPhases(evaluated, before);
-  const phaseDigests = Object.entries(before?.phaseDigests ?? {}).filter(([phase]) =>
-    completedPhases.some((completed) => completed === phase),
-  );
-  const changedBy = findUnfinishedChange(before);
-  const oneShotFailures = countOneShotFailures(isRetry ? before : null, evaluated.snapshot.revision.commit, digest);
   storeWatchUpdate(run.deps, evaluated);
   const { origin, fleet } = evaluated.snapshot;
   if (origin === 'git') recordFileRoles(state, fleet, [evaluated.name]);
@@ -453,38 +421,12 @@ function recordStart(
   // those.
   const applied = store.applied(evaluated.name);
   if (applied && !applied.images) store.putApplied({ ...applied, images: readAppliedImages(applied, evaluated.index) });
-  store.putAttempt({
-    stack: evaluated.name,
-    digest,
-    revision: evaluated.snapshot.revision.commit,
-    ...(hasImageUpdates(images) ? { imageUpdates: images.updates } : {}),
-    count: isRetry ? before.count + 1 : 1,
-    startedAtMs: isRetry ? before.startedAtMs : clock.nowMs(),
+  attempts(store, evaluated.name).begin({
+    target: getAttemptTarget(evaluated),
     operation,
-    completedPhases,
-    ...(phaseDigests.length > 0 ? { phaseDigests: Object.fromEntries(phaseDigests) } : {}),
-    owedPhases: listOwedPhases(before),
-    ...(changedBy ? { changedBy } : {}),
-    converged: false,
-    ...(isRetry && (before.converged || before.wasConverged) && { wasConverged: true }),
-    ...(before?.stopped ? { stopped: before.stopped } : {}),
-    ...(before?.touched ? { touched: true } : {}),
-    ...selectKeptBackups(before, isRetry),
-    // The old version's answers stay the measure once it may be gone. The copy's hold only for the same update.
-    ...(before?.answers && !describeSkip(run.deps, evaluated) && (before.touched || listOwedPhases(before).length > 0)
-      ? { answers: { ...before.answers, ...(!isRetry && { ofCopy: [] }) } }
-      : {}),
-    ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
-    ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
-    ...(isRetry && before.dueOneShots ? { dueOneShots: before.dueOneShots } : {}),
-    ...(isRetry && before.migration ? { migration: before.migration } : {}),
-    ...(operation === 'restore' && before?.omittedActions && { omittedActions: before.omittedActions }),
-    ...(isRetry && before.failedOneShots ? { failedOneShots: before.failedOneShots } : {}),
-    // Keep the record of the updates sent to Swarm, unless Swarm has halted one and that was reported. Only a
-    // deliberate retry gets here then, and it must send the update again.
-    ...(isRetry && before.sentUpdates && !getHaltFault(before) ? { sentUpdates: before.sentUpdates } : {}),
-    ...(isRetry && before.continuations ? { continuations: before.continuations } : {}),
-    lastFault: null,
+    completedPhases: listCompletedPhases(evaluated, before),
+    skipsRehearsal: describeSkip(run.deps, evaluated) !== null,
+    nowMs: clock.nowMs(),
   });
   const recorder = new RunRecorder(run.deps, evaluated.name);
   recorder.start({

@@ -9,6 +9,7 @@ import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import type { HealthProblem } from '../../core/status/health.ts';
 import type { StepContext } from '../../engine/step.ts';
+import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -76,7 +77,7 @@ export async function excuseFailedOneShots(
       (container) => container.service === service && RUNNING.has(container.state),
     );
     await stopService({ deps, signal: step.signal }, running, 'halt');
-    deps.store.putAttempt({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] });
+    attempts(deps.store, stack).excuseOneShot(service);
     const warning = `${deps.redact(message)}; ${excuse}`;
     const revision = snapshot.revision.commit;
     step.note(`warning: ${warning}`);

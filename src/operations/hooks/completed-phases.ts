@@ -1,5 +1,4 @@
 // Tracks which hook phases an operation has completed, so that a retry skips them.
-import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { State } from '../../state/state.ts';
 
@@ -10,16 +9,6 @@ export interface CompletedPhases {
 }
 
 export const getAttemptOperation = (attempt: Attempt): string => attempt.operation ?? 'deploy';
-
-/** `digest` is that of the phase's hooks. The failures of a pre phase no longer count once it has succeeded. */
-export function withCompletedPhase(attempt: Attempt, phase: HookPhase, digest: string | undefined): Attempt {
-  const { oneShotFailures: _failures, ...withoutFailures } = attempt;
-  return {
-    ...(isPrePhase(phase) ? withoutFailures : attempt),
-    completedPhases: [...new Set([...attempt.completedPhases, phase])],
-    ...(digest === undefined ? {} : { phaseDigests: { ...attempt.phaseDigests, [phase]: digest } }),
-  };
-}
 
 /** Tracks the completed phases of an uninstall, so that a retry after a crash does not repeat them. */
 export function trackUninstallPhases(state: State, stack: string): CompletedPhases & { clear(): void } {

@@ -8,13 +8,14 @@ import type { Attempt } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import { type HookResult, hasHookFailed } from '../../hooks/result.ts';
 import { type HookHandle, type ResumeOptions, resumeHooks, type StopDecision } from '../../hooks/run.ts';
+import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { getAttemptOperation, trackUninstallPhases, withCompletedPhase } from './completed-phases.ts';
+import { getAttemptOperation, trackUninstallPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';
 import { digestPhase } from './hooks-digest.ts';
@@ -176,12 +177,10 @@ function recordResumedRun(ctx: OperationContext, result: HookResult, subject: Ho
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
   if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(state, run.stack).add(run.phase);
-  if (attempt && isRunOf(attempt, run))
-    store.putAttempt(
-      result.fault
-        ? { ...attempt, lastFault: { code: result.fault.code, message: result.fault.message } }
-        : withCompletedPhase(attempt, run.phase, subject && digestPhase(subject, run.phase)),
-    );
+  if (isRunOf(attempt, run)) {
+    if (result.fault) attempts(store, run.stack).failResumedPhase(result.fault);
+    else attempts(store, run.stack).completePhase(run.phase, subject && digestPhase(subject, run.phase));
+  }
   publishEvent(ctx.deps, {
     stack: run.stack,
     level: result.outcome === 'restoreFailed' ? 'error' : result.fault ? 'warning' : 'info',

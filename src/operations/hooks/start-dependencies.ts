@@ -1,4 +1,5 @@
 // Brings up the services that a job of a deploy's pre phase depends on, if they are missing or down.
+
 import { parseProject } from '../../core/compose/project.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { isSafeRepair } from '../../core/diff/safe-repairs.ts';
@@ -9,9 +10,9 @@ import {
   listRemainingActions,
   withDependsOn,
 } from '../../core/hook/job-dependencies.ts';
-import { withChangedContainers } from '../../core/hook/owed-phases.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { DependencyRequest } from '../../hooks/session.ts';
+import { attempts } from '../../state/attempts.ts';
 import { filterByNode } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -171,7 +172,7 @@ export function describeInterruptedDeploy(parent: OperationContext, { stack, sna
           `stack ${undeclared.stack} may have to stop first, which the next attempt checks`,
         );
       await beginStorageChange(deps, evaluated, { note: () => {} });
-      if (attempt) deps.store.putAttempt(withChangedContainers(attempt));
+      attempts(deps.store, stack.name).markChanged();
     },
   };
 }

@@ -1,14 +1,15 @@
 // Tracks the services that a deploy keeps stopped until it replaces them, and brings the old version back if it fails.
+
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { findAppliedRole } from '../../core/diff/one-shots.ts';
 import { getErrorMessage, ignoreCodes } from '../../core/fault.ts';
 import { listKeptStopped } from '../../core/hook/kept-stopped.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
-import { withStoppedServices } from '../../core/state/applied.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { findWrittenUse, listServiceUses, listSuccessors } from '../../core/storage/service-uses.ts';
 import { listContainerUses } from '../../core/storage/uses.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
+import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -22,9 +23,7 @@ const RESTORE_MS = 5 * 60_000;
  * before the record of the hooks' run is cleared.
  */
 export function recordKeptStopped({ deps: { store } }: OperationContext, state: HookState): void {
-  const counts = listKeptStopped(state);
-  const attempt = Object.keys(counts).length > 0 && store.attempt(state.run.stack);
-  if (attempt) store.putAttempt(withStoppedServices(attempt, counts));
+  attempts(store, state.run.stack).keepStopped(listKeptStopped(state));
 }
 
 const openPorts = (ctx: OperationContext, stack: EvaluatedStack): HookPorts =>
@@ -45,8 +44,7 @@ export async function stopUntilReplaced(
   for (const { name } of sortByStartOrder((planned.applied ?? planned.resolved).desired.services).toReversed()) {
     if (!services.includes(name)) continue;
     const count = await ports.replicas(name, signal);
-    const attempt = store.attempt(planned.name);
-    if (attempt) store.putAttempt(withStoppedServices(attempt, { [name]: count }));
+    attempts(store, planned.name).keepStopped({ [name]: count });
     await ports.scale(name, 0, signal);
   }
 }
@@ -72,9 +70,7 @@ export async function restoreStoppedServices(
     try {
       const current = await ctx.evaluator.reevaluate(planned, await ctx.observer.observeStacks([resolved.desired]));
       if (isUnreplaced(ctx, current, service) && !(await restoreService(ctx, current, service, count))) continue;
-      const attempt = store.attempt(stack);
-      const { [service]: _restored, ...rest } = attempt?.stopped ?? {};
-      if (attempt) store.putAttempt({ ...attempt, stopped: Object.keys(rest).length > 0 ? rest : undefined });
+      attempts(store, stack).releaseStopped(service);
     } catch (error) {
       const message = redact(`cannot start ${service} again, which the deploy had stopped: ${getErrorMessage(error)}`);
       publishEvent(ctx.deps, {

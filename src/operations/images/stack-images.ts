@@ -4,7 +4,7 @@ import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { type ImageInput, type ImageOptions, selectImages } from '../../core/images/select-images.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import { type Applied, type Attempt, hasSameTarget } from '../../core/state/applied.ts';
+import { type Applied, type Attempt, type AttemptTarget, hasSameTarget } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins, ImageSelection } from '../../core/state/image-pin.ts';
 import { listUnpinnedServices, selectSwarmImages } from '../../core/swarm/images.ts';
@@ -47,6 +47,13 @@ export function dropRecordedUpdates(images: ImageSelection, applied: Applied | n
 }
 
 export const hasImageUpdates = ({ updates }: ImageSelection): boolean => Object.keys(updates).length > 0;
+
+export const getAttemptTarget = ({ name, resolved, snapshot, images }: EvaluatedStack): AttemptTarget => ({
+  stack: name,
+  digest: resolved.desired.digest,
+  revision: snapshot.revision.commit,
+  ...(hasImageUpdates(images) && { imageUpdates: images.updates }),
+});
 
 /** Whether the attempt was for the same desired state and the same images, so that its progress counts. */
 export const isAttemptOf = (attempt: Attempt | null, { resolved, images }: EvaluatedStack): boolean =>

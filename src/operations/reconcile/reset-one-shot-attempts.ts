@@ -1,5 +1,7 @@
 // Lets a stalled stack try again, when the operator asks for that.
+
 import type { Condition, Reason } from '../../core/status/condition.ts';
+import { attempts } from '../../state/attempts.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** Gives a failed one-shot, pre phase, start-first update, rehearsal or backup its attempts again. */
@@ -8,9 +10,8 @@ export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
   if (futileStops.get(stack)?.failure) futileStops.delete(stack);
   const results = rehearsals.get(stack)?.map((one) => (one.result.outcome === 'passed' ? one : { ...one, key: null }));
   if (results) rehearsals.put(stack, results);
-  const attempt = deps.store.attempt(stack);
-  if (!attempt?.oneShotFailures) return;
-  deps.store.putAttempt({ ...attempt, oneShotFailures: 0 });
+  if (!deps.store.attempt(stack)?.oneShotFailures) return;
+  attempts(deps.store, stack).resetFailureCount();
   endStall(deps, stack, [
     'OneShotFailed',
     'RollbackFailed',

@@ -6,6 +6,7 @@ import type { ArchivedImages } from '../../core/images/archived-images.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { canonicalJson } from '../../engine/digest.ts';
+import { attempts, type RestoreSteps } from '../../state/attempts.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { listExcusableOneShots } from '../archive/unfinished-deploy.ts';
@@ -13,7 +14,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { deploy } from '../deploy/deploy.ts';
 import type { StoppedClients } from '../deploy/deploy-run.ts';
-import { hasImageUpdates } from '../images/stack-images.ts';
+import { getAttemptTarget } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { checkModel } from '../runtime/compose/check-model.ts';
@@ -110,27 +111,14 @@ export async function checkRestoredModel(
   }
 }
 
-/** Returns the stored attempt if it is of the same version and operation, and otherwise a new one. */
-export function createAttempt(
+/** Stores the attempt of a restore's deploy. A stored one of the same version and operation keeps its progress. */
+export function beginRestoreAttempt(
   { store, clock }: Dependencies,
   evaluated: EvaluatedStack,
   operation: 'restore' | 'heal',
+  steps: RestoreSteps = {},
 ): Attempt {
-  const { digest } = evaluated.resolved.desired;
-  const previous = store.attempt(evaluated.name);
-  if (previous?.digest === digest && previous.operation === operation) return previous;
-  return {
-    stack: evaluated.name,
-    digest,
-    revision: evaluated.snapshot.revision.commit,
-    ...(hasImageUpdates(evaluated.images) ? { imageUpdates: evaluated.images.updates } : {}),
-    count: 0,
-    startedAtMs: clock.nowMs(),
-    operation,
-    completedPhases: [],
-    converged: false,
-    lastFault: null,
-  };
+  return attempts(store, evaluated.name).beginRestore(getAttemptTarget(evaluated), operation, clock.nowMs(), steps);
 }
 
 /** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
@@ -143,8 +131,7 @@ export async function deployForRestore(
 ): Promise<EvaluatedStack> {
   const ctx = parent.forStack(evaluated.name);
   const { store } = ctx.deps;
-  const attempt = createAttempt(ctx.deps, evaluated, operation);
-  store.putAttempt(attempt);
+  const attempt = beginRestoreAttempt(ctx.deps, evaluated, operation);
   const outcome = await deploy({
     ctx,
     stacks: [{ ...evaluated, attempt }],

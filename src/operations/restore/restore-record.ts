@@ -2,6 +2,7 @@
 
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
+import { attempts } from '../../state/attempts.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
@@ -38,7 +39,7 @@ export const createRestoreRecord = (
 
 /** Gives the stack the hold and the unfinished deploy that it had before the restore. */
 export function reinstateStack({ store }: Dependencies, { plan, before: { hold, attempt } }: RestoreRecord): void {
-  if (attempt && attempt.operation !== 'heal') store.putAttempt(attempt);
+  if (attempt && attempt.operation !== 'heal') attempts(store, plan.target).reinstate(attempt);
   if (hold) store.putHold(plan.target, hold);
   else store.deleteHold(plan.target, 'held', '');
 }

@@ -7,6 +7,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { getLocationName } from '../../ports/data-mover.ts';
+import { attempts } from '../../state/attempts.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
@@ -111,7 +112,7 @@ async function resetRecords(journal: RestoreJournal): Promise<void> {
   unpinOverlayPaths(ctx.deps, plan);
   resetOverlayRecords(ctx.deps, record);
   putGeneration(state, plan.target, record.before.generation);
-  if (store.attempt(plan.target)?.operation === 'restore') store.deleteAttempt(plan.target);
+  if (store.attempt(plan.target)?.operation === 'restore') attempts(store, plan.target).abandon();
   await rollBackSecrets(journal);
 }
 

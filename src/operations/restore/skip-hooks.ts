@@ -4,14 +4,14 @@ import { listOwnPhases } from '../../core/hook/select-phases.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { forgetOutputs } from '../hooks/kept-outputs.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { createAttempt } from './deploy-restored.ts';
+import { beginRestoreAttempt } from './deploy-restored.ts';
 
 const { before, after } = listOwnPhases('restore');
 export const RESTORE_PHASES = [...before, ...after] as const;
 
 /** Stores the deploy's attempt with its phases completed. Call this before each try at the deploy. */
 export function markHooksSkipped(deps: Dependencies, evaluated: EvaluatedStack): void {
-  deps.store.putAttempt({ ...createAttempt(deps, evaluated, 'restore'), completedPhases: RESTORE_PHASES });
+  beginRestoreAttempt(deps, evaluated, 'restore', { completedPhases: RESTORE_PHASES });
 }
 
 /** Forgets what earlier runs of the hooks said about the replaced data. Call this once the deploy has succeeded. */

@@ -8,6 +8,7 @@ import { Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { describeObstacles, findLiveStack } from '../../ask/first-answers.ts';
 import { rememberMoves } from '../../ask/known-answers.ts';
 import { compareLaterAnswers, findAnswerFault, selectAnswers } from '../../ask/later-answers.ts';
@@ -63,17 +64,15 @@ export async function askBeforeUpdate(
     'after',
   ).concat(assumed);
   const untried = [...new Set(assumed.map(({ service }) => service))];
-  const attempt = store.attempt(evaluated.name);
-  if (attempt) store.putAttempt({ ...attempt, answers: { ...attempt.answers, before, ofCopy, untried } });
+  attempts(store, evaluated.name).recordAnswers({ before, ofCopy, untried });
 }
 
 function storeFailure({ deps: { store } }: DeployRun, stack: string, answers: readonly ComparedAnswer[]): void {
-  const attempt = store.attempt(stack);
   const failure = answers
     .filter(({ verdict }) => verdict === 'failed')
     .map(describeAnswer)
     .join('; ');
-  if (attempt?.answers) store.putAttempt({ ...attempt, answers: { ...attempt.answers, failure } });
+  attempts(store, stack).recordBadAnswers(failure);
 }
 
 /** The step that asks the new version. It follows the post hooks, which may migrate or end a maintenance mode. */

@@ -7,9 +7,9 @@ import { listReloadMounts } from '../../../core/diff/mounts.ts';
 import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
 import { isDisplacement } from '../../../core/diff/stages.ts';
 import { Fault } from '../../../core/fault.ts';
-import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { stopUntilReplaced } from '../../hooks/stopped-services.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
@@ -65,8 +65,7 @@ export async function beginChanges(
     stopServices: (services) => stopUntilReplaced(run.ctx, evaluated, services, ctx.signal),
   });
   await run.uninstallPredecessors?.(evaluated, ctx);
-  const attempt = store.attempt(evaluated.name);
-  if (attempt) store.putAttempt(withChangedContainers(attempt));
+  attempts(store, evaluated.name).markChanged();
   expectChanges(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
 }
 
@@ -137,8 +136,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           const reloaded = listReloadMounts(evaluated.resolved.desired);
           if (reloaded) state.stack.reloadedMounts.put(payload.stack, reloaded);
         }
-        const attempt = store.attempt(payload.stack);
-        if (attempt) store.putAttempt({ ...attempt, converged: true });
+        attempts(store, payload.stack).markConverged();
       } finally {
         release?.();
       }

@@ -5,6 +5,7 @@ import { Fault } from '../../../core/fault.ts';
 import { formatLostImageHelp, type RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { determineDeployOperation } from '../../hooks/due-phases.ts';
 import { buildServices } from '../../images/build-services.ts';
 import { pullImage } from '../../images/fetched-images.ts';
@@ -145,7 +146,6 @@ function reduceDeploy(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStac
   const { store } = run.deps;
   setEvaluation(run, ctx, evaluated);
   const attempt = store.attempt(evaluated.name);
-  if (!attempt) return;
-  const operation = attempt.operation === 'update' ? { operation: determineDeployOperation(evaluated, attempt) } : {};
-  store.putAttempt({ ...attempt, ...operation, digest: evaluated.resolved.desired.digest });
+  const operation = attempt?.operation === 'update' ? determineDeployOperation(evaluated, attempt) : undefined;
+  attempts(store, evaluated.name).retarget(evaluated.resolved.desired.digest, operation);
 }

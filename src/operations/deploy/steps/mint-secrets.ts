@@ -1,5 +1,7 @@
 // The deploy step that generates the stack's missing secrets in the vault, and resolves the stack again with them.
+
 import type { Step } from '../../../engine/step.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 
 export function mintSecrets(run: DeployRun): Step<DeployTarget> {
@@ -22,8 +24,7 @@ export function mintSecrets(run: DeployRun): Step<DeployTarget> {
       const evaluated = await run.ctx.forStack(planned.stack).evaluator.mintSecrets(planned, ctx.signal);
       setEvaluation(run, ctx, evaluated);
       // The attempt was stored with the digest from before the secrets existed.
-      const attempt = store.attempt(payload.stack);
-      if (attempt) store.putAttempt({ ...attempt, digest: evaluated.resolved.desired.digest });
+      attempts(store, payload.stack).retarget(evaluated.resolved.desired.digest);
     },
     verify: async (ctx, { payload }) => (await listUnminted(ctx, payload.stack)).length === 0,
   };

@@ -5,6 +5,7 @@ import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { rememberRepairs } from '../../ask/known-answers.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
@@ -129,7 +130,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       // The new status is stored only after another observation. The old error must not show again until then.
       const retried = dropRetriedFailure(run.deps, payload.stack, store.conditions(payload.stack));
       if (retried) store.putConditions(payload.stack, retried);
-      store.deleteAttempt(payload.stack);
+      attempts(store, payload.stack).finish();
       state.stack.installing.delete(payload.stack);
       if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);
     },

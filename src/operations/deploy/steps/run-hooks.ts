@@ -2,11 +2,11 @@
 
 import { describeAction, omitAddressed } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
-import { withOwedPhases } from '../../../core/hook/owed-phases.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
 import type { Attempt } from '../../../core/state/applied.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
-import { getAttemptOperation, withCompletedPhase } from '../../hooks/completed-phases.ts';
+import { attempts } from '../../../state/attempts.ts';
+import { getAttemptOperation } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions, renderRestoreActions } from '../../hooks/due-phases.ts';
 import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
@@ -60,7 +60,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         ctx.signal.throwIfAborted();
         const attempt = store.attempt(name);
         if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
-        if (when === 'before') store.putAttempt(withOwedPhases(attempt));
+        if (when === 'before') attempts(store, name).owePostPhases();
         const isBeforeDeploy = when === 'before' && attempt.operation !== 'restore';
         const deploy = isBeforeDeploy ? await preparePrePhase(run, ctx, evaluated, phase) : undefined;
         const early = (phase === 'pre_update' && attempt.migration?.earlyServices) || [];
@@ -87,7 +87,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
           clearHookRun(run.ctx, result);
           throw result.fault;
         }
-        store.putAttempt(withCompletedPhase(store.attempt(name) ?? attempt, phase, digestPhase(evaluated, phase)));
+        attempts(store, name).completePhase(phase, digestPhase(evaluated, phase), attempt);
         if (result) clearHookRun(run.ctx, result);
         const started = result?.state.services?.started ?? early;
         if (started.length > 0)

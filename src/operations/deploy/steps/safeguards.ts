@@ -15,6 +15,7 @@ import {
 } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
 import { areSafeguardsDue, findDueSafeguards, guardsOnlyDatabases } from '../../hooks/due-phases.ts';
@@ -154,8 +155,7 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
       );
       // The update may have waited long for the backup of a database, and the stack's files must match those rows.
       if (takesBackup && hadBackup && !hasBegunChanges(run.stacks.get(stack)!)) {
-        const { backup: _outdated, ...attempt } = store.attempt(stack)!;
-        store.putAttempt(attempt);
+        attempts(store, stack).dropBackup();
         await backUpOwnData(run, ctx, evaluated);
       }
       ctx.cache.set(backedUpKey.at(stack), true);

@@ -1,5 +1,6 @@
 // Starts the sandboxed copy of a stack, and leaves out the sidecars that cannot run in isolation, such as an exporter
 // or a tunnel.
+
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type ComposeProject, listMounts, listVolumesFrom } from '../../../core/compose/project.ts';
@@ -8,6 +9,7 @@ import type { Fault } from '../../../core/fault.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { isCircumstance, isPassingFailure } from '../../../core/status/circumstance.ts';
+import { attempts } from '../../../state/attempts.ts';
 import type { OperationContext } from '../../context.ts';
 import { buildAppliedRecord } from '../../deploy/steps/record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -138,6 +140,6 @@ export function acceptBrokenCopy(ctx: OperationContext, evaluated: EvaluatedStac
   const { store, state } = ctx.deps;
   if (!store.attempt(evaluated.name)?.touched) throw fault;
   store.putApplied(buildAppliedRecord({ ctx, deps: ctx.deps }, evaluated, evaluated.health.roles));
-  store.deleteAttempt(evaluated.name);
+  attempts(store, evaluated.name).finish();
   state.stack.installing.delete(evaluated.name);
 }

@@ -3,6 +3,7 @@
 import { listOwnPhases } from '../../../core/hook/select-phases.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { getServiceKey, listStackServices } from '../../../core/swarm/stack-objects.ts';
+import { attempts } from '../../../state/attempts.ts';
 import type { PartialRestore } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { followsFailedRelease } from '../../archive/unfinished-deploy.ts';
@@ -11,7 +12,7 @@ import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { createEarlyStart } from '../clients/early-start.ts';
-import { createAttempt, deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
+import { beginRestoreAttempt, deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { putOverlayRecords } from './tracked-files.ts';
 
@@ -38,7 +39,7 @@ export async function prepareRestart(
   only: PartialRestore,
   signal: AbortSignal,
 ): Promise<void> {
-  const { engine, swarm, store, state } = ctx.deps;
+  const { engine, swarm, state } = ctx.deps;
   const project = getProjectName(plan.target);
   putOverlayRecords(ctx.deps, plan.target, only);
   // The restored data has not seen the `once: revision` actions, and a skipped one may yet be run by hand.
@@ -50,8 +51,7 @@ export async function prepareRestart(
       omittedActions: only.skippedActions.map(({ phase, id }) => ({ phase, id })),
     };
     openPostPhase(ctx.deps, { stack: plan.target, operation: 'restore', ...omitted });
-    store.putAttempt({
-      ...createAttempt(ctx.deps, await evaluateWithImages(ctx, plan.target, plan.commit), 'restore'),
+    beginRestoreAttempt(ctx.deps, await evaluateWithImages(ctx, plan.target, plan.commit), 'restore', {
       dueOneShots: only.oneShots,
       ...omitted,
       ...(only.migration && { migration: only.migration }),
@@ -81,13 +81,8 @@ export async function restartDeployed(
   const attempt = deps.store.attempt(plan.target);
   // It must outlast the change of a host file too, because a new attempt would run every hook.
   if (phases && attempt?.operation === 'restore')
-    deps.store.putAttempt({ ...attempt, digest: current.resolved.desired.digest });
-  else
-    deps.store.putAttempt({
-      ...createAttempt(deps, current, 'restore'),
-      completedPhases: [...before, ...after],
-      dueOneShots: oneShots,
-    });
+    attempts(deps.store, plan.target).retarget(current.resolved.desired.digest);
+  else beginRestoreAttempt(deps, current, 'restore', { completedPhases: [...before, ...after], dueOneShots: oneShots });
   const { manifest } = await readArchive(requireArchiveTools(deps).archives, plan.archive);
   const excusableOneShots = [
     ...(current.applied?.failedOneShots ?? []),

@@ -10,13 +10,13 @@ import { listMounts } from '../../../core/compose/project.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
-import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatDuration } from '../../../core/spec/duration.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { getLocationName } from '../../../ports/data-mover.ts';
+import { attempts } from '../../../state/attempts.ts';
 import type { UpgradePlan } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { escapeTarGlob } from '../../backup/capture/data-location.ts';
@@ -212,8 +212,7 @@ export async function switchFiles(journal: UpgradeJournal, signal: AbortSignal):
   await switchData(journal, signal);
   for (const { id } of await listServers(journal)) await engine.remove(id, signal);
   // From here on, a heal must not go back to the deployed revision.
-  const attempt = store.attempt(target);
-  if (attempt) store.putAttempt(withChangedContainers(attempt));
+  attempts(store, target).markChanged();
   journal.report('files', `switched to PostgreSQL ${upgrade.to}`, { phase: 'switched' });
 }
 

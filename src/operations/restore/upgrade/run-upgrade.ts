@@ -6,6 +6,7 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import { listOwedPhases } from '../../../core/hook/owed-phases.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { isGateCode } from '../../../core/status/limited-attempts.ts';
+import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { deploy } from '../../deploy/deploy.ts';
 import { rewriteAppliedFiles } from '../../deploy/steps/materialize.ts';
@@ -163,7 +164,7 @@ async function rollBackUpgrade(journal: UpgradeJournal): Promise<void> {
   const [applied, attempt] = [store.applied(plan.target), store.attempt(plan.target)];
   // If a deploy has already changed containers or owes hooks, leave it for the next commit to finish, as usual.
   if (!applied || attempt?.touched || listOwedPhases(attempt).length > 0) return;
-  store.deleteAttempt(plan.target);
+  attempts(store, plan.target).abandon();
   try {
     const evaluated = await evaluateWithImages(ctx, plan.target, applied.revision);
     await rewriteAppliedFiles({ ctx, deps: ctx.deps }, evaluated);

@@ -1,9 +1,10 @@
 // Stops the old containers that share storage with the one-shots that are about to run, such as a migration. After a
 // failure, the deploy starts them again.
+
 import { RUNNING } from '../../../core/diff/containers.ts';
 import type { Stage } from '../../../core/diff/stages.ts';
-import { withStoppedServices } from '../../../core/state/applied.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
+import { attempts } from '../../../state/attempts.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 export async function stopForOneShots(run: ConvergeRun, { migrations }: Stage): Promise<void> {
@@ -18,8 +19,7 @@ export async function stopForOneShots(run: ConvergeRun, { migrations }: Stage): 
   const names = [...new Set(running.map(({ service }) => service))];
   for (const name of names.sort((a, b) => startOrder.indexOf(b) - startOrder.indexOf(a))) {
     const containers = running.filter(({ service }) => service === name);
-    const attempt = store.attempt(run.evaluated.name);
-    if (attempt) store.putAttempt(withStoppedServices(attempt, { [name]: containers.length }));
+    attempts(store, run.evaluated.name).keepStopped({ [name]: containers.length });
     run.note(`stopping ${name}, which shares storage with ${migrations.join(', ')}`);
     await run.makeWay(containers);
   }

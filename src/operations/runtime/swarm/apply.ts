@@ -24,6 +24,7 @@ import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swa
 import { getPlatforms, type Platform, withPlatforms } from '../../../core/swarm/platforms.ts';
 import { listReplicas } from '../../../core/swarm/replicas.ts';
 import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
+import { attempts } from '../../../state/attempts.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isAttemptOf } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -34,7 +35,7 @@ import { createFiles } from './files.ts';
 import { assertWritersReachable, stopLeavingWriters } from './leaving-writers.ts';
 import { RegistryImages } from './registry-images.ts';
 import { waitForRemovedTasks } from './remove.ts';
-import { countContinuation, recordSentUpdate } from './sent-updates.ts';
+import { recordSentUpdate } from './sent-updates.ts';
 import { updateService } from './update-service.ts';
 import { applyVolumeOwners } from './volume-owners.ts';
 
@@ -112,7 +113,7 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
       continue;
     }
     beginChange(change);
-    if (change.cause === 'update-paused') countContinuation(deps, stack, change.service);
+    if (change.cause === 'update-paused') attempts(deps.store, stack.name).countContinuation(change.service);
     if (mustStopForPorts(spec, live.Spec)) await changeIngressPorts(deps, stack.name, live, spec, ctx);
     const edit = (service: SwarmService): ServiceSpec => {
       recordSentUpdate(deps, stack, change.service, service);

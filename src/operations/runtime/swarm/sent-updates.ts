@@ -1,12 +1,14 @@
 // Records the service updates that a deploy sends to Swarm, and continues those that Swarm pauses.
+
 import type { Health } from '../../../core/status/health.ts';
 import { toSentUpdate } from '../../../core/swarm/halted-updates.ts';
 import { assessSwarmHealth } from '../../../core/swarm/health.ts';
 import type { SwarmService } from '../../../core/swarm/objects.ts';
 import { listPausedUpdates } from '../../../core/swarm/paused-updates.ts';
 import { requireSwarm } from '../../../core/swarm/require-swarm.ts';
+import { attempts } from '../../../state/attempts.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { isAttemptOf } from '../../images/stack-images.ts';
+import { getAttemptTarget } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { RunContext } from '../stack-runtime.ts';
 import { updateService } from './update-service.ts';
@@ -18,16 +20,7 @@ export function recordSentUpdate(
   key: string,
   before: SwarmService,
 ): void {
-  const attempt = store.attempt(stack.name);
-  if (attempt && isAttemptOf(attempt, stack))
-    store.putAttempt({ ...attempt, sentUpdates: { ...attempt.sentUpdates, [key]: toSentUpdate(before) } });
-}
-
-export function countContinuation({ store }: Dependencies, stack: EvaluatedStack, key: string): void {
-  const attempt = store.attempt(stack.name);
-  if (!attempt) return;
-  const { continuations } = attempt;
-  store.putAttempt({ ...attempt, continuations: { ...continuations, [key]: (continuations?.[key] ?? 0) + 1 } });
+  attempts(store, stack.name).recordSentUpdate(getAttemptTarget(stack), key, toSentUpdate(before));
 }
 
 /**
@@ -44,7 +37,7 @@ export async function continuePausedUpdates(
   );
   for (const { key, service } of due) {
     ctx.note(`continuing the paused update of ${key}, whose new tasks have stayed up`);
-    countContinuation(deps, stack, key);
+    attempts(deps.store, stack.name).countContinuation(key);
     recordSentUpdate(deps, stack, key, service);
     await updateService(deps.swarm, service, ({ Spec }) => Spec, ctx.signal);
   }
