@@ -7,7 +7,7 @@ import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type ConcludedDeploy, concludeDeploy } from '../../operations/deploy/conclude-deploy.ts';
-import type { DeployOutcome } from '../../operations/deploy/deploy.ts';
+import type { DeployOutcome } from '../../operations/deploy/deploy-options.ts';
 import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undeclared-status.ts';
 import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
 import { getBlockedOutcome, getHoldOutcome, getIdleOutcome } from '../../operations/reconcile/decide.ts';

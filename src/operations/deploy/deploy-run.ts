@@ -50,7 +50,6 @@ export interface StoppedClients {
 }
 
 export interface DeployRun {
-  readonly id: string;
   readonly startedAtMs: number;
   readonly deps: Dependencies;
   readonly ctx: OperationContext;

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
-import type { DeployOutcome } from '../../../src/operations/deploy/deploy.ts';
+import type { DeployOutcome } from '../../../src/operations/deploy/deploy-options.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const compose = (more = '') => `services:
