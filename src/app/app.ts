@@ -107,12 +107,12 @@ export class App {
   /** Returns services on the same state that use the last fetch of the source, and never fetch themselves. */
   readonly withoutFetching: () => App;
 
-  constructor(deps: Dependencies) {
+  constructor(deps: Dependencies, parent?: OperationContext) {
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
     ctx.rehearseUpdate = createRehearseAction(ctx);
-    this.withoutFetching = () => new App({ ...deps, source: useLastFetch(deps.source) });
-    this.serving = createServingService(ctx);
+    this.withoutFetching = () => new App({ ...deps, source: useLastFetch(deps.source) }, ctx);
+    this.serving = createServingService(ctx, parent ?? ctx);
     this.stacks = {
       list: expose(ctx, listStacks),
       get: expose(ctx, getStack),

@@ -420,6 +420,11 @@ export class Controller {
     };
   }
 
+  /** When a fetch last succeeded, or null if none has since the start. */
+  get fetchedAtMs(): number | null {
+    return this.#source.fetchedAtMs;
+  }
+
   async #processStack(stack: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
     // The stack is requeued when its recovery ends.
     if (this.#nodes.isRecovering(stack)) return { kind: 'done' };

@@ -44,6 +44,7 @@ export class SourceReconciler {
   #fetchAgain = false;
   #onFetchAgain: (() => void) | null = null;
   #isReachable = false;
+  #fetchedAtMs: number | null = null;
   /** Whether the last fetch succeeded and its tip was accepted. */
   #isSourceCurrent = false;
 
@@ -99,6 +100,10 @@ export class SourceReconciler {
     return this.#isReachable;
   }
 
+  get fetchedAtMs(): number | null {
+    return this.#fetchedAtMs;
+  }
+
   async idle(): Promise<void> {
     await this.#fetching;
   }
@@ -135,6 +140,7 @@ export class SourceReconciler {
         return deps.source.fetch(stop);
       });
       this.#isReachable = true;
+      this.#fetchedAtMs = deps.clock.nowMs();
     } catch (error) {
       this.#isReachable = false;
       if (stop.aborted) return false;

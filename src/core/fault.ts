@@ -502,6 +502,19 @@ export class Fault extends Error {
   }
 }
 
+/** Returns a fault's next step: the cure for its particular case, or else the general help of its code. */
+export function findCure({
+  help,
+  data = {},
+}: {
+  readonly help: string;
+  readonly data?: FaultData | undefined;
+}): string {
+  const { cure, stack } = data;
+  if (typeof cure === 'string') return cure;
+  return typeof stack === 'string' ? help.replace(/\bSTACK\b/g, () => stack) : help;
+}
+
 /** Returns a Fault unchanged, and wraps any other thrown value in one with the code `fallback`. */
 export function asFault(error: unknown, fallback: FaultCode): Fault {
   if (error instanceof Fault) return error;

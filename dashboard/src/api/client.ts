@@ -1,5 +1,7 @@
 // Calls /api/v1. URLs are relative, so that the dashboard also works below a path of a reverse proxy.
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
+import { findCure } from '../../../src/core/fault.ts';
+import type { ErrorBody } from '../../../src/server/errors.ts';
 
 export type Params = Readonly<Record<string, string | number | boolean | undefined>>;
 
@@ -47,8 +49,8 @@ export async function postJson<T>(path: string, body: object = {}): Promise<T> {
 }
 
 export function parseStreamError(data: string): ApiError {
-  const { code, message, help } = JSON.parse(data).error;
-  return new ApiError(200, code, message, help);
+  const { error }: ErrorBody = JSON.parse(data);
+  return new ApiError(200, error.code, error.message, findCure(error));
 }
 
 interface StreamOptions extends RequestOptions {
@@ -96,9 +98,12 @@ export async function request(path: string, init: RequestInit = {}): Promise<Res
 /** A reverse proxy answers with its own error pages, which are not JSON. */
 async function readError(response: Response): Promise<ApiError> {
   const { status } = response;
-  const body: { error?: { code?: string; message?: string; help?: string } } | null = await response
-    .json()
-    .catch(() => null);
-  const { code = `HTTP_${status}`, message = `the server answered with status ${status}`, help } = body?.error ?? {};
-  return new ApiError(status, code, message, help);
+  const body: { error?: Partial<ErrorBody['error']> } | null = await response.json().catch(() => null);
+  const {
+    code = `HTTP_${status}`,
+    message = `the server answered with status ${status}`,
+    help,
+    data,
+  } = body?.error ?? {};
+  return new ApiError(status, code, message, help && findCure({ help, data }));
 }

@@ -6,6 +6,7 @@ import type { ReactNode } from 'react';
 import { ApiError } from '../api/client.ts';
 import { useConnection } from '../api/live.ts';
 import { Banner } from './banner.tsx';
+import { Message } from './message.tsx';
 
 export function LoadingState() {
   return (
@@ -50,7 +51,11 @@ export function ErrorState({ error, title = 'Cannot load the data', onRetry }: E
   return (
     <Banner tone="bad" title={title} action={retry}>
       {error instanceof ApiError ? `${error.code}: ${error.message}` : error.message}
-      {error instanceof ApiError && error.help && <div>Help: {error.help}</div>}
+      {error instanceof ApiError && error.help && (
+        <div>
+          <b>Next step:</b> <Message text={error.help} />
+        </div>
+      )}
     </Banner>
   );
 }

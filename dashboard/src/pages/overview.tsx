@@ -13,6 +13,7 @@ import { useQueryParams } from '../frame/location.ts';
 import { createRows, filterRows, parseFilter } from './overview/filter.ts';
 import { FilterBar } from './overview/filter-bar.tsx';
 import { FleetBanners } from './overview/fleet-banners.tsx';
+import { SourceLine } from './overview/source-line.tsx';
 import { StackTable } from './overview/stack-table.tsx';
 import { Summary } from './overview/summary.tsx';
 import './overview/overview.css';
@@ -32,7 +33,7 @@ export default function OverviewPage() {
     </Button>
   );
   return (
-    <Page title="Stacks" actions={actions}>
+    <Page title="Stacks" description={<SourceLine />} actions={actions}>
       {error && <ErrorState title="Cannot reconcile" error={error} />}
       {isSuccess && (
         <Banner tone="good" title="Reconcile triggered: the controller fetches the source and checks every stack" />

@@ -86,7 +86,7 @@ export default function StackPage({ id, tab: chosenTab, item }: Props) {
     <Page
       title={stack}
       badges={state && <StatusBadge tone={state.tone}>{state.label}</StatusBadge>}
-      actions={query.data && <ActionButtons status={query.data} actions={actions} />}
+      actions={query.data && !isRemoved && <ActionButtons status={query.data} actions={actions} />}
     >
       <ActionOutcome status={query.data} actions={actions} />
       <QueryView query={query}>

@@ -117,7 +117,7 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
 }
 
 /** Reads git's newest commit. After a force push that nobody has accepted, the last accepted commit stays in effect. */
-async function readNewest(ctx: OperationContext): Promise<FleetSnapshot> {
+export async function readNewest(ctx: OperationContext): Promise<FleetSnapshot> {
   const { source, state } = ctx.deps;
   const tip = (await source.tip()) ?? (await source.fetch());
   const rejection = await checkRevision(ctx, tip);

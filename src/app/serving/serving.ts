@@ -1,22 +1,39 @@
 // The service that the HTTP API needs besides those of the CLI.
 import { Fault } from '../../core/fault.ts';
 import { redactJson } from '../../core/redact-json.ts';
+import type { CommitSummary } from '../../core/state/revision.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { summarizeCommit } from '../../operations/source/last-change.ts';
 import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
 import type { Call } from '../call.ts';
 import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '../deployments/reconcile.ts';
 import { expose } from '../expose.ts';
+import { findFailingChange } from '../stacks/failing-change.ts';
 import { requireStack, requireStackOrData } from '../stacks/lookup.ts';
+import { runningControllers } from '../system/running-controller.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
 import { fetchIfUnknown, recordAction, resumeKeepingData, triggerController } from './actions.ts';
+import { listRefusals } from './refusals.ts';
 import { planServedRollback, requestRollback } from './rollback.ts';
 import { createSessionStore } from './sessions.ts';
 import { SummaryCache } from './summary-cache.ts';
 
 export type { EventDelivery };
 
-export function createServingService(ctx: OperationContext) {
+export interface SourceStatus {
+  /** It never has a login. */
+  readonly url: string;
+  /** The branch or tag. */
+  readonly ref: string;
+  /** The newest fetched commit, which need not be accepted. Null before the first fetch. */
+  readonly tip: CommitSummary | null;
+  /** When a fetch last succeeded. Null if none has since the controller started. */
+  readonly fetchedAtMs: number | null;
+}
+
+/** `controllerCtx` is the context of the `App` that runs the controller. */
+export function createServingService(ctx: OperationContext, controllerCtx: OperationContext) {
   const { deps } = ctx;
   const redact = <T>(value: T): T => redactJson(value, deps.redact);
   return {
@@ -27,6 +44,9 @@ export function createServingService(ctx: OperationContext) {
     summaries: new SummaryCache(ctx),
     requireStack: expose(ctx, requireStack),
     requireStackOrData: expose(ctx, requireStackOrData),
+    listRefusals: expose(ctx, listRefusals),
+    findFailingChange: expose(ctx, findFailingChange),
+    describeSource: expose(ctx, () => describeSource(controllerCtx)),
     recordAction: expose(ctx, recordAction),
     fetchIfUnknown: expose(ctx, fetchIfUnknown),
     triggerController: expose(ctx, triggerController),
@@ -42,6 +62,17 @@ export function createServingService(ctx: OperationContext) {
     async *subscribeToEvents(afterSeq: number, signal: AbortSignal): AsyncGenerator<EventDelivery> {
       for await (const delivery of subscribeToEvents(deps, { afterSeq }, signal)) yield redact(delivery);
     },
+  };
+}
+
+async function describeSource(ctx: OperationContext): Promise<SourceStatus> {
+  const { source } = ctx.deps;
+  return {
+    // The source has already split off any login.
+    url: source.spec.url,
+    ref: source.spec.ref,
+    tip: await summarizeCommit(ctx.deps, (await source.tip()) ?? ''),
+    fetchedAtMs: runningControllers.get(ctx)?.controller.fetchedAtMs ?? null,
   };
 }
 

@@ -13,6 +13,7 @@ import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange, listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
 import type { StackInput } from '../call.ts';
 import { listStackRequests } from '../requests/activity.ts';
+import { selectFailingVersions } from './failing-change.ts';
 import { requireStack } from './lookup.ts';
 import { findHoldHelp, withRequest } from './request-wait.ts';
 import { withLiveState } from './status.ts';
@@ -36,6 +37,8 @@ export interface StackOverview extends StackInput {
   readonly pendingChange: CommitSummary | null;
   /** The images that the last deploy replaced without a commit, each as `IMAGE: OLD → NEW`. */
   readonly imageChanges: readonly string[];
+  /** Whether `diff/failure` has two versions to compare. */
+  readonly hasFailingChange: boolean;
   readonly problem: StackProblem | null;
   /** Null if the stack's declaration is invalid, absent or cannot be read. */
   readonly dependencies: readonly RelatedStack[] | null;
@@ -88,6 +91,7 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
     change,
     pendingChange: newest?.id === change?.id ? null : newest,
     imageChanges: listImageChanges(deps, stack),
+    hasFailingChange: selectFailingVersions(deps, stack) !== null,
     problem: problem && { ...problem, help: help ?? problem.help },
     dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
     dependents: stacks

@@ -14,6 +14,7 @@ import { hasEnded } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readHealthChecks } from '../../operations/reconcile/read-health-checks.ts';
+import { findStartObstacle, isRunning } from '../../operations/runtime/compose/select-restart.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
@@ -54,6 +55,8 @@ export interface ServiceStatus {
   /** The ports of the deployed revision. `published` is 0 if the engine chooses the port. */
   readonly ports: readonly PublishedPort[];
   readonly instances: readonly ServiceInstance[];
+  /** Why a restart would be refused, if no container of a Compose service runs. */
+  readonly restartObstacle?: string;
 }
 
 export interface StackServices extends StackInput {
@@ -151,7 +154,12 @@ export async function listStackServices(ctx: OperationContext, { stack }: StackI
   try {
     const observe = runtime === 'swarm' ? observeSwarm : observeCompose;
     const live = await withNodeTimeout(getNodeName(stack), observe(ctx.forStack(stack), applied));
-    return { stack, runtime, services: mergeServices(applied, live), error: null };
+    const services = mergeServices(applied, live).map((service) => {
+      const isDown = runtime === 'compose' && !service.instances.some(isRunning);
+      const restartObstacle = isDown && findStartObstacle(ctx.deps, ctx.deps.store.applied(stack), service.name);
+      return restartObstacle ? { ...service, restartObstacle } : service;
+    });
+    return { stack, runtime, services, error: null };
   } catch (error) {
     if (!(error instanceof Fault)) throw error;
     const { code, message, help } = error;

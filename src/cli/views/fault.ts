@@ -29,6 +29,7 @@ export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Rec
     ),
     ...(Array.isArray(log) ? log.map((line) => `  ${io.paint('dim', '|')} ${line}`) : []),
     ...(typeof healthCheck === 'string' ? formatHealthCheck(healthCheck).map((line) => `  ${line}`) : []),
-    `  ${'help'.padEnd(LABEL_WIDTH)} ${help}`,
+    // The general help for a lock is about another run, but a lock with its own cure may have none.
+    ...(fault.code === 'LOCK_HELD' && data['cure'] ? [] : [`  ${'help'.padEnd(LABEL_WIDTH)} ${help}`]),
   ].join('\n');
 }

@@ -3,8 +3,10 @@ import { displayField } from '../render/secrets/secret-values.ts';
 import type { DesiredService } from '../state/desired.ts';
 import type { FieldChange } from './change.ts';
 
-export function diffFields(before: DesiredService, after: DesiredService): FieldChange[] {
-  const display = ({ fields }: DesiredService, path: string): string | null =>
+type Definition = Pick<DesiredService, 'fields'>;
+
+export function diffFields(before: Definition, after: Definition): FieldChange[] {
+  const display = ({ fields }: Definition, path: string): string | null =>
     fields[path] === undefined ? null : displayField(path, fields[path], fields);
   return Object.keys({ ...before.fields, ...after.fields })
     .filter((path) => path !== 'deploy.replicas' && before.fields[path] !== after.fields[path])

@@ -203,7 +203,7 @@ function describeUnknowns(request: Request, facts: AccountFacts | null): readonl
     return isKnown ? [] : [`${subject} does not know what the hooks can write.`];
   if (!isKnown)
     return [
-      `${subject} does not know the version, ports, secrets and providers. A plug keeps its provider unless the request changes it, and can write there.`,
+      `${subject} does not know the version, ports and secrets, nor whether the stack is plugged into another one and can change the data there.`,
     ];
   if (facts.isPlanned) return [];
   const unknown = ['which other volumes and networks it reaches'];

@@ -16,6 +16,12 @@ export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'si
 
 const IN_PROGRESS: ReadonlySet<Reason> = new Set(['Progressing', 'BackingUp', 'Superseded', 'Unknown']);
 
+const SERVICE_FAILURES: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout'];
+
+/** Other problems, such as an engine that is down, say nothing about the version that runs. */
+export const isServiceFailure = (reason: Reason | undefined): boolean =>
+  reason !== undefined && SERVICE_FAILURES.includes(reason);
+
 /** The help for reasons that no error code explains. `STACK` stands for the stack's ID. */
 const NEXT_STEPS: Partial<Record<Reason, string>> = {
   InvalidSpec: 'correct the stack in git; `windlass validate` shows the position of the error',

@@ -94,10 +94,7 @@ export async function runJob(
     // Other work looks for jobs under the stack's lease, so either it sees this record or the job does not start.
     await withStackAccess(deps, [{ operation, stack: name, desired }], { signal, outermost: true }, async () => {
       assertIdle();
-      if (options.onlyManual && isHalfDeployed(deps, name))
-        throw new Fault('LOCK_HELD', `job ${job} cannot run: a deploy of ${name} has stopped halfway`, {
-          data: { stack: name, cure: "fix or roll back that deploy, or run the job on the controller's host" },
-        });
+      if (options.onlyManual) assertNotHalfDeployed(deps, name, `job ${job}`);
       if (store.applied(name)?.atMs !== applied.atMs)
         throw new Fault('LOCK_HELD', `stack ${name} was deployed while job ${job} was prepared`, {
           data: { cure: 'run the job again' },
@@ -137,6 +134,13 @@ function requireDeployed({ store, state }: Dependencies, stack: string): Applied
   if (isTemporaryStack(state, applied))
     throw new Fault('USAGE', `stack ${stack} is the temporary copy of a drill, rehearsal or restore`);
   return applied;
+}
+
+export function assertNotHalfDeployed(deps: Dependencies, stack: string, subject: string): void {
+  if (isHalfDeployed(deps, stack))
+    throw new Fault('LOCK_HELD', `${subject} cannot run: a deploy of ${stack} has stopped halfway`, {
+      data: { stack, cure: "fix or roll back that deploy, or run the job on the controller's host" },
+    });
 }
 
 export function assertJobExists({ name, jobs }: LoadedStack, job: string): void {

@@ -5,6 +5,7 @@ import { isSecretFile } from '../../core/diff/mask-lines.ts';
 import { diffText } from '../../core/diff/text-diff.ts';
 import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
+import type { Applied } from '../../core/state/applied.ts';
 import { type Desired, getRealSource, type MountedContent } from '../../core/state/desired.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { OperationContext } from '../context.ts';
@@ -21,9 +22,13 @@ interface MountedFile extends TreeEntry {
   readonly isSecret: boolean;
 }
 
+interface Versions extends Pick<EvaluatedStack, 'name' | 'stack' | 'resolved'> {
+  readonly applied: Pick<Applied, 'revision' | 'desired'> | null;
+}
+
 export async function diffMountedFiles(
   ctx: OperationContext,
-  { name, applied, stack, resolved }: EvaluatedStack,
+  { name, applied, stack, resolved }: Versions,
 ): Promise<MountedFilesDiff> {
   const { deps } = ctx;
   const none = { files: [], omittedFiles: 0, error: null };

@@ -78,10 +78,19 @@ export class StackVersions {
    * Returns null if the stack cannot be resolved at that commit. Pass only a commit that may be deployed, because the
    * remote files that it names are fetched.
    */
-  async read(stack: string, commit: string): Promise<StackVersion | null> {
+  read(stack: string, commit: string): Promise<StackVersion | null> {
+    return this.#read(stack, commit, computeStackVersion);
+  }
+
+  /** Like `read`, but returns the stack itself. Its model is loaded, which registers its secrets for redaction. */
+  readResolved(stack: string, commit: string): Promise<Parameters<typeof computeStackVersion>[0] | null> {
+    return this.#read(stack, commit, (input) => input.resolved.modelText().then(() => input));
+  }
+
+  async #read<Result>(stack: string, commit: string, compute: Compute<Result>): Promise<Result | null> {
     const snapshot = await this.readFleet(commit).catch(ignoreFault);
-    const version = snapshot && (await this.#resolve(stack, snapshot, true, computeStackVersion).catch(ignoreFault));
-    return typeof version === 'string' ? null : version;
+    const result = snapshot && (await this.#resolve(stack, snapshot, true, compute).catch(ignoreFault));
+    return typeof result === 'string' ? null : result;
   }
 
   /**

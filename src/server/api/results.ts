@@ -47,6 +47,9 @@ export interface ApiResults {
   planStack: PlanResult;
   diffStack: DiffResult;
   diffStackFiles: MountedFilesDiff | null;
+  diffStackFailure: ResultOf<App['serving']['findFailingChange']>;
+  listRefusals: ResultOf<App['serving']['listRefusals']>;
+  getSource: ResultOf<App['serving']['describeSource']>;
   listRuns: readonly RunSummary[];
   listStackRuns: readonly RunSummary[];
   listHooks: readonly PhaseActions[];

@@ -36,6 +36,14 @@ export const FLEET_ROUTES: readonly Route[] = [
     handle: async () => new JsonText(await readFile(OPENAPI_FILE, 'utf8')),
   }),
   defineRoute({
+    id: 'getSource',
+    method: 'GET',
+    path: '/source',
+    summary: 'Show the repository, the branch, its newest commit and the time of the last fetch',
+    cost: 'inspect',
+    handle: ({ app }) => app.serving.describeSource(),
+  }),
+  defineRoute({
     id: 'listNodes',
     method: 'GET',
     path: '/nodes',

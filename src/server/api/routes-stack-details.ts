@@ -11,6 +11,22 @@ export const STACK_DETAIL_ROUTES: readonly Route[] = [
     handle: ({ app, stack }) => app.stacks.overview({ stack }),
   }),
   defineRoute({
+    id: 'diffStackFailure',
+    method: 'GET',
+    path: '/stacks/{id}/diff/failure',
+    summary: 'Compare the version that fails, is held or was rolled back with the last good one, with secrets masked',
+    cost: 'plan',
+    handle: ({ app, stack }) => app.serving.findFailingChange({ stack }),
+  }),
+  defineRoute({
+    id: 'listRefusals',
+    method: 'GET',
+    path: '/stacks/{id}/refusals',
+    summary: "Show which actions the stack's present state rules out, whoever asks for them, and why",
+    cost: 'inspect',
+    handle: ({ app, stack }) => app.serving.listRefusals({ stack }),
+  }),
+  defineRoute({
     id: 'listStackServices',
     method: 'GET',
     path: '/stacks/{id}/services',

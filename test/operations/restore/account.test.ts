@@ -132,5 +132,5 @@ it('names a recovered stack once in its results', () => {
 it("says what a signer's clone cannot know", () => {
   const { lines } = buildAccount(toRequest({ ...COPY, archive: 'ab' }), null);
   expect(lines[0]).toContain('Any data of copy');
-  expect(lines[1]).toContain('does not know the version, ports, secrets and providers');
+  expect(lines[1]).toContain('does not know the version, ports and secrets');
 });

@@ -64,7 +64,7 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
   );
 }
 
-function Version({ stack: { revision, images = [], isPartlyReplaced } }: Pick<StackRow, 'stack'>) {
+function Version({ stack: { revision, restoredFrom, images = [], isPartlyReplaced } }: Pick<StackRow, 'stack'>) {
   return (
     <td className="stack-version" title={images.map(({ image }) => image).join('\n')}>
       {images.slice(0, SHOWN_IMAGES).map((image) => (
@@ -73,7 +73,10 @@ function Version({ stack: { revision, images = [], isPartlyReplaced } }: Pick<St
         </span>
       ))}
       {images.length > SHOWN_IMAGES && <span className="dimmed">+{images.length - SHOWN_IMAGES}</span>}
-      <span className="stack-commit mono">{revision?.slice(0, 7) ?? '–'}</span>
+      <span className="stack-commit">
+        {restoredFrom ? 'archive ' : revision && 'commit '}
+        <span className="mono">{restoredFrom?.slice(0, 12) ?? revision?.slice(0, 7) ?? '–'}</span>
+      </span>
       {isPartlyReplaced && <span className="dimmed">partly replaced</span>}
     </td>
   );

@@ -198,7 +198,7 @@ function Signatures({ request }: Props) {
         {ignored.map(({ oid, statementId, principal, reason, detail }) => (
           <li key={`${oid} ${statementId}`}>
             <StatusBadge plain tone="warn">
-              {principal ?? oid.slice(0, 12)} does not count
+              {principal ?? `The signature in git object ${oid.slice(0, 12)}`} does not count
             </StatusBadge>
             <Text size="xs" c="dimmed" pl={19}>
               {[reason, detail].filter(Boolean).join(': ')}

@@ -20,7 +20,7 @@ const describeBackup = ({ archive, sizeBytes, partial }: BackupResult): string =
 
 /** The API only records a rollback, so its outcome is read from the stack's status. */
 function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance {
-  const commit = to.slice(0, 7);
+  const commit = `commit ${to.slice(0, 7)}`;
   const requested = { label: `Rollback to ${commit} requested`, tone: 'neutral' } as const;
   if (!status) return requested;
   const { applied, attempt, conditions } = status;

@@ -6,6 +6,7 @@ import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { findGateFailure } from '../../../../src/core/status/rehearsal.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { findCondition } from '../../status/stack-status.ts';
+import { ActionButton } from './action-button.tsx';
 import { Dialog } from './dialog.tsx';
 import { RollbackDialog } from './rollback-dialog.tsx';
 import type { Actions, Proposal } from './use-actions.ts';
@@ -38,22 +39,22 @@ export function ActionButtons({ status, actions }: Props) {
   const { calls, proposal, propose, run } = actions;
   const { holds, applied } = status;
   const isSuspended = holds.some(({ kind }) => kind === 'suspended');
-  // Resuming lifts every hold, including those that protect restored data.
+  // Resuming also ends a rollback and starts a stopped stack.
   const needsConfirmation = isRolledBack(status) || holds.some(({ kind }) => kind !== 'suspended');
   // Resuming a stack that waits for its restore would deploy it empty.
   const awaitsData = applied === null && status.request !== undefined;
   const commit = findGatedCommit(status);
-  const createButton = (action: 'suspend' | 'resume' | 'backup' | 'rollback', label: string, Icon: LucideIcon) =>
-    isOperator && (
-      <Button
-        variant="default"
-        leftSection={<Icon size={16} />}
-        loading={calls[action].isPending}
-        onClick={() => (action === 'resume' && !needsConfirmation ? run(action) : propose({ action }))}
-      >
-        {label}
-      </Button>
-    );
+  const createButton = (action: 'suspend' | 'resume' | 'backup' | 'rollback', label: string, Icon: LucideIcon) => {
+    if (!isOperator) return null;
+    const button = {
+      children: label,
+      leftSection: <Icon size={16} />,
+      loading: calls[action].isPending,
+      onClick: () => (action === 'resume' && !needsConfirmation ? run(action) : propose({ action })),
+    };
+    if (action === 'suspend') return <Button variant="default" {...button} />;
+    return <ActionButton stack={status.name} action={action} {...button} />;
+  };
   return (
     <div className="stack-actions">
       <Button
@@ -109,11 +110,6 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
     case 'resume':
       return (
         <Dialog {...describe('Resume')}>
-          {holds.some(({ because }) => because === 'unrestored') && (
-            <Text size="sm" fw={700}>
-              The data of this stack has not been restored. Without its hold, the stack starts empty.
-            </Text>
-          )}
           <Text size="sm">The stack is then deployed as git declares it. This ends:</Text>
           <ul className="plain-list">
             {isRolledBack(status) && <li>the rollback to an older revision</li>}

@@ -6,16 +6,14 @@ import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
 import type { ServiceInstance } from '../../../../src/app/stacks/services.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import type { CommitSummary } from '../../../../src/core/state/revision.ts';
-import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { RunRecord } from '../../../../src/core/status/event.ts';
+import { isServiceFailure } from '../../../../src/core/status/next-step.ts';
 import { findGateLog } from '../../../../src/core/status/rehearsal.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId } from './parts.tsx';
 import { useServices } from './queries.ts';
 
-/** Other problems, such as an engine that is down, say nothing about the deployed version. */
-const SERVICE_FAILURES: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout'];
 /** The Services tab lists all of them. */
 const MAX_FAILING_INSTANCES = 3;
 
@@ -26,10 +24,10 @@ export function CommitTitle({ commit: { id, subject, url } }: { readonly commit:
     <>
       {url && /^https?:/.test(url) ? (
         <Anchor inherit href={url} target="_blank" rel="noreferrer" underline="always" className="commit-link">
-          <CommitId id={id} />
+          <CommitId id={id} isBare />
         </Anchor>
       ) : (
-        <CommitId id={id} />
+        <CommitId id={id} isBare />
       )}{' '}
       <bdi>{subject}</bdi>
     </>
@@ -39,7 +37,7 @@ export function CommitTitle({ commit: { id, subject, url } }: { readonly commit:
 export function Commit({ commit }: { readonly commit: CommitSummary }) {
   return (
     <>
-      <CommitTitle commit={commit} />{' '}
+      commit <CommitTitle commit={commit} />{' '}
       {commit.author && (
         <span className="dimmed" title={commit.author}>
           by <bdi>{formatAuthor(commit.author)}</bdi>
@@ -81,7 +79,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
   const { change, pendingChange, imageChanges, problem } = overview;
   const instances = useServices(status.name).data?.services.flatMap((service) => service.instances) ?? [];
   const healthy = findCondition({ conditions: status.conditions }, 'Healthy');
-  const isFailing = [problem, healthy].some((found) => found && SERVICE_FAILURES.includes(found.reason));
+  const isFailing = [problem, healthy].some((found) => isServiceFailure(found?.reason));
   const failing = instances
     .filter((instance) => isFailing && (listSymptoms(instance).length > 0 || instance.restartCount > 0))
     .slice(0, MAX_FAILING_INSTANCES);

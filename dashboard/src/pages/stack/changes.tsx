@@ -1,7 +1,14 @@
-// The changes and hooks of a plan, for a deploy or a rollback.
-import { Text } from '@mantine/core';
-import { CircleCheck } from 'lucide-react';
-import { CAUSES, type Change, type Situation, type StackDiff } from '../../../../src/core/diff/change.ts';
+// The changes of containers, fields and files, and the hooks of a plan.
+import { Stack, Text } from '@mantine/core';
+import { Equal } from 'lucide-react';
+import {
+  CAUSES,
+  type Change,
+  type FieldChange,
+  type Situation,
+  type StackDiff,
+} from '../../../../src/core/diff/change.ts';
+import type { FileDiff, MountedFilesDiff } from '../../../../src/core/diff/file-diff.ts';
 import { getChangeMark, SITUATIONS } from '../../../../src/core/plan/format.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import type { HookPreview } from '../../../../src/operations/hooks/due-phases.ts';
@@ -9,7 +16,9 @@ import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { EmptyState } from '../../components/states.tsx';
+import { escapeLine } from './log-text.ts';
 
+const LINE_TONES: Readonly<Record<string, string>> = { '+': 'good', '-': 'bad', '@': 'busy' };
 const MARK_TONES: Readonly<Record<string, string>> = { '+': 'good', '-': 'bad', '!': 'bad', '~': 'warn' };
 
 export function Changes({
@@ -26,9 +35,7 @@ export function Changes({
         </Banner>
       ))}
       {changes.length === 0 ? (
-        <EmptyState icon={CircleCheck} title="No pending changes">
-          No container needs to change.
-        </EmptyState>
+        <EmptyState icon={Equal} title="No container needs to change" />
       ) : (
         <Panel title={plural(changes.length, 'change') + (situation ? `: ${SITUATIONS[situation]}` : '')}>
           <ChangeList changes={changes} />
@@ -60,29 +67,72 @@ export function ChangeList({ changes }: { readonly changes: readonly Change[] })
               <Message text={CAUSES[cause]} />
               {detail && ` (${detail})`}
             </span>
-            {fields.length > 0 && (
-              <dl className="whole-row diff">
-                {fields.map(({ path, before, after }) => (
-                  <div key={path}>
-                    <dt>{path}</dt>
-                    {before !== null && (
-                      <dd data-tone="bad">
-                        <del>- {before}</del>
-                      </dd>
-                    )}
-                    {after !== null && (
-                      <dd data-tone="good">
-                        <ins>+ {after}</ins>
-                      </dd>
-                    )}
-                  </div>
-                ))}
-              </dl>
-            )}
+            <FieldChanges fields={fields} />
           </li>
         );
       })}
     </ul>
+  );
+}
+
+export function FieldChanges({ fields }: { readonly fields: readonly FieldChange[] }) {
+  if (fields.length === 0) return null;
+  return (
+    <dl className="whole-row diff">
+      {fields.map(({ path, before, after }) => (
+        <div key={path}>
+          <dt>{path}</dt>
+          {before !== null && (
+            <dd data-tone="bad">
+              <del>- {before}</del>
+            </dd>
+          )}
+          {after !== null && (
+            <dd data-tone="good">
+              <ins>+ {after}</ins>
+            </dd>
+          )}
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+export function FileChanges({ diff }: { readonly diff: MountedFilesDiff }) {
+  return (
+    <Stack gap="sm">
+      {diff.error && (
+        <Banner tone="warn" title="Cannot compare the mounted files">
+          {diff.error}
+        </Banner>
+      )}
+      {diff.files.map((file) => (
+        <FileLines key={file.path} file={file} />
+      ))}
+      {diff.omittedFiles > 0 && (
+        <Text size="sm" c="dimmed">
+          … and {plural(diff.omittedFiles, 'more file')}
+        </Text>
+      )}
+    </Stack>
+  );
+}
+
+function FileLines({ file: { path, change, lines, omittedLines, withheld } }: { readonly file: FileDiff }) {
+  return (
+    <dl className="diff">
+      <dt>
+        {path}: {change}
+      </dt>
+      {withheld && <dd>The content is not shown ({withheld}).</dd>}
+      {lines.map((line, index) => (
+        // biome-ignore lint/suspicious/noArrayIndexKey: the lines have no identity but their position
+        <dd key={index} data-tone={LINE_TONES[line.charAt(0)]}>
+          {escapeLine(line)}
+        </dd>
+      ))}
+      {omittedLines > 0 && <dd>… and {plural(omittedLines, 'more line')}</dd>}
+    </dl>
   );
 }
 

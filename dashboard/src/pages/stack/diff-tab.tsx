@@ -1,10 +1,11 @@
-// What a deploy of the newest commit would change, field by field, and the hooks that it would run.
+// The change that a failing stack has had, then what a deploy of the newest commit would change and the hooks that it
+// would run.
 
 import { Button, Group, Stack, Text } from '@mantine/core';
 import type { DiffResult } from '../../../../src/app/deployments/diff.ts';
 import type { PlanResult } from '../../../../src/app/deployments/plan-result.ts';
-import type { FileDiff, MountedFilesDiff } from '../../../../src/core/diff/file-diff.ts';
-import { plural } from '../../../../src/core/plural.ts';
+import type { FailingChange } from '../../../../src/app/stacks/failing-change.ts';
+import type { MountedFilesDiff } from '../../../../src/core/diff/file-diff.ts';
 import type { Diagnostic } from '../../../../src/core/spec/diagnostic.ts';
 import { ApiError, stackPath } from '../../api/client.ts';
 import { useApi } from '../../api/queries.ts';
@@ -12,17 +13,25 @@ import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { QueryView } from '../../components/states.tsx';
-import { ChangeList, Changes, DueHooks } from './changes.tsx';
-import { escapeLine } from './log-text.ts';
+import { ChangeList, Changes, DueHooks, FileChanges } from './changes.tsx';
+import { FailingChangePanel } from './failing-change.tsx';
 import { CommitId } from './parts.tsx';
 import type { TabProps } from './queries.ts';
 
 /** A commit that changes a suspended stack causes no event. A plan is too expensive to ask for more often. */
 const POLL_MS = 30_000;
 
-const LINE_TONES: Readonly<Record<string, string>> = { '+': 'good', '-': 'bad', '@': 'busy' };
-
 export function DiffTab({ stack }: TabProps) {
+  const failure = useApi<FailingChange | null>(stackPath(stack, 'diff/failure'), { live: stack });
+  return (
+    <Stack gap="md">
+      <QueryView query={failure}>{(change) => change && <FailingChangePanel change={change} />}</QueryView>
+      {!failure.isPending && <PendingDiff stack={stack} />}
+    </Stack>
+  );
+}
+
+function PendingDiff({ stack }: { readonly stack: string }) {
   const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack, pollMs: POLL_MS });
   // A stack that a request created is not in git, and so in no plan.
   if (plan.error instanceof ApiError && plan.error.code === 'NOT_FOUND') return <UnplannedDiff stack={stack} />;
@@ -33,7 +42,7 @@ export function DiffTab({ stack }: TabProps) {
           <>
             <Group justify="space-between" gap="xs">
               <Text size="sm" c="dimmed">
-                What is running, compared with commit <CommitId id={result.revision} />
+                What is running, compared with git's newest <CommitId id={result.revision} />
               </Text>
               <Button size="xs" variant="default" loading={plan.isFetching} onClick={() => plan.refetch()}>
                 Compare again
@@ -135,42 +144,10 @@ function MountedFiles({ stack }: { readonly stack: string }) {
         diff &&
         (diff.files.length > 0 || diff.error !== null) && (
           <Panel title="Mounted files">
-            <Stack gap="sm">
-              {diff.error && (
-                <Banner tone="warn" title="Cannot compare the mounted files">
-                  {diff.error}
-                </Banner>
-              )}
-              {diff.files.map((file) => (
-                <FileLines key={file.path} file={file} />
-              ))}
-              {diff.omittedFiles > 0 && (
-                <Text size="sm" c="dimmed">
-                  … and {plural(diff.omittedFiles, 'more file')}
-                </Text>
-              )}
-            </Stack>
+            <FileChanges diff={diff} />
           </Panel>
         )
       }
     </QueryView>
-  );
-}
-
-function FileLines({ file: { path, change, lines, omittedLines, withheld } }: { readonly file: FileDiff }) {
-  return (
-    <dl className="diff">
-      <dt>
-        {path}: {change}
-      </dt>
-      {withheld && <dd>The content is not shown ({withheld}).</dd>}
-      {lines.map((line, index) => (
-        // biome-ignore lint/suspicious/noArrayIndexKey: the lines have no identity but their position
-        <dd key={index} data-tone={LINE_TONES[line.charAt(0)]}>
-          {escapeLine(line)}
-        </dd>
-      ))}
-      {omittedLines > 0 && <dd>… and {plural(omittedLines, 'more line')}</dd>}
-    </dl>
   );
 }

@@ -14,6 +14,7 @@ import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { formatTrigger, shortenIds } from '../../status/labels.ts';
+import { ActionButton } from './action-button.tsx';
 import { Commit, HealthCheckOutput, KeptLog } from './cause.tsx';
 import { type Attempts, foldRuns } from './fold-runs.ts';
 import { cleanLogLine } from './log-text.ts';
@@ -99,7 +100,11 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
       <div className="history-run">
         <div className="history-title">
           <b>{run.job === undefined ? operation : `job ${run.job}`}</b>
-          {revision && revision !== run.commit?.id && <CommitId id={revision} />}
+          {revision && revision !== run.commit?.id && (
+            <span>
+              at <CommitId id={revision} />
+            </span>
+          )}
           <span className="dimmed grow" title={trigger}>
             {runsHooksOnCopy(run) && 'on a copy, '}
             {formatTrigger(trigger)}
@@ -111,6 +116,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
         </div>
         {run.commit && (
           <div>
+            {run.commit.id !== revision && <span className="dimmed">Last changed by </span>}
             <Commit commit={run.commit} />
           </div>
         )}
@@ -158,9 +164,15 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
         )}
         {onRollBack && (
           <div>
-            <Button size="compact-xs" variant="default" leftSection={<Undo2 size={13} />} onClick={onRollBack}>
-              Return to {revision.slice(0, 7)}
-            </Button>
+            <ActionButton
+              stack={stack}
+              action="rollbackTo"
+              size="compact-xs"
+              leftSection={<Undo2 size={13} />}
+              onClick={onRollBack}
+            >
+              Return to commit {revision.slice(0, 7)}
+            </ActionButton>
           </div>
         )}
       </div>

@@ -15,6 +15,7 @@ import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { formatTrigger } from '../../status/labels.ts';
 import type { Appearance } from '../../status/stack-status.ts';
+import { ActionButton } from './action-button.tsx';
 import { Dialog } from './dialog.tsx';
 import { LogView } from './log-view.tsx';
 import { describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
@@ -82,10 +83,17 @@ function JobCard({ stack, job }: { readonly stack: string; readonly job: JobStat
           <Button ml="auto" size="xs" variant="default" aria-expanded={showsLog} onClick={() => setShowsLog(!showsLog)}>
             Output
           </Button>
-          {manual && (
-            <Button size="xs" disabled={!mayAct || isRunning} onClick={() => setAsking(true)}>
+          {manual && mayAct && (
+            <ActionButton
+              stack={stack}
+              action="job"
+              variant="filled"
+              size="xs"
+              disabled={isRunning}
+              onClick={() => setAsking(true)}
+            >
               Run now
-            </Button>
+            </ActionButton>
           )}
         </Group>
         {run.error && !(run.error instanceof OutcomeUnknown) && (

@@ -31,8 +31,12 @@ export function OutcomeBadge({ outcome }: { readonly outcome: string }) {
 
 export const formatDuration = (ms: number): string => (ms < 10_000 ? `${(ms / 1_000).toFixed(1)}s` : formatAge(ms));
 
-export const CommitId = ({ id }: { readonly id: string }) => (
-  <span className="mono" title={id}>
-    {id.slice(0, 7)}
-  </span>
+/** The word tells the ID from those of archives, images and containers. `isBare` is for an ID whose label has it. */
+export const CommitId = ({ id, isBare = false }: { readonly id: string; readonly isBare?: boolean }) => (
+  <>
+    {!isBare && 'commit '}
+    <span className="mono" title={id}>
+      {id.slice(0, 7)}
+    </span>
+  </>
 );

@@ -1,5 +1,6 @@
 // The data that several parts of the stack page share.
 import type { HookRunSummary } from '../../../../src/app/hooks/runs.ts';
+import type { Refusals } from '../../../../src/app/serving/refusals.ts';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
 import type { StackServices } from '../../../../src/app/stacks/services.ts';
@@ -22,6 +23,9 @@ export const useOverview = (stack: string) => useApi<StackOverview>(stackPath(st
 
 export const useServices = (stack: string) =>
   useApi<StackServices>(stackPath(stack, 'services'), { live: stack, pollMs: POLL_MS });
+
+export const useRefusals = (stack: string) =>
+  useApi<Refusals>(stackPath(stack, 'refusals'), { live: stack, pollMs: POLL_MS });
 
 export const useHookRuns = (stack: string) =>
   useApi<readonly HookRunSummary[]>(stackPath(stack, 'hook-runs'), { live: stack, pollMs: POLL_MS });

@@ -1,6 +1,6 @@
 // A stack's services with their containers or Swarm tasks, and its conditions.
 
-import { Anchor, Button, Group, Stack } from '@mantine/core';
+import { Anchor, Group, Stack } from '@mantine/core';
 import { Boxes, RotateCw } from 'lucide-react';
 import type { ServiceInstance, ServiceStatus } from '../../../../src/app/stacks/services.ts';
 import type { InstanceUsage } from '../../../../src/app/stacks/usage.ts';
@@ -17,6 +17,7 @@ import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { formatReason, shortenIds } from '../../status/labels.ts';
 import type { Appearance } from '../../status/stack-status.ts';
+import { ActionButton } from './action-button.tsx';
 import { formatRestarts, HealthCheckOutput } from './cause.tsx';
 import { type TabProps, useServices } from './queries.ts';
 
@@ -144,15 +145,17 @@ function ServiceCard({
           Logs of {name}
         </Anchor>
         {canRestart && (
-          <Button
+          <ActionButton
+            stack={stack}
+            action="restart"
+            obstacle={service.restartObstacle && `${name} is not running, and ${service.restartObstacle}`}
             size="compact-sm"
-            variant="default"
             leftSection={<RotateCw size={14} />}
             aria-label={`Restart ${name}`}
             onClick={onRestart}
           >
             Restart
-          </Button>
+          </ActionButton>
         )}
       </Group>
     </Panel>

@@ -1,6 +1,6 @@
 // The top of the stack page: what is wrong and what to do, a running hook, and the main facts.
 
-import { Anchor, Button, Paper } from '@mantine/core';
+import { Anchor, Button, Group, Paper } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { nameChecks } from '../../../../src/core/ask/summary.ts';
@@ -21,7 +21,7 @@ import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../s
 import { requestHref } from '../requests/describe.tsx';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome } from './parts.tsx';
-import { useHookRuns, useOverview } from './queries.ts';
+import { useHookRuns, useOverview, useRefusals } from './queries.ts';
 import type { Actions } from './use-actions.ts';
 
 const TONES = { info: 'paused', warning: 'warn', error: 'bad' } as const;
@@ -54,19 +54,33 @@ const BannerLink = ({ href, children }: { readonly href: string; readonly childr
 function ProblemBanner({
   stack,
   problem,
+  hasChange,
   children,
 }: {
   readonly stack: string;
+  /** Whether the Diff tab shows the change that has led to the problem. */
+  readonly hasChange: boolean;
   readonly problem: StackProblem;
   readonly children: ReactNode;
 }) {
   const { level, reason, message, help, sinceMs, isRetrying } = problem;
   const tab = DETAIL_TABS[reason];
+  const tabs = new Set([...(hasChange ? ['diff'] : []), ...(tab ? [tab] : [])]);
   return (
     <Banner
       tone={TONES[level]}
       title={isRetrying ? `${formatReason(reason)}, retrying automatically` : formatReason(reason)}
-      action={tab && <BannerLink href={stackHref(stack, tab)}>Show {tab}</BannerLink>}
+      action={
+        tabs.size > 0 && (
+          <Group gap="xs">
+            {[...tabs].map((name) => (
+              <BannerLink key={name} href={stackHref(stack, name)}>
+                Show {name}
+              </BannerLink>
+            ))}
+          </Group>
+        )
+      }
     >
       <div>
         <Message text={message} /> {/* A screen reader would read the alert again whenever the age changes. */}
@@ -122,9 +136,20 @@ export function LeftBehindBanner({
   );
 }
 
+/** The next step of a held stack is to resume it, which the API does not do for every hold. */
+function ResumeRefusal({ stack }: { readonly stack: string }) {
+  const refusal = useRefusals(stack).data?.resume;
+  if (!refusal) return null;
+  return (
+    <Banner tone="paused" title="The dashboard cannot resume this stack">
+      <Message text={`${refusal.message}; ${refusal.help}`} />
+    </Banner>
+  );
+}
+
 function DeployedVersion({ status: { applied, restoredFrom } }: { readonly status: StackStatus }) {
   if (restoredFrom) return `The version in archive ${restoredFrom.slice(0, 12)}`;
-  return applied ? <CommitId id={applied.revision} /> : 'Never deployed';
+  return applied ? <CommitId id={applied.revision} isBare /> : 'Never deployed';
 }
 
 export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
@@ -152,6 +177,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
       {problem && overview.data && (
         <ProblemBanner
           stack={stack}
+          hasChange={overview.data.hasFailingChange}
           problem={
             isRecovered({ conditions }) && problem.reason === 'RolledBack' ? { ...problem, level: 'warning' } : problem
           }
@@ -159,6 +185,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
           <Cause status={status} overview={overview.data} />
         </ProblemBanner>
       )}
+      {holds.length > 0 && <ResumeRefusal stack={stack} />}
       {!overview.isPending &&
         otherHolds.map(({ kind, service, reason }) => (
           <Banner
@@ -270,7 +297,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
                 {commit && commit.id !== applied.revision && (
                   <>
                     {' '}
-                    with <CommitId id={applied.revision} />
+                    with the later <CommitId id={applied.revision} />
                   </>
                 )}
               </>

@@ -9,7 +9,8 @@ import { sortByStartOrder } from '../../../core/state/start-order.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
 import type { Dependencies } from '../../dependencies.ts';
 
-export const isRunning = ({ state }: ObservedContainer): boolean => state === 'running' || state === 'restarting';
+export const isRunning = ({ state }: { readonly state: string }): boolean =>
+  state === 'running' || state === 'restarting';
 
 /**
  * Returns the containers to restart: the service's own, and those of running services that share its namespaces or
@@ -45,7 +46,7 @@ export function selectRestarted(
 }
 
 /** Says why a restart must not start the service's exited containers, or returns null if it may. */
-function findStartObstacle({ store }: Dependencies, applied: Applied | null, service: string): string | null {
+export function findStartObstacle({ store }: Dependencies, applied: Applied | null, service: string): string | null {
   const attempt = applied && store.attempt(applied.stack);
   // The deploy may have stopped the container because another one now has its data.
   if (!applied || (attempt && attempt.operation !== 'heal')) return 'a deploy of the stack is unfinished';

@@ -1,0 +1,60 @@
+// The change from a stack's last good version to the one that fails, is held by its rehearsal or was rolled back.
+import { Stack, Text } from '@mantine/core';
+import type { FailingChange } from '../../../../src/app/stacks/failing-change.ts';
+import { Message } from '../../components/message.tsx';
+import { Panel } from '../../components/page.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { FieldChanges, FileChanges } from './changes.tsx';
+import { CommitId } from './parts.tsx';
+
+const TITLES: Readonly<Record<FailingChange['state'], string>> = {
+  undeployed: 'The change that failed',
+  'rolled-back': 'The change that was rolled back',
+  deployed: 'The last change before the failure',
+};
+
+export function FailingChangePanel({ change }: { readonly change: FailingChange }) {
+  const { state, good, failing, run, services, settings, images, files } = change;
+  // The earlier values of host files and secrets are gone once a deploy has succeeded, but its run lists the changes.
+  const recorded = services?.length || images.length > 0 ? [] : [...new Set(run?.changes)];
+  return (
+    <Panel title={TITLES[state]}>
+      <Stack gap="sm">
+        <Text size="sm" c="dimmed">
+          {good === failing ? (
+            <>
+              Both versions have <CommitId id={good} />, so the change came from outside git.
+            </>
+          ) : (
+            <>
+              From <CommitId id={good} />, which deployed successfully, to <CommitId id={failing} />.
+            </>
+          )}
+          {run && (
+            <>
+              {' '}
+              Its deploy began <RelativeTime ms={run.startedAtMs} />.
+            </>
+          )}
+          {services === null && ' The two versions cannot be compared now.'}
+        </Text>
+        {services?.map(({ service, change, fields, contents }) => (
+          <div key={service}>
+            <Text size="sm" mb={4}>
+              Service <b>{service}</b> was {change}
+              {change === 'modified' && contents.length > 0 && `, with new content in ${contents.join(', ')}`}
+            </Text>
+            <FieldChanges fields={fields} />
+          </div>
+        ))}
+        {[...images, ...recorded].map((line) => (
+          <Text key={line} size="sm" className="wrap-anywhere">
+            <Message text={line} />
+          </Text>
+        ))}
+        <FieldChanges fields={settings} />
+        {files && <FileChanges diff={files} />}
+      </Stack>
+    </Panel>
+  );
+}

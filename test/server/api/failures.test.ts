@@ -1,0 +1,107 @@
+// What the dashboard reads about a broken stack: the change that broke it, the actions that are ruled out, and the source.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { findCure } from '../../../src/core/fault.ts';
+import { createUnrestoredHold } from '../../../src/operations/reconcile/request-holds.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { compose, serveFleet } from './served-fleet.ts';
+
+const FAILURE = '/stacks/shop/diff/failure';
+const REFUSALS = '/stacks/shop/refusals';
+const CRASH = 'command: [sh, -c, "exit 1"],';
+const LATE_CRASH = 'command: [sh, -c, "sleep 600; exit 1"],';
+const HEADER = 'apiVersion: windlass/v1\nkind: Stack\n';
+
+const declareShop = (port: number, more = '') => ({
+  'stacks/shop/compose.yaml': `services:
+  web: { image: "windlass-test/busybox:1", ${more} volumes: ["./site.conf:/site.conf:ro"], environment: { PORT: "${port}", PASSWORD: "hunter-${port}" } }
+`,
+  'stacks/shop/site.conf': `listen ${port}\npassword = swordfish-${port}\n`,
+});
+
+it.each([
+  { state: 'undeployed', command: CRASH, settings: '' },
+  { state: 'rolled-back', command: CRASH, settings: 'onFailure: rollback\n' },
+  { state: 'deployed', command: LATE_CRASH, settings: '' },
+])('shows the fields and files of a change that is $state, without secrets', async ({ state, command, settings }) => {
+  const { sim, server, get } = await serveFleet((sim) => {
+    sim.source.push({ ...declareShop(80), 'stacks/shop/stack.yaml': HEADER + settings });
+  });
+  const good = sim.deps.store.applied('shop')?.revision;
+  expect((await get(FAILURE)).body).toBeNull();
+  const failing = sim.source.push(declareShop(81, command));
+  await server.startController();
+  const reason = state === 'rolled-back' ? 'RolledBack' : 'CrashLoop';
+  const isBroken = () =>
+    sim.deps.store.conditions('shop').some((condition) => condition.reason === reason) &&
+    (state === 'undeployed' || sim.deps.store.attempt('shop') === null);
+  for (let tries = 0; tries < 500 && !isBroken(); tries++) await sim.run(sim.clock.sleep(5_000));
+
+  const { body } = await sim.run(get(FAILURE));
+  expect(body).toMatchObject({ state, good, failing, run: { revision: failing } });
+  expect(body.services).toMatchObject([{ service: 'web', change: 'modified', contents: ['/site.conf'] }]);
+  expect(body.services[0].fields).toContainEqual({ path: 'environment.PORT', before: '80', after: '81' });
+  expect(body.files.files[0].lines).toEqual(expect.arrayContaining(['-listen 80', '+listen 81']));
+  expect(JSON.stringify(body)).not.toMatch(/hunter|swordfish/);
+  expect((await sim.run(get('/stacks/shop/overview'))).body.hasFailingChange).toBe(true);
+});
+
+it('names the variable of a host file whose edit fails, although no commit has changed', async () => {
+  let dotenv = '';
+  const { sim, get } = await serveFleet((sim) => {
+    dotenv = join(sim.dir, 'checkout/stacks/shop/.env');
+    mkdirSync(join(dotenv, '..'), { recursive: true });
+    writeFileSync(dotenv, 'SCRIPT="sleep infinity"\nTOKEN=first-token-0123\n');
+    sim.useOverlay(join(sim.dir, 'checkout'));
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: Compose interpolates it
+    sim.source.push({ 'stacks/shop/compose.yaml': compose('command: [sh, -c, "${SCRIPT}"], env_file: .env') });
+  });
+  writeFileSync(dotenv, 'SCRIPT="exit 1"\nTOKEN=second-token-0123\n');
+  expect((await windlass(sim, ['apply', '--yes'])).code).toBe(1);
+  const { body } = await sim.run(get(FAILURE));
+  expect(body).toMatchObject({ state: 'undeployed', good: body.failing });
+  expect(body.services[0].fields).toContainEqual({ path: 'environment.TOKEN', before: '(secret)', after: '(secret)' });
+  expect(JSON.stringify(body)).not.toContain('token-0123');
+});
+
+it('foretells the refusals of the actions, with their cures', async () => {
+  const { sim, get, post } = await serveFleet();
+  const { error: noTarget } = (await get('/stacks/shop/rollback')).body;
+  expect((await get(REFUSALS)).body).toEqual({
+    rollback: { code: noTarget.code, message: noTarget.message, help: noTarget.data.cure },
+    rollbackTo: null,
+    resume: null,
+    backup: null,
+    restart: null,
+    job: null,
+  });
+
+  sim.deps.store.putHold('shop', createUnrestoredHold('restore-shop', 'shop', sim.clock.nowMs()));
+  const { error } = (await post('/stacks/shop/resume')).body;
+  const { body: held } = await get(REFUSALS);
+  expect(held.resume).toEqual({ code: error.code, message: error.message, help: error.data.cure });
+  expect(findCure(error)).toBe(error.data.cure);
+  expect(held.rollbackTo.code).toBe('LOCK_HELD');
+});
+
+it('rules out what needs containers for a stack that was never deployed', async () => {
+  const { sim, get } = await serveFleet();
+  sim.source.push({ 'stacks/blog/compose.yaml': compose() });
+  await sim.deps.source.fetch();
+  const { body } = await get('/stacks/blog/refusals');
+  for (const action of ['rollback', 'backup', 'restart', 'job']) expect(body[action]?.code, action).toBe('NOT_FOUND');
+});
+
+it("names the source, and the time of the controller's last fetch", async () => {
+  const { sim, server, get } = await serveFleet();
+  const { url, ref } = sim.source.spec;
+  expect((await get('/source')).body).toMatchObject({ url, ref, fetchedAtMs: null });
+  const id = sim.source.push({ 'README.md': 'The fleet' });
+  const startedAtMs = sim.clock.nowMs();
+  await server.startController();
+  await sim.run(sim.clock.sleep(1_000));
+  const { body } = await get('/source');
+  expect(body.tip.id).toBe(id);
+  expect(body.fetchedAtMs).toBeGreaterThanOrEqual(startedAtMs);
+});
