@@ -1,11 +1,14 @@
 // Formats a fault: its code and message, data fields, last log lines and help.
 import { oneLine } from '../../core/escape-text.ts';
-import type { Fault } from '../../core/fault.ts';
+import type { Fault, FaultCode } from '../../core/fault.ts';
 import type { KeptLog } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
 
 /** The width of the label column in an error's detail rows. */
 export const LABEL_WIDTH = 8;
+
+/** The general help of these codes presumes one cause, so it is untrue of a fault that has its own cure. */
+const PRESUMING_HELP: readonly FaultCode[] = ['LOCK_HELD', 'ARCHIVE_INVALID'];
 
 export const formatHealthCheck = (output: string): readonly string[] => [
   'the health check printed:',
@@ -29,7 +32,6 @@ export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Rec
     ),
     ...(Array.isArray(log) ? log.map((line) => `  ${io.paint('dim', '|')} ${line}`) : []),
     ...(typeof healthCheck === 'string' ? formatHealthCheck(healthCheck).map((line) => `  ${line}`) : []),
-    // The general help for a lock is about another run, but a lock with its own cure may have none.
-    ...(fault.code === 'LOCK_HELD' && data['cure'] ? [] : [`  ${'help'.padEnd(LABEL_WIDTH)} ${help}`]),
+    ...(PRESUMING_HELP.includes(fault.code) && data['cure'] ? [] : [`  ${'help'.padEnd(LABEL_WIDTH)} ${help}`]),
   ].join('\n');
 }

@@ -33,6 +33,11 @@ export function describeActions(ui: Dashboard): void {
         expect(await page.getByText('Add a README').count()).toBe(0);
         await ui.checkLayout(page, 'stack-failing');
 
+        await problem.getByRole('link', { name: 'Show diff' }).click();
+        const failed = page.getByRole('region', { name: 'The change that failed' });
+        await failed.getByRole('insertion').getByText(`the relay refuses us ${MARKUP}`).waitFor(SLOW);
+        await ui.checkLayout(page, 'stack-failing-diff');
+
         await findButton(page, 'Roll back').click();
         const dialog = page.getByRole('dialog');
         await dialog.getByText(subject).waitFor(SLOW);
@@ -40,10 +45,13 @@ export function describeActions(ui: Dashboard): void {
         await dialog.getByRole('checkbox', { name: /^Hold this version/ }).check();
         await ui.checkLayout(page, 'rollback-plan');
         await confirm(page, 'Roll back');
-        await page.getByText(/^Rolled back to [0-9a-f]{7}$/).waitFor(SLOW);
+        await page.getByText(/^Rolled back to commit [0-9a-f]{7}$/).waitFor(SLOW);
         expect(docker('inspect', '-f', '{{.State.Running}} {{.Config.Healthcheck}}', `${names.mailer}-smtp-1`)).toBe(
           'true <nil>',
         );
+
+        const undone = page.getByRole('region', { name: 'The change that was rolled back' });
+        await undone.getByRole('insertion').getByText(`the relay refuses us ${MARKUP}`).waitFor(SLOW);
 
         const status = JSON.parse(await ui.sample.windlass('get', names.mailer, '-o', 'json'));
         expect(status.rollback).toMatchObject({ isHeld: true });
@@ -133,6 +141,26 @@ export function describeActions(ui: Dashboard): void {
       await problem.getByText('exit code 137, killed for running out of memory, restarted 14 times').waitFor();
       expect(await problem.getByRole('link', { name: /^[0-9a-f]{7}$/ }).getAttribute('href')).toBe(url);
       await ui.checkLayout(page, 'stack-crashing-dark');
+    });
+
+    it('disables an action that the API would refuse, and gives the cure', async () => {
+      const { proxy } = ui.sample.names;
+      const refusal = { code: 'LOCK_HELD', message: 'its hold protects data', help: 'resume it on the host' };
+      const holds = [{ kind: 'held', reason: 'restored', sinceMs: Date.now(), untilMs: 0, service: '' }];
+      const page = await ui.open(`/stacks/${proxy}/events`, {
+        async prepare(target) {
+          await target.route(`**/stacks/${proxy}`, async (route) => {
+            await route.fulfill({ json: { ...(await (await route.fetch()).json()), holds } });
+          });
+          await target.route('**/refusals', async (route) => {
+            await route.fulfill({ json: { ...(await (await route.fetch()).json()), resume: refusal } });
+          });
+        },
+      });
+      await page.getByText(`${refusal.message}; ${refusal.help}`).waitFor();
+      expect(await findButton(page, 'Resume').isDisabled()).toBe(true);
+      expect(await findButton(page, 'Roll back').getAttribute('title')).toContain('deployed only once');
+      await ui.checkLayout(page, 'refused-actions');
     });
 
     it('restarts one service', async () => {

@@ -121,7 +121,7 @@ export function describeOnCall(ui: Dashboard): void {
       await page.getByRole('button', { name: 'Roll back', exact: true }).click();
       await page.getByRole('dialog').getByText('Back to').waitFor(SLOW);
       await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
-      await page.getByText(/^Rolled back to [0-9a-f]{7}$/).waitFor(SLOW);
+      await page.getByText(/^Rolled back to commit [0-9a-f]{7}$/).waitFor(SLOW);
       await page.locator('.stack-facts').getByText('Healthy', { exact: true }).waitFor(SLOW);
       await ui.checkLayout(page, 'on-call-recovered');
       const state = docker('inspect', '-f', '{{.State.Running}} {{.Config.Healthcheck}}', `${names.mailer}-smtp-1`);

@@ -10,7 +10,7 @@ import { compose, serveFleet } from './served-fleet.ts';
 const FAILURE = '/stacks/shop/diff/failure';
 const REFUSALS = '/stacks/shop/refusals';
 const CRASH = 'command: [sh, -c, "exit 1"],';
-const LATE_CRASH = 'command: [sh, -c, "sleep 600; exit 1"],';
+const CHECKED = 'healthcheck: { test: [CMD, "true"] },';
 const HEADER = 'apiVersion: windlass/v1\nkind: Stack\n';
 
 const declareShop = (port: number, more = '') => ({
@@ -21,31 +21,37 @@ const declareShop = (port: number, more = '') => ({
 });
 
 it.each([
-  { state: 'undeployed', command: CRASH, settings: '' },
-  { state: 'rolled-back', command: CRASH, settings: 'onFailure: rollback\n' },
-  { state: 'deployed', command: LATE_CRASH, settings: '' },
-])('shows the fields and files of a change that is $state, without secrets', async ({ state, command, settings }) => {
-  const { sim, server, get } = await serveFleet((sim) => {
-    sim.source.push({ ...declareShop(80), 'stacks/shop/stack.yaml': HEADER + settings });
-  });
-  const good = sim.deps.store.applied('shop')?.revision;
-  expect((await get(FAILURE)).body).toBeNull();
-  const failing = sim.source.push(declareShop(81, command));
-  await server.startController();
-  const reason = state === 'rolled-back' ? 'RolledBack' : 'CrashLoop';
-  const isBroken = () =>
-    sim.deps.store.conditions('shop').some((condition) => condition.reason === reason) &&
-    (state === 'undeployed' || sim.deps.store.attempt('shop') === null);
-  for (let tries = 0; tries < 500 && !isBroken(); tries++) await sim.run(sim.clock.sleep(5_000));
+  { state: 'undeployed', reason: 'CrashLoop', command: CRASH, settings: '' },
+  { state: 'rolled-back', reason: 'RolledBack', command: CRASH, settings: 'onFailure: rollback\n' },
+  { state: 'deployed', reason: 'Unhealthy', command: CHECKED, settings: '' },
+])(
+  'shows the fields and files of a change that is $state, without secrets',
+  async ({ state, reason, command, settings }) => {
+    const { sim, server, get } = await serveFleet((sim) => {
+      sim.source.push({ ...declareShop(80), 'stacks/shop/stack.yaml': HEADER + settings });
+    });
+    const good = sim.deps.store.applied('shop')?.revision;
+    expect((await get(FAILURE)).body).toBeNull();
+    const failing = sim.source.push(declareShop(81, command));
+    if (state === 'deployed') {
+      await sim.apply();
+      sim.world.setHealth('shop-web-1', 'unhealthy');
+    }
+    await server.startController();
+    const isBroken = () =>
+      sim.deps.store.conditions('shop').some((condition) => condition.reason === reason) &&
+      (state === 'undeployed' || sim.deps.store.attempt('shop') === null);
+    for (let tries = 0; tries < 100 && !isBroken(); tries++) await sim.run(sim.clock.sleep(5_000));
 
-  const { body } = await sim.run(get(FAILURE));
-  expect(body).toMatchObject({ state, good, failing, run: { revision: failing } });
-  expect(body.services).toMatchObject([{ service: 'web', change: 'modified', contents: ['/site.conf'] }]);
-  expect(body.services[0].fields).toContainEqual({ path: 'environment.PORT', before: '80', after: '81' });
-  expect(body.files.files[0].lines).toEqual(expect.arrayContaining(['-listen 80', '+listen 81']));
-  expect(JSON.stringify(body)).not.toMatch(/hunter|swordfish/);
-  expect((await sim.run(get('/stacks/shop/overview'))).body.hasFailingChange).toBe(true);
-});
+    const { body } = await sim.run(get(FAILURE));
+    expect(body).toMatchObject({ state, good, failing, run: { revision: failing } });
+    expect(body.services).toMatchObject([{ service: 'web', change: 'modified', contents: ['/site.conf'] }]);
+    expect(body.services[0].fields).toContainEqual({ path: 'environment.PORT', before: '80', after: '81' });
+    expect(body.files.files[0].lines).toEqual(expect.arrayContaining(['-listen 80', '+listen 81']));
+    expect(JSON.stringify(body)).not.toMatch(/hunter|swordfish/);
+    expect((await sim.run(get('/stacks/shop/overview'))).body.hasFailingChange).toBe(true);
+  },
+);
 
 it('names the variable of a host file whose edit fails, although no commit has changed', async () => {
   let dotenv = '';
