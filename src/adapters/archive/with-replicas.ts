@@ -47,29 +47,32 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     const problems: ArchiveIntegrity['wrong'][number][] = [];
     let { blobs, sizeBytes, sampled } = primary;
     const payloads = primary.wrong.length === 0 ? [] : await listArchivePayloads(store, id);
-    for (const problem of primary.wrong)
-      if (problem.what !== 'missing') problems.push(problem);
-      else
-        try {
-          const tree = payloads.find(({ format, blob }) => format === 'restic' && blob.digest === problem.digest);
-          if (tree) {
-            const check = await trees.verify(tree, depth, signal, (...bytes) => onBytes?.(problem.digest, ...bytes));
-            sizeBytes += check.sizeBytes;
-            if (check.isSample) sampled = true;
-          } else if (problem.kind === 'blob')
-            for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
-          else {
-            const member = await verify(problem.digest, signal, depth, onBytes);
-            blobs += member.blobs;
-            sampled ??= member.sampled;
-            sizeBytes += member.sizeBytes;
-            problems.push(...member.wrong);
-          }
-        } catch (error) {
-          if (isMissing(error)) problems.push(problem);
-          else if (isDamaged(error)) problems.push({ ...problem, what: 'damaged' });
-          else throw error;
+    for (const problem of primary.wrong) {
+      if (problem.what !== 'missing') {
+        problems.push(problem);
+        continue;
+      }
+      try {
+        const tree = payloads.find(({ format, blob }) => format === 'restic' && blob.digest === problem.digest);
+        if (tree) {
+          const check = await trees.verify(tree, depth, signal, (...bytes) => onBytes?.(problem.digest, ...bytes));
+          sizeBytes += check.sizeBytes;
+          if (check.isSample) sampled = true;
+        } else if (problem.kind === 'blob')
+          for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
+        else {
+          const member = await verify(problem.digest, signal, depth, onBytes);
+          blobs += member.blobs;
+          sampled ??= member.sampled;
+          sizeBytes += member.sizeBytes;
+          problems.push(...member.wrong);
         }
+      } catch (error) {
+        if (isMissing(error)) problems.push(problem);
+        else if (isDamaged(error)) problems.push({ ...problem, what: 'damaged' });
+        else throw error;
+      }
+    }
     return { ...primary, blobs, sizeBytes, ...(sampled && { sampled }), wrong: problems };
   }
 

@@ -117,6 +117,17 @@ export function diffNetworks(
   const isLeaving = ({ name, project }: ObservedNetwork): boolean =>
     project === desired.project && (changed.has(name) || desired.networks.every((network) => network.name !== name));
   const displaced = findDisplaced(index, created, isLeaving);
+  removeDisplaced({ changed, displaced }, index, containers, add);
+  return { changed, altered, displaced, idByName };
+}
+
+/** Plans the removal of each displaced network, or refuses if containers outside the stack use it. */
+function removeDisplaced(
+  { changed, displaced }: Pick<NetworkDiff, 'changed' | 'displaced'>,
+  index: ObservedIndex,
+  containers: readonly ObservedContainer[],
+  add: AddChange,
+): void {
   for (const [network, [successor = '']] of displaced) {
     const { name, id } = network;
     const users = listExternalUsers(index, network, containers);
@@ -130,7 +141,6 @@ export function diffNetworks(
         detail: `${formatUsers(users)}; ${successor} needs its subnet or bridge, so take those containers off it first`,
       });
   }
-  return { changed, altered, displaced, idByName };
 }
 
 /**

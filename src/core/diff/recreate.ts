@@ -13,24 +13,16 @@ import { findChangedMounts, findEditedMounts } from './mounts.ts';
 import { hasLostLink, hasLostParent, isExternalReplaced } from './namespaces.ts';
 import { findChangedMountProvider } from './shared-mounts.ts';
 
+type RecreateReason = { cause: Cause; detail?: string; fields?: readonly FieldChange[] };
+
 export function findRecreateReason(
   context: ServiceContext,
   service: DesiredService,
   container: ObservedContainer,
   before: DesiredService | undefined,
-): { cause: Cause; detail?: string; fields?: readonly FieldChange[] } | null {
+): RecreateReason | null {
   const { index, network: networkDiff, recreated, edited } = context;
-  if (!matchesDefinition(context, service, container)) {
-    const fields = before ? diffFields(before, service) : [];
-    if (before?.build && service.build && before.build.digest !== service.build.digest)
-      return { cause: 'build-changed', detail: service.build.context, fields };
-    const files = findChangedMounts(before, service);
-    if (before && fields.length === 0 && files.length > 0)
-      return { cause: 'content-changed', detail: files.join(', ') };
-    if (before && fields.length > 0)
-      return { cause: 'definition-changed', detail: files.length > 0 ? `and ${files.join(', ')}` : '', fields };
-    return { cause: 'definition-foreign' };
-  }
+  if (!matchesDefinition(context, service, container)) return explainNewDefinition(before, service);
   const touched = findEditedMounts(service, edited);
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
   const imageChange = findImageChange(context, service, container);
@@ -78,6 +70,17 @@ export function findRecreateReason(
     if (unlimited) return { cause: 'resources-changed', detail: unlimited };
   }
   return null;
+}
+
+function explainNewDefinition(before: DesiredService | undefined, service: DesiredService): RecreateReason {
+  if (!before) return { cause: 'definition-foreign' };
+  const fields = diffFields(before, service);
+  if (before.build && service.build && before.build.digest !== service.build.digest)
+    return { cause: 'build-changed', detail: service.build.context, fields };
+  const files = findChangedMounts(before, service);
+  if (fields.length > 0)
+    return { cause: 'definition-changed', detail: files.length > 0 ? `and ${files.join(', ')}` : '', fields };
+  return files.length > 0 ? { cause: 'content-changed', detail: files.join(', ') } : { cause: 'definition-foreign' };
 }
 
 /** The engine can change these limits but cannot unset them, so the container has to be recreated. */

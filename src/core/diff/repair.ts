@@ -22,31 +22,49 @@ export function repairContainer(
   container: ObservedContainer,
   before: DesiredService | undefined,
 ): void {
-  const { desired } = context;
+  const subject = identifyContainer(container);
+  const name = getContainerName(context.desired, service, container.number);
+  if (container.name !== name)
+    context.add('rename', 'renamed', { ...subject, detail: `${container.name} → ${name}`, argument: name });
+  const finished = isFinished(context, service, container, before);
+  if (container.state === 'paused') context.add('unpause', 'paused', subject);
+  if (!finished) {
+    repairNetworks(context, service, container);
+    repairResources(context, service, container);
+  }
+  repairProcess(context, service, container, before, finished);
+}
+
+function repairNetworks(context: ServiceContext, service: DesiredService, container: ObservedContainer): void {
+  const subject = identifyContainer(container);
+  for (const { cause, detail, network } of listBrokenAttachments(context, service, container))
+    context.add('connect', cause, { ...subject, detail, argument: network.name, aliases: network.aliases });
+  if (service.networks.length === 0) return;
+  for (const net of container.networks)
+    if (!service.networks.some((network) => network.name === net.name))
+      context.add('disconnect', 'connected', { ...subject, detail: net.name, argument: net.id || net.name });
+}
+
+function repairResources(context: ServiceContext, service: DesiredService, container: ObservedContainer): void {
+  if (!container.detail) return;
+  const differing = diffResources(getExpectedResources(context, service, container), container.detail.resources);
+  if (differing.length > 0)
+    context.add('update', 'resources-changed', { ...identifyContainer(container), detail: differing.join(', ') });
+}
+
+/** Starts, restarts or signals the container, for the first reason that applies. */
+function repairProcess(
+  context: ServiceContext,
+  service: DesiredService,
+  container: ObservedContainer,
+  before: DesiredService | undefined,
+  finished: boolean,
+): void {
   const add: AddChange = (kind, cause, rest) => {
     if (kind === 'start' || kind === 'restart') context.started.add(service.name);
     context.add(kind, cause, rest);
   };
   const subject = identifyContainer(container);
-  const name = getContainerName(desired, service, container.number);
-  if (container.name !== name)
-    add('rename', 'renamed', { ...subject, detail: `${container.name} → ${name}`, argument: name });
-
-  const finished = isFinished(context, service, container, before);
-  if (container.state === 'paused') add('unpause', 'paused', subject);
-  if (!finished) {
-    for (const { cause, detail, network } of listBrokenAttachments(context, service, container))
-      add('connect', cause, { ...subject, detail, argument: network.name, aliases: network.aliases });
-    if (service.networks.length > 0)
-      for (const net of container.networks)
-        if (!service.networks.some((network) => network.name === net.name))
-          add('disconnect', 'connected', { ...subject, detail: net.name, argument: net.id || net.name });
-  }
-  const detail = container.detail;
-  if (detail && !finished) {
-    const differing = diffResources(getExpectedResources(context, service, container), detail.resources);
-    if (differing.length > 0) add('update', 'resources-changed', { ...subject, detail: differing.join(', ') });
-  }
   // A container that the engine is restarting rejoins the namespace by itself.
   const lost =
     container.state === 'running' || container.state === 'paused'

@@ -22,6 +22,7 @@ const isString = (value: unknown): value is string => typeof value === 'string';
 const isStringList = (value: unknown): value is string[] => Array.isArray(value) && value.every(isString);
 const isSwitch = (value: unknown): boolean => typeof value === 'boolean' || isMap(value);
 const isEnabled = (value: unknown): boolean => value === true || asMap(value).enabled === true;
+const getDiscovery = (config: Config): unknown => config.auto_discovery ?? config.auto_discover;
 const isVariableMap = (value: unknown): boolean =>
   isMap(value) &&
   Object.entries(asMap(value)).every(
@@ -79,6 +80,19 @@ export function importDocoCd(
   const folders = [...new Set(paths.filter((path) => DEFAULT_FILES.includes(basename(path))).map(dirname))];
   const findConfig = (folder: string): string | undefined =>
     CONFIG_NAMES.map((name) => join(folder, name)).find((path) => compose.paths.has(path));
+  /** Yields each project below `root`. A file in its folder overrides `config`, and is then not imported on its own. */
+  function* discover(config: Config, file: string, root: string): Generator<[folder: string, config: Config]> {
+    const depth = Number(asMap(getDiscovery(config)).depth ?? asMap(config.auto_discover_opts).depth) || Infinity;
+    for (const folder of folders) {
+      if (!isWithin(folder, root) || getDepth(folder) - getDepth(root) > depth) continue;
+      const nestedFile = findConfig(folder) ?? file;
+      const [nested] = nestedFile === file ? [] : readConfigs(compose, nestedFile, result);
+      pending.delete(nestedFile);
+      const environment = { ...asMap(config.environment), ...asMap(nested?.config.environment) };
+      const name = basename(folder) || config.name;
+      yield [folder, { ...config, name, ...nested?.config, environment }];
+    }
+  }
 
   let hasRootConfig = false;
   for (const file of pending) {
@@ -93,7 +107,6 @@ export function importDocoCd(
       addProject(compose, config, { folder, ...chooseNode(config, target, usesNodes) }, place, result);
     for (const { config, place } of readConfigs(compose, file, result)) {
       const root = resolvePath('', String(config.working_dir ?? dirname(file)).replace(/^\/+/, ''));
-      const discovery = config.auto_discovery ?? config.auto_discover;
       if (root === null || isOtherSource(compose, config)) {
         const field = root === null ? 'working_dir' : config.repository_url ? 'repository_url' : 'source';
         result.unsupported.push({
@@ -101,19 +114,8 @@ export function importDocoCd(
           field,
           help: 'the deployment is outside this repository and was not imported',
         });
-      } else if (!isEnabled(discovery)) add(config, root, place);
-      else {
-        const depth = Number(asMap(discovery).depth ?? asMap(config.auto_discover_opts).depth) || Infinity;
-        for (const folder of folders) {
-          if (!isWithin(folder, root) || getDepth(folder) - getDepth(root) > depth) continue;
-          const nestedFile = findConfig(folder) ?? file;
-          const [nested] = nestedFile === file ? [] : readConfigs(compose, nestedFile, result);
-          pending.delete(nestedFile);
-          const environment = { ...asMap(config.environment), ...asMap(nested?.config.environment) };
-          const name = basename(folder) || config.name;
-          add({ ...config, name, ...nested?.config, environment }, folder, place);
-        }
-      }
+      } else if (!isEnabled(getDiscovery(config))) add(config, root, place);
+      else for (const [folder, found] of discover(config, file, root)) add(found, folder, place);
     }
   }
   return { ...result, isRepositoryWide: hasRootConfig && result.projects.length > 0 };

@@ -229,6 +229,10 @@ const TYPING_MISTAKES = [
   { pattern: /(?:^|[\s{,])\*:/, help: 'write the key in quotes: "*"' },
 ] as const;
 
+/** A leading or trailing `---` or `...` produces an empty document. */
+const isEmpty = ({ contents, errors }: Doc): boolean =>
+  (contents === null || (isScalar(contents) && contents.value === null && !contents.source)) && errors.length === 0;
+
 function parse(file: string, text: string, maxDocuments: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
   const diagnostics: Diagnostic[] = [];
   const error = (code: string, place: Place, summary: string, detail?: string, help?: string) =>
@@ -270,13 +274,7 @@ function parse(file: string, text: string, maxDocuments: number): { parsed: Pars
   }
   const parsed: Parsed[] = [];
   for (const [index, doc] of docs.entries()) {
-    // A leading or trailing `---` or `...` produces an empty document.
-    const { contents } = doc;
-    if (
-      (contents === null || (isScalar(contents) && contents.value === null && !contents.source)) &&
-      doc.errors.length === 0
-    )
-      continue;
+    if (isEmpty(doc)) continue;
     if (parsed.length >= maxDocuments && index > 0) {
       error(
         'YAML_SEVERAL_DOCUMENTS',

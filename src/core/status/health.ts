@@ -77,9 +77,7 @@ export function assessHealth(
   const addProblem = (
     service: DesiredService,
     container: ObservedContainer | null,
-    code: HealthProblem['code'],
-    message: string,
-    fatal: boolean,
+    [code, message, fatal]: Finding,
   ) => {
     problems.push({
       service: service.name,
@@ -96,7 +94,7 @@ export function assessHealth(
       continue;
     }
     if (replicas.length < service.replicas)
-      addProblem(service, null, 'SETTLE_TIMEOUT', `has ${replicas.length} of ${service.replicas} containers`, false);
+      addProblem(service, null, ['SETTLE_TIMEOUT', `has ${replicas.length} of ${service.replicas} containers`, false]);
     const appliedService = applied?.desired.services.find((candidate) => candidate.name === service.name);
     for (const container of replicas) {
       if (isFinished({ applied }, service, container, appliedService)) {
@@ -106,24 +104,8 @@ export function assessHealth(
         continue;
       }
       roles[service.name] = 'running';
-      const code = container.exitCode ?? '?';
-      const memory = container.detail?.oomKilled ? ' (out of memory)' : '';
-      if (container.state === 'exited' || container.state === 'dead') {
-        if (service.oneShot === true)
-          addProblem(service, container, 'ONE_SHOT_FAILED', `exited with code ${code}${memory}`, true);
-        else addProblem(service, container, 'SERVICE_CRASHED', `exited with code ${code}${memory}`, true);
-      } else if (container.state === 'restarting')
-        addProblem(service, container, 'SERVICE_CRASHED', `is in a restart loop with exit code ${code}${memory}`, true);
-      else if ((restarts.get(container.id) ?? 0) > 0)
-        addProblem(service, container, 'SERVICE_CRASHED', 'restarted unexpectedly', true);
-      else if (container.state !== 'running')
-        addProblem(service, container, 'SETTLE_TIMEOUT', `is ${container.state}`, false);
-      else if (container.health === 'unhealthy')
-        addProblem(service, container, 'SERVICE_UNHEALTHY', 'is unhealthy', true);
-      else if (container.health === 'starting')
-        addProblem(service, container, 'SERVICE_UNHEALTHY', 'is still starting', false);
-      else if (service.oneShot === true)
-        addProblem(service, container, 'SETTLE_TIMEOUT', 'has not completed yet', false);
+      const finding = findContainerProblem(service, container, restarts.get(container.id) ?? 0);
+      if (finding) addProblem(service, container, finding);
     }
   }
   return {
@@ -132,6 +114,26 @@ export function assessHealth(
     roles,
     ...(unexplainedExits.size > 0 ? { unexplainedExits: [...unexplainedExits] } : {}),
   };
+}
+
+/** A fatal problem is one that waiting will not end. */
+type Finding = readonly [code: HealthProblem['code'], message: string, fatal: boolean];
+
+function findContainerProblem(
+  { oneShot }: DesiredService,
+  container: ObservedContainer,
+  restarts: number,
+): Finding | null {
+  const { state, health, exitCode, detail } = container;
+  const exit = `code ${exitCode ?? '?'}${detail?.oomKilled ? ' (out of memory)' : ''}`;
+  if (state === 'exited' || state === 'dead')
+    return [oneShot === true ? 'ONE_SHOT_FAILED' : 'SERVICE_CRASHED', `exited with ${exit}`, true];
+  if (state === 'restarting') return ['SERVICE_CRASHED', `is in a restart loop with exit ${exit}`, true];
+  if (restarts > 0) return ['SERVICE_CRASHED', 'restarted unexpectedly', true];
+  if (state !== 'running') return ['SETTLE_TIMEOUT', `is ${state}`, false];
+  if (health === 'unhealthy') return ['SERVICE_UNHEALTHY', 'is unhealthy', true];
+  if (health === 'starting') return ['SERVICE_UNHEALTHY', 'is still starting', false];
+  return oneShot === true ? ['SETTLE_TIMEOUT', 'has not completed yet', false] : null;
 }
 
 export const describeUnexplainedExit = (service: string): string =>

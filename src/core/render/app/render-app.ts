@@ -84,46 +84,10 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
     extensions: {},
     diagnostics: sortDiagnostics(collector.all),
   });
-  if (hasErrors(collector.all)) return failed();
+  const project = hasErrors(collector.all) ? null : renderProject(app, context, template, collector);
+  if (project === null) return failed();
 
-  const rendered = renderTemplate(app.template.text, context);
-  if ('error' in rendered) {
-    const line = app.template.text.split('\n')[rendered.line - 1]?.trim() ?? '';
-    collector.error(
-      'TEMPLATE_FAILED',
-      { ...template, line: rendered.line, column: rendered.line > 0 ? 1 : 0 },
-      `the template cannot be rendered: ${rendered.error}`,
-      line === '' ? 'see the template' : `in: ${line.slice(0, 200)}`,
-      rendered.error === 'undefined value' ? { help: `use one of ${formatNameList(listContextNames(context))}` } : {},
-    );
-    return failed();
-  }
-  const { parsed, diagnostics } = parseDocument(app.template.path, rendered.text);
-  if (!parsed) {
-    const lines = rendered.text.split('\n');
-    for (const error of diagnostics) {
-      const line = error.place?.line ?? 0;
-      collector.error(
-        'TEMPLATE_RESULT_INVALID',
-        template,
-        `the rendered template is not valid YAML: ${error.summary}`,
-        line === 0 ? (error.detail ?? '') : `line ${line} of the result: ${(lines[line - 1] ?? '').slice(0, 200)}`,
-        { help: 'use `{{ value | tojson }}` for values that may contain quotes, colons or newlines' },
-      );
-    }
-    return failed();
-  }
-  const project = parsed.value;
-  if (!isMap(project) || !isMap(project.services)) {
-    collector.error(
-      'TEMPLATE_RESULT_INVALID',
-      template,
-      'the rendered template is not a Compose file',
-      'expected a map with `services`',
-    );
-    return failed();
-  }
-  const services = project.services;
+  const { services } = project;
   const names = Object.keys(services);
   const owners: VolumeOwner[] = [];
   const extensions: Record<string, Extension> = {};
@@ -188,6 +152,53 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
     extensions,
     diagnostics: sortDiagnostics(collector.all),
   };
+}
+
+/** Renders the template, and parses the result. Returns null after reporting why that is no Compose file. */
+function renderProject(
+  app: LoadedApp,
+  context: Readonly<YamlMap>,
+  template: Place,
+  collector: DiagnosticCollector,
+): (YamlMap & { services: YamlMap }) | null {
+  const rendered = renderTemplate(app.template.text, context);
+  if ('error' in rendered) {
+    const line = app.template.text.split('\n')[rendered.line - 1]?.trim() ?? '';
+    collector.error(
+      'TEMPLATE_FAILED',
+      { ...template, line: rendered.line, column: rendered.line > 0 ? 1 : 0 },
+      `the template cannot be rendered: ${rendered.error}`,
+      line === '' ? 'see the template' : `in: ${line.slice(0, 200)}`,
+      rendered.error === 'undefined value' ? { help: `use one of ${formatNameList(listContextNames(context))}` } : {},
+    );
+    return null;
+  }
+  const { parsed, diagnostics } = parseDocument(app.template.path, rendered.text);
+  if (!parsed) {
+    const lines = rendered.text.split('\n');
+    for (const error of diagnostics) {
+      const line = error.place?.line ?? 0;
+      collector.error(
+        'TEMPLATE_RESULT_INVALID',
+        template,
+        `the rendered template is not valid YAML: ${error.summary}`,
+        line === 0 ? (error.detail ?? '') : `line ${line} of the result: ${(lines[line - 1] ?? '').slice(0, 200)}`,
+        { help: 'use `{{ value | tojson }}` for values that may contain quotes, colons or newlines' },
+      );
+    }
+    return null;
+  }
+  const project = parsed.value;
+  if (!isMap(project) || !isMap(project.services)) {
+    collector.error(
+      'TEMPLATE_RESULT_INVALID',
+      template,
+      'the rendered template is not a Compose file',
+      'expected a map with `services`',
+    );
+    return null;
+  }
+  return { ...project, services: project.services };
 }
 
 const backups = new WeakMap<LoadedApp, Checked<'Backup'> | null>();

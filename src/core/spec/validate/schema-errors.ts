@@ -105,21 +105,24 @@ function hasSingleVerb(choice: ErrorObject): boolean {
   return Object.keys(data).filter((key) => (ACTIONS as readonly string[]).includes(key)).length === 1;
 }
 
+const createError = (summary: string, detail: string, place: Diagnostic['place'], help?: string): Diagnostic => ({
+  severity: 'error',
+  code: 'SPEC_INVALID',
+  summary,
+  detail,
+  ...(help === undefined ? {} : { help }),
+  ...(place ? { place } : {}),
+});
+
 export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnostic {
   const path = parsePointer(error.instancePath);
   const schema = (error.parentSchema ?? {}) as Schema;
   const location = path.length === 0 ? '' : ` in \`${formatPath(path)}\``;
   const found = `found ${describeValue(error.data)}`;
-  const createError = (summary: string, detail: string, place: Diagnostic['place'], help?: string): Diagnostic => ({
-    severity: 'error',
-    code: 'SPEC_INVALID',
-    summary,
-    detail,
-    ...(help === undefined ? {} : { help }),
-    ...(place ? { place } : {}),
-  });
   const expected = schema.description;
   const name = path.length === 0 ? 'the document' : `\`${formatPath(path)}\``;
+  const wrongValue = (detail: string, help?: string): Diagnostic =>
+    createError(`wrong value for ${name}`, `${detail}; ${found}`, parsed.place(path), help);
   switch (error.keyword) {
     case 'additionalProperties': {
       const key = String(error.params.additionalProperty);
@@ -156,98 +159,29 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       );
     case 'enum': {
       const allowed = (schema.enum ?? []).map(String);
-      return createError(
-        `wrong value for ${name}`,
-        `expected one of ${formatNameList(allowed)}; ${found}`,
-        parsed.place(path),
-        typeof error.data === 'string' ? didYouMean(error.data, allowed).help : undefined,
-      );
+      const help = typeof error.data === 'string' ? didYouMean(error.data, allowed).help : undefined;
+      return wrongValue(`expected one of ${formatNameList(allowed)}`, help);
     }
     case 'const':
-      return createError(
-        `wrong value for ${name}`,
-        `expected ${formatShortValue(error.params.allowedValue)}; ${found}`,
-        parsed.place(path),
-      );
+      return wrongValue(`expected ${formatShortValue(error.params.allowedValue)}`);
     case 'type': {
       const types = [error.params.type as string | string[]].flat();
       const wanted = types.map((type) => TYPES[type] ?? type).join(' or ');
-      let help: string | undefined;
-      if (typeof error.data === 'number' && DURATION_PATTERNS.includes(schema.pattern))
-        help = error.data > 0 && Number.isInteger(error.data) ? `write it with its unit: ${error.data}s` : undefined;
-      else if (types.includes('string') && (typeof error.data === 'number' || typeof error.data === 'boolean'))
-        help = new RegExp(schema.pattern ?? '', 'u').test(String(error.data))
-          ? `write it in quotes: "${error.data}"`
-          : undefined;
-      else if (types.includes('boolean') && typeof error.data === 'string' && /^(yes|no|on|off)$/i.test(error.data))
-        help = 'write `true` or `false`';
-      else if (types.includes('array') && typeof error.data === 'string')
-        help = `write it as a list: [${formatShortValue(error.data)}]`;
-      else if (types.includes('object') && error.data !== null && typeof error.data !== 'object' && schema.properties)
-        help = `its keys are ${formatNameList(Object.keys(schema.properties))}`;
       return createError(
         `wrong type for ${name}`,
         `expected ${wanted}${expected && !expected.startsWith(wanted) ? ` (${expected})` : ''}; ${found}`,
         parsed.place(path),
-        help,
+        suggestType(types, error.data, schema),
       );
     }
     case 'pattern':
     case 'minLength':
     case 'maxLength':
-      return createError(
-        `wrong value for ${name}`,
-        `expected ${expected ?? error.message ?? 'something else'}; ${found}`,
-        parsed.place(path),
+      return wrongValue(`expected ${expected ?? error.message ?? 'something else'}`);
+    case 'anyOf':
+      return (
+        describeWrongAction(error.data, schema, parsed, path) ?? wrongValue(`expected ${expected ?? 'another value'}`)
       );
-    case 'anyOf': {
-      const branches = schema.anyOf ?? [];
-      const isAction = branches.some(isActionSchema);
-      if (isAction && typeof error.data === 'string') {
-        const text = error.data.trim();
-        const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(text));
-        const isSwitch = ['rehearse', 'backup', 'halt', 'wait-healthy'].includes(text);
-        const suggestion = isQuoted ? text : isSwitch ? `${text}: true` : `job: ${text}`;
-        return createError(
-          `an action cannot be a plain string: ${formatShortValue(error.data)}`,
-          `expected a map such as \`${suggestion}\``,
-          parsed.place(path),
-          `a list of plain strings is not accepted; write \`- ${suggestion}\`${isQuoted ? ', without quotes' : ''}`,
-        );
-      }
-      if (isAction && typeof error.data === 'object' && error.data !== null && !Array.isArray(error.data)) {
-        const keys = Object.keys(error.data);
-        const known = new Set(branches.flatMap((branch) => Object.keys(branch.properties ?? {})));
-        const unknown = keys.find((key) => !known.has(key));
-        if (unknown !== undefined)
-          return createError(
-            `unknown action \`${unknown}\``,
-            `expected one of ${formatNameList([...ACTIONS])}`,
-            parsed.place([...path, unknown], 'key'),
-            didYouMean(unknown, ACTIONS).help,
-          );
-        const verb = ACTIONS.find((key) => key in (error.data as object));
-        const missing = branches
-          .find((branch) => verb !== undefined && verb in (branch.properties ?? {}))
-          ?.required?.find((key) => !keys.includes(key));
-        if (missing !== undefined)
-          return createError(
-            `\`${missing}\` is missing in the \`${verb}\` action`,
-            `expected \`${missing}\`: a list of actions`,
-            parsed.place(path),
-          );
-        return createError(
-          'the list item has no action',
-          `expected one of ${formatNameList([...ACTIONS])}`,
-          parsed.place(path),
-        );
-      }
-      return createError(
-        `wrong value for ${name}`,
-        `expected ${expected ?? 'another value'}; ${found}`,
-        parsed.place(path),
-      );
-    }
     case 'minProperties':
     case 'maxProperties':
     case 'minItems':
@@ -259,14 +193,68 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       );
     case 'minimum':
     case 'maximum':
-      return createError(
-        `wrong value for ${name}`,
-        `expected ${expected ?? 'a number'}, ${(error.message ?? '').replace(/^must be/, 'which is')}; ${found}`,
-        parsed.place(path),
-      );
+      return wrongValue(`expected ${expected ?? 'a number'}, ${(error.message ?? '').replace(/^must be/, 'which is')}`);
     case 'uniqueItems':
       return createError(`duplicate item in ${name}`, 'expected each item once', parsed.place(path));
     default:
-      return createError(`wrong value for ${name}`, `${error.message ?? error.keyword}; ${found}`, parsed.place(path));
+      return wrongValue(error.message ?? error.keyword);
   }
+}
+
+/** Returns help for a value that is written as the wrong type. */
+function suggestType(types: readonly string[], data: unknown, { pattern, properties }: Schema): string | undefined {
+  if (typeof data === 'number' && DURATION_PATTERNS.includes(pattern))
+    return data > 0 && Number.isInteger(data) ? `write it with its unit: ${data}s` : undefined;
+  if (types.includes('string') && (typeof data === 'number' || typeof data === 'boolean'))
+    return new RegExp(pattern ?? '', 'u').test(String(data)) ? `write it in quotes: "${data}"` : undefined;
+  if (types.includes('boolean') && typeof data === 'string' && /^(yes|no|on|off)$/i.test(data))
+    return 'write `true` or `false`';
+  if (types.includes('array') && typeof data === 'string') return `write it as a list: [${formatShortValue(data)}]`;
+  if (types.includes('object') && data !== null && typeof data !== 'object' && properties)
+    return `its keys are ${formatNameList(Object.keys(properties))}`;
+  return undefined;
+}
+
+/** Explains why a string or a map is no hook action. Returns null for other values, and where no action is expected. */
+function describeWrongAction(
+  data: unknown,
+  { anyOf: branches = [] }: Schema,
+  parsed: Parsed,
+  path: Path,
+): Diagnostic | null {
+  if (!branches.some(isActionSchema)) return null;
+  if (typeof data === 'string') {
+    const text = data.trim();
+    const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(text));
+    const isSwitch = ['rehearse', 'backup', 'halt', 'wait-healthy'].includes(text);
+    const suggestion = isQuoted ? text : isSwitch ? `${text}: true` : `job: ${text}`;
+    return createError(
+      `an action cannot be a plain string: ${formatShortValue(data)}`,
+      `expected a map such as \`${suggestion}\``,
+      parsed.place(path),
+      `a list of plain strings is not accepted; write \`- ${suggestion}\`${isQuoted ? ', without quotes' : ''}`,
+    );
+  }
+  if (typeof data !== 'object' || data === null || Array.isArray(data)) return null;
+  const keys = Object.keys(data);
+  const known = new Set(branches.flatMap((branch) => Object.keys(branch.properties ?? {})));
+  const unknown = keys.find((key) => !known.has(key));
+  const expected = `expected one of ${formatNameList([...ACTIONS])}`;
+  if (unknown !== undefined)
+    return createError(
+      `unknown action \`${unknown}\``,
+      expected,
+      parsed.place([...path, unknown], 'key'),
+      didYouMean(unknown, ACTIONS).help,
+    );
+  const verb = ACTIONS.find((key) => key in data);
+  const missing = branches
+    .find((branch) => verb !== undefined && verb in (branch.properties ?? {}))
+    ?.required?.find((key) => !keys.includes(key));
+  if (missing === undefined) return createError('the list item has no action', expected, parsed.place(path));
+  return createError(
+    `\`${missing}\` is missing in the \`${verb}\` action`,
+    `expected \`${missing}\`: a list of actions`,
+    parsed.place(path),
+  );
 }

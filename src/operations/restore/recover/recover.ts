@@ -4,7 +4,7 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
-import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
+import type { RecoverOutcome, RecoverPlan, RecoverRecord, RecoverStep } from '../../../state/records/recover.ts';
 import type { RestoreRecord } from '../../../state/records/restore.ts';
 import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
@@ -18,10 +18,10 @@ import { startClient } from '../clients/start-clients.ts';
 import { getCurrentHold } from '../clone/move.ts';
 import { findCertainClients } from '../database-clients.ts';
 import { ignoreUnresolved } from '../drill/neighbours.ts';
-import type { RestoreOptions } from '../restore.ts';
 import { isTransientRestoreError } from '../restore-record.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
-import { runPreRecoverHooks, type TransferHookOptions, withTransferHooks } from '../transfer-hooks.ts';
+import { runPreRecoverHooks, withTransferHooks } from '../transfer-hooks.ts';
+import { type RecoverOptions, RecoveryJournal } from './recovery-journal.ts';
 import { beginReplacements, endReplacement } from './replace-source.ts';
 
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
@@ -31,41 +31,12 @@ const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
  * outcome if a stack failed. After CANCELLED, ENGINE_UNREACHABLE or LOCK_HELD, call it again with the same `id` to
  * resume.
  */
-export async function recover(
-  ctx: OperationContext,
-  plan: RecoverPlan,
-  options: RestoreOptions & { readonly id: string },
-): Promise<string> {
+export async function recover(ctx: OperationContext, plan: RecoverPlan, options: RecoverOptions): Promise<string> {
   const { state, clock, redact } = ctx.deps;
   const { id, signal } = options;
   const steps = listRecoverSteps(plan);
-  let record = ctx.deps.state.request.recoveries.get(id) ?? beginRecovery(ctx.deps, id, plan);
-  const save = (change: Partial<RecoverRecord>): void => {
-    record = { ...record, ...change };
-    state.request.recoveries.put(id, record);
-  };
-  const getOutcome = (target: string): RecoverOutcome =>
-    record.outcomes[target] ?? { state: 'waits', message: '', phases: [] };
-  const updateOutcome = (target: string, change: Partial<RecoverOutcome>): void => {
-    save({ outcomes: { ...record.outcomes, [target]: { ...getOutcome(target), ...change } } });
-    if (change.state !== undefined)
-      options.note?.(`${target}: ${change.state}${change.message ? `: ${change.message}` : ''}`);
-  };
-  const skipsHooks = (target: string): boolean =>
-    steps.some((step) => step.target === target && step.restore.skipsHooks);
-  const toHookOptions = (target: string): TransferHookOptions => ({
-    ...options,
-    startedAtMs: record.startedAtMs,
-    completedPhases: {
-      has: (phase) => skipsHooks(target) || getOutcome(target).phases.includes(phase),
-      add: (phase) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
-    },
-  });
-  const startUnrestored = async (target: string): Promise<void> => {
-    const problem = await startClient(ctx, target, signal);
-    if (problem !== null) updateOutcome(target, { message: redact(`${getOutcome(target).message}; it ${problem}`) });
-  };
-
+  const record = state.request.recoveries.get(id) ?? beginRecovery(ctx.deps, id, plan);
+  const journal = new RecoveryJournal(ctx.deps, record, steps, options);
   if (record.endedAtMs === 0) {
     // Create the external networks first, so that no stack's own network takes their subnet.
     for (const network of plan.networks ?? [])
@@ -74,76 +45,79 @@ export async function recover(
     for (const { target } of steps) holdTarget(ctx.deps, id, target);
     const replacing = steps.filter(({ stack }) => record.replacedHolds?.[stack] !== undefined);
     await beginReplacements(ctx, id, replacing, signal);
-    for (const step of steps) {
-      const { target } = step;
-      if (getOutcome(target).state !== 'waits') continue;
-      signal.throwIfAborted();
-      const failedDependency = step.needs.find((name) => getOutcome(name).state !== 'done');
-      if (failedDependency !== undefined) {
-        updateOutcome(target, {
-          state: 'blocked',
-          message: `its dependency ${failedDependency} was not recovered; nothing was changed`,
-        });
-        continue;
-      }
-      try {
-        await prepareClients(ctx, target, toHookOptions);
-        await withTransferHooks(ctx, 'recover', { from: target, to: target }, toHookOptions(target), () =>
-          runOrResumeRestore(ctx, step.restore, {
-            ...options,
-            id: toRestoreId(id, target),
-            isHandover: step.replaces === true,
-            note: (line) => options.note?.(`${target}: ${line}`),
-          }),
-        );
-        updateOutcome(target, { state: 'done', message: `restored from archive ${step.restore.archive.slice(0, 12)}` });
-      } catch (error) {
-        const fault = asFault(error, 'RESTORE_FAILED');
-        // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
-        if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
-        const node = getNodeName(target);
-        const outage = node !== LOCAL_NODE && ctx.nodeNames.includes(node) ? await findNodeOutage(ctx, [target]) : null;
-        if (outage) throw outage;
-        updateOutcome(target, { state: 'failed', message: redact(fault.message) });
-      }
-    }
+    for (const step of steps) await recoverMember(ctx, step, journal, options);
     for (const { target } of steps) {
-      await startUnrestored(target);
-      releaseTarget(ctx.deps, record, target);
+      const problem = await startClient(ctx, target, signal);
+      if (problem !== null)
+        journal.updateOutcome(target, { message: redact(`${journal.getOutcome(target).message}; it ${problem}`) });
+      releaseTarget(ctx.deps, journal.record, target);
     }
     for (const step of replacing) {
-      const { [step.stack]: holds = [], ...replacedHolds } = record.replacedHolds ?? {};
+      const { [step.stack]: holds = [], ...replacedHolds } = journal.record.replacedHolds ?? {};
       await endReplacement(ctx, step, holds, signal);
-      save({ replacedHolds });
+      journal.save({ replacedHolds });
     }
-    save({ endedAtMs: clock.nowMs() });
+    journal.save({ endedAtMs: clock.nowMs() });
   }
-  const summary = steps
-    .map(({ target }) => `${target}: ${getOutcome(target).state}${parenthesize(getOutcome(target).message)}`)
-    .join('; ');
-  if (steps.every(({ target }) => getOutcome(target).state === 'done')) return summary;
-  const unrestored = steps.map(({ target }) => target).filter((name) => getOutcome(name).state !== 'done');
+  const targets = steps.map(({ target }) => target);
+  const summary = targets.map((target) => `${target}: ${formatOutcome(journal.getOutcome(target))}`).join('; ');
+  const unrestored = targets.filter((target) => journal.getOutcome(target).state !== 'done');
+  if (unrestored.length === 0) return summary;
   const remarks = state.request.restores
     .list(`${id}-`)
     .flatMap((restore) => (restore.phase === 'done' ? listClientRemarks(restore, unrestored) : []));
   throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${[summary, ...remarks].join('; ')}`, {
-    data: { recover: id, done: steps.map((step) => step.target).filter((name) => getOutcome(name).state === 'done') },
+    data: { recover: id, done: targets.filter((target) => !unrestored.includes(target)) },
   });
+}
+
+/** Restores one stack and records the outcome, unless an earlier run has done so. */
+async function recoverMember(
+  ctx: OperationContext,
+  step: RecoverStep,
+  journal: RecoveryJournal,
+  options: RecoverOptions,
+): Promise<void> {
+  const { id, signal } = options;
+  const { target, needs, restore } = step;
+  if (journal.getOutcome(target).state !== 'waits') return;
+  signal.throwIfAborted();
+  const failedDependency = needs.find((name) => journal.getOutcome(name).state !== 'done');
+  if (failedDependency !== undefined) {
+    const message = `its dependency ${failedDependency} was not recovered; nothing was changed`;
+    return journal.updateOutcome(target, { state: 'blocked', message });
+  }
+  try {
+    await prepareClients(ctx, target, journal);
+    await withTransferHooks(ctx, 'recover', { from: target, to: target }, journal.toHookOptions(target), () =>
+      runOrResumeRestore(ctx, restore, {
+        ...options,
+        id: toRestoreId(id, target),
+        isHandover: step.replaces === true,
+        note: (line) => options.note?.(`${target}: ${line}`),
+      }),
+    );
+    journal.updateOutcome(target, { state: 'done', message: `restored from archive ${restore.archive.slice(0, 12)}` });
+  } catch (error) {
+    const fault = asFault(error, 'RESTORE_FAILED');
+    // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
+    if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
+    const node = getNodeName(target);
+    const outage = node !== LOCAL_NODE && ctx.nodeNames.includes(node) ? await findNodeOutage(ctx, [target]) : null;
+    if (outage) throw outage;
+    journal.updateOutcome(target, { state: 'failed', message: ctx.deps.redact(fault.message) });
+  }
 }
 
 /**
  * Runs the pre hooks of the members that the restore of `provider` is about to stop, while their version still runs on
  * its own rows. A hook that fails is repeated in its stack's turn, because it may need the restored database.
  */
-async function prepareClients(
-  ctx: OperationContext,
-  provider: string,
-  toHookOptions: (stack: string) => TransferHookOptions,
-): Promise<void> {
-  const { id, signal } = toHookOptions(provider);
+async function prepareClients(ctx: OperationContext, provider: string, journal: RecoveryJournal): Promise<void> {
+  const { id, signal } = journal.toHookOptions(provider);
   const prepare = async ({ stack, project, desired }: Applied): Promise<void> => {
     const running = await listRunningContainers(ctx.forStack(stack), project, Boolean(desired.swarm), signal);
-    if (running.length > 0) await runPreRecoverHooks(ctx, stack, toHookOptions(stack));
+    if (running.length > 0) await runPreRecoverHooks(ctx, stack, journal.toHookOptions(stack));
   };
   if (ctx.deps.state.request.restores.get(toRestoreId(id, provider)) !== null) return;
   for (const stack of (await findCertainClients(ctx, { target: provider }, signal)).keys()) {
@@ -166,7 +140,8 @@ const listClientRemarks = (
     ),
 ];
 
-const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);
+const formatOutcome = ({ state, message }: RecoverOutcome): string =>
+  message === '' ? state : `${state} (${message})`;
 
 function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): RecoverRecord {
   const { store, state, clock } = deps;
