@@ -145,6 +145,32 @@ function destroy(projects: readonly string[]): void {
 const sql = (stack: string, statement: string): string =>
   docker('exec', `${stack}-postgres-1`, 'psql', '-qtAX', '-U', 'keeper', '-d', 'accounts', '-c', statement);
 
+function collectContainer(container: string, put: (field: string, value: unknown) => void): void {
+  const { Config, HostConfig, Image, State, NetworkSettings, Mounts } = inspect(container) as unknown as {
+    Config: { Env: string[]; User: string; Labels: Record<string, string> };
+    HostConfig: { PortBindings: object; RestartPolicy: object };
+    Image: string;
+    State: { Status: string };
+    NetworkSettings: { Networks: Record<string, { Aliases: string[] | null }> };
+    Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[];
+  };
+  put(`${container} image`, Image);
+  put(`${container} state`, State.Status);
+  put(`${container} user`, Config.User);
+  put(`${container} restart`, HostConfig.RestartPolicy);
+  put(`${container} ports`, HostConfig.PortBindings);
+  for (const line of Config.Env.sort()) put(`${container} env ${line.split('=')[0]}`, line.replace(/^[^=]*=/, ''));
+  for (const [network, { Aliases }] of Object.entries(NetworkSettings.Networks))
+    put(`${container} network ${network}`, (Aliases ?? []).filter((alias) => !/^[0-9a-f]{12}$/.test(alias)).sort());
+  for (const mount of Mounts)
+    put(`${container} mount ${mount.Destination}`, `${mount.Type} ${mount.Name ?? mount.Source} ${mount.RW}`);
+  for (const [label, value] of Object.entries(Config.Labels))
+    if (!/^(?:com\.docker\.compose|dev\.windlass)\./.test(label)) put(`${container} label ${label}`, value);
+  for (const label of ['project', 'service', 'container-number', 'oneoff'])
+    put(`${container} label ${label}`, Config.Labels[`com.docker.compose.${label}`] ?? '');
+  put(`${container} label stack`, Config.Labels['dev.windlass.stack'] ?? '');
+}
+
 /** Collects the user-visible state of the three stacks. `as` maps an original name to the current one. */
 async function collectState(as: (name: string) => string): Promise<StackFields> {
   const side: StackFields = {};
@@ -160,31 +186,7 @@ async function collectState(as: (name: string) => string): Promise<StackFields> 
   const deps = await openDependencies({ stateDir: machine, source: { name: 'main', url: bare, ref: 'main' } });
   for (const name of FIRST) {
     const stack = as(name);
-    for (const container of Object.keys(containersOf(stack))) {
-      const { Config, HostConfig, Image, State, NetworkSettings, Mounts } = inspect(container) as unknown as {
-        Config: { Env: string[]; User: string; Labels: Record<string, string> };
-        HostConfig: { PortBindings: object; RestartPolicy: object };
-        Image: string;
-        State: { Status: string };
-        NetworkSettings: { Networks: Record<string, { Aliases: string[] | null }> };
-        Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[];
-      };
-      put(`${container} image`, Image);
-      put(`${container} state`, State.Status);
-      put(`${container} user`, Config.User);
-      put(`${container} restart`, HostConfig.RestartPolicy);
-      put(`${container} ports`, HostConfig.PortBindings);
-      for (const line of Config.Env.sort()) put(`${container} env ${line.split('=')[0]}`, line.replace(/^[^=]*=/, ''));
-      for (const [network, { Aliases }] of Object.entries(NetworkSettings.Networks))
-        put(`${container} network ${network}`, (Aliases ?? []).filter((alias) => !/^[0-9a-f]{12}$/.test(alias)).sort());
-      for (const mount of Mounts)
-        put(`${container} mount ${mount.Destination}`, `${mount.Type} ${mount.Name ?? mount.Source} ${mount.RW}`);
-      for (const [label, value] of Object.entries(Config.Labels))
-        if (!/^(?:com\.docker\.compose|dev\.windlass)\./.test(label)) put(`${container} label ${label}`, value);
-      for (const label of ['project', 'service', 'container-number', 'oneoff'])
-        put(`${container} label ${label}`, Config.Labels[`com.docker.compose.${label}`] ?? '');
-      put(`${container} label stack`, Config.Labels['dev.windlass.stack'] ?? '');
-    }
+    for (const container of Object.keys(containersOf(stack))) collectContainer(container, put);
     for (const volume of docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${stack}`)
       .split('\n')
       .filter(Boolean)) {

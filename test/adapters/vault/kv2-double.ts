@@ -36,6 +36,43 @@ export async function startKv2(mount = 'secret'): Promise<Kv2Double> {
     },
   };
   const formatTime = (version: number): string => new Date(Date.UTC(2026, 0, 1, 0, 0, version)).toISOString();
+  const answerMetadata = (method: string | undefined, url: URL, path: string): [status: number, body: unknown] => {
+    const versions = double.secrets.get(path);
+    if (url.searchParams.get('list') === 'true') {
+      const keys = new Set(
+        [...double.secrets.keys()]
+          .filter((key) => key.startsWith(path))
+          .map((key) => /^[^/]+\/?/.exec(key.slice(path.length))?.[0] ?? ''),
+      );
+      return keys.size === 0 ? [404, { errors: [] }] : [200, { data: { keys: [...keys] } }];
+    }
+    if (method === 'GET') {
+      if (!versions) return [404, { errors: [] }];
+      const entries = versions.map((version, index) => [
+        String(index + 1),
+        {
+          created_time: formatTime(index + 1),
+          deletion_time: version.deleted ? formatTime(index + 1) : '',
+          destroyed: false,
+        },
+      ]);
+      return [
+        200,
+        {
+          data: {
+            current_version: versions.length,
+            updated_time: formatTime(versions.length),
+            versions: Object.fromEntries(entries),
+          },
+        },
+      ];
+    }
+    if (method === 'DELETE') {
+      double.secrets.delete(path);
+      return [204, null];
+    }
+    return [405, { errors: ['unsupported operation'] }];
+  };
   const server = createServer(async (request, response) => {
     const url = new URL(request.url ?? '/', 'http://double');
     double.requests.push(`${request.method} ${url.pathname}${url.search}`);
@@ -67,36 +104,7 @@ export async function startKv2(mount = 'secret'): Promise<Kv2Double> {
       double.secrets.set(path, [...now, { value: data, deleted: false }]);
       return respond(200, { data: { version: now.length + 1 } });
     }
-    if (kind === 'metadata' && url.searchParams.get('list') === 'true') {
-      const keys = new Set(
-        [...double.secrets.keys()]
-          .filter((key) => key.startsWith(path))
-          .map((key) => /^[^/]+\/?/.exec(key.slice(path.length))?.[0] ?? ''),
-      );
-      return keys.size === 0 ? respond(404, { errors: [] }) : respond(200, { data: { keys: [...keys] } });
-    }
-    if (kind === 'metadata' && request.method === 'GET') {
-      if (!versions) return respond(404, { errors: [] });
-      const entries = versions.map((version, index) => [
-        String(index + 1),
-        {
-          created_time: formatTime(index + 1),
-          deletion_time: version.deleted ? formatTime(index + 1) : '',
-          destroyed: false,
-        },
-      ]);
-      return respond(200, {
-        data: {
-          current_version: versions.length,
-          updated_time: formatTime(versions.length),
-          versions: Object.fromEntries(entries),
-        },
-      });
-    }
-    if (kind === 'metadata' && request.method === 'DELETE') {
-      double.secrets.delete(path);
-      return respond(204, null);
-    }
+    if (kind === 'metadata') return respond(...answerMetadata(request.method, url, path));
     respond(405, { errors: ['unsupported operation'] });
   });
   server.on('connection', (socket) => {

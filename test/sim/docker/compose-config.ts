@@ -257,20 +257,7 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
   const service: Tree = Object.fromEntries(Object.entries(raw).filter(([key]) => !key.startsWith('x-')));
   for (const key of ['command', 'entrypoint'])
     if (typeof service[key] === 'string') service[key] = splitArguments(service[key]);
-  const fromFiles: Tree = {};
-  for (const file of asList(service['env_file'])) {
-    const { path, required } = typeof file === 'string' ? { path: file, required: true } : { required: true, ...file };
-    const text = input.readFile(absolute(path, input.directory));
-    if (text === null && required) throw invalidProjectFault(`env file ${absolute(path, input.directory)} not found`);
-    Object.assign(fromFiles, readEnvFile(text ?? ''));
-  }
-  delete service['env_file'];
-  if (service['environment'] !== undefined || Object.keys(fromFiles).length > 0) {
-    const declared = asMap(service['environment']);
-    for (const [key, value] of Object.entries(declared))
-      declared[key] = value === null ? (input.variables[key] ?? null) : String(value);
-    service['environment'] = sorted({ ...fromFiles, ...declared });
-  }
+  mergeEnvironment(service, input);
   if (service['labels'] !== undefined) {
     service['labels'] = sorted(
       Object.fromEntries(Object.entries(asMap(service['labels'])).map(([key, value]) => [key, String(value ?? '')])),
@@ -316,20 +303,36 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
   for (const key of ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']) {
     if (service[key] !== undefined) service[key] = String(parseComposeBytes(service[key]));
   }
-  if (service['deploy'] !== undefined) {
-    const deploy = {
-      ...service['deploy'],
-      resources: service['deploy'].resources ?? {},
-      placement: service['deploy'].placement ?? {},
-    };
-    if (deploy.labels !== undefined) deploy.labels = sorted(asMap(deploy.labels));
-    for (const part of Object.values<Tree>(deploy.resources)) {
-      if (part['memory'] !== undefined) part['memory'] = String(parseComposeBytes(part['memory']));
-      if (part['cpus'] !== undefined) part['cpus'] = Number(part['cpus']);
-    }
-    service['deploy'] = deploy;
-  }
+  if (service['deploy'] !== undefined) service['deploy'] = normalizeDeploy(service['deploy']);
   return service;
+}
+
+/** Moves the variables of `env_file` into `environment`. */
+function mergeEnvironment(service: Tree, input: ProjectInput): void {
+  const fromFiles: Tree = {};
+  for (const file of asList(service['env_file'])) {
+    const { path, required } = typeof file === 'string' ? { path: file, required: true } : { required: true, ...file };
+    const text = input.readFile(absolute(path, input.directory));
+    if (text === null && required) throw invalidProjectFault(`env file ${absolute(path, input.directory)} not found`);
+    Object.assign(fromFiles, readEnvFile(text ?? ''));
+  }
+  delete service['env_file'];
+  if (service['environment'] !== undefined || Object.keys(fromFiles).length > 0) {
+    const declared = asMap(service['environment']);
+    for (const [key, value] of Object.entries(declared))
+      declared[key] = value === null ? (input.variables[key] ?? null) : String(value);
+    service['environment'] = sorted({ ...fromFiles, ...declared });
+  }
+}
+
+function normalizeDeploy(written: Tree): Tree {
+  const deploy: Tree = { ...written, resources: written.resources ?? {}, placement: written.placement ?? {} };
+  if (deploy.labels !== undefined) deploy.labels = sorted(asMap(deploy.labels));
+  for (const part of Object.values<Tree>(deploy.resources)) {
+    if (part['memory'] !== undefined) part['memory'] = String(parseComposeBytes(part['memory']));
+    if (part['cpus'] !== undefined) part['cpus'] = Number(part['cpus']);
+  }
+  return deploy;
 }
 
 function normalizePort(port: Loose): Tree[] {

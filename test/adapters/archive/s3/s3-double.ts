@@ -210,42 +210,48 @@ export class S3Double {
         }
         if (!upload) return sendError(400, 'InvalidRequest');
         return this.#complete(uploadId!, upload, await readFile(body.file, 'utf8'), respond, sendError);
-      case 'PUT': {
-        if (upload) {
-          const number = Number(url.searchParams.get('partNumber'));
-          if (!(number >= 1 && number <= 10_000)) return sendError(400, 'InvalidArgument');
-          const source = incoming.headers['x-amz-copy-source'];
-          const part = source === undefined ? body.stored : this.#slice(String(source), incoming.headers);
-          if (part === null) return sendError(404, 'NoSuchKey');
-          upload.parts.set(number, part);
-          return respond(
-            200,
-            source === undefined
-              ? ''
-              : `<CopyPartResult><ETag>${part.etag.replaceAll('"', '&quot;')}</ETag></CopyPartResult>`,
-            { etag: part.etag },
-          );
-        }
-        if (incoming.headers['if-none-match'] !== undefined && this.conditions !== 'ignored') {
-          if (this.conditions === 'refused') return sendError(501, 'NotImplemented');
-          if (this.objects.has(key)) return sendError(412, 'PreconditionFailed');
-        }
-        const source = incoming.headers['x-amz-copy-source'];
-        if (source !== undefined) {
-          const copied = this.objects.get(decodeURIComponent(String(source)).replace(`/${this.bucket}/`, ''));
-          if (!copied) return sendError(404, 'NoSuchKey');
-          this.objects.set(key, { ...copied, atMs: Date.now() });
-          return respond(
-            200,
-            `<CopyObjectResult><ETag>${copied.etag.replaceAll('"', '&quot;')}</ETag></CopyObjectResult>`,
-          );
-        }
-        this.objects.set(key, body.stored);
-        return respond(200, '', { etag: body.stored.etag });
-      }
+      case 'PUT':
+        return this.#put(call, upload, body.stored, respond, sendError);
       default:
         return sendError(405, 'MethodNotAllowed');
     }
+  }
+
+  async #put(
+    { key, query, headers }: S3Call,
+    upload: OpenUpload | null | undefined,
+    stored: Stored,
+    respond: (status: number, xml: string, headers?: Record<string, string>) => Promise<void>,
+    sendError: (status: number, code: string) => void,
+  ): Promise<void> {
+    if (upload) {
+      const number = Number(query.get('partNumber'));
+      if (!(number >= 1 && number <= 10_000)) return sendError(400, 'InvalidArgument');
+      const source = headers['x-amz-copy-source'];
+      const part = source === undefined ? stored : this.#slice(String(source), headers);
+      if (part === null) return sendError(404, 'NoSuchKey');
+      upload.parts.set(number, part);
+      return respond(
+        200,
+        source === undefined
+          ? ''
+          : `<CopyPartResult><ETag>${part.etag.replaceAll('"', '&quot;')}</ETag></CopyPartResult>`,
+        { etag: part.etag },
+      );
+    }
+    if (headers['if-none-match'] !== undefined && this.conditions !== 'ignored') {
+      if (this.conditions === 'refused') return sendError(501, 'NotImplemented');
+      if (this.objects.has(key)) return sendError(412, 'PreconditionFailed');
+    }
+    const source = headers['x-amz-copy-source'];
+    if (source !== undefined) {
+      const copied = this.objects.get(decodeURIComponent(String(source)).replace(`/${this.bucket}/`, ''));
+      if (!copied) return sendError(404, 'NoSuchKey');
+      this.objects.set(key, { ...copied, atMs: Date.now() });
+      return respond(200, `<CopyObjectResult><ETag>${copied.etag.replaceAll('"', '&quot;')}</ETag></CopyObjectResult>`);
+    }
+    this.objects.set(key, stored);
+    return respond(200, '', { etag: stored.etag });
   }
 
   async #receive(incoming: IncomingMessage) {
