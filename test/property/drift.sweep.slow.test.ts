@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DeployRun } from '../../src/operations/deploy/deploy-run.ts';
-import { deploySteps } from '../../src/operations/deploy/steps/registry.ts';
+import { deploySteps, type StepInputs } from '../../src/operations/deploy/steps/registry.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 import { bySuite } from '../sweep.ts';
 
@@ -56,7 +56,7 @@ describe('drift', () => {
       ctx: {},
       stacks: new Map(),
     } as unknown as DeployRun;
-    expect(deploySteps(run).map((step) => step.touches)).not.toContain('data');
+    expect(deploySteps(run, {} as StepInputs).map((step) => step.touches)).not.toContain('data');
   });
 });
 

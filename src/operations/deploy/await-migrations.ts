@@ -157,7 +157,9 @@ async function waitForMigrations(
     const message = `waiting for ${[...states].join(', and ')} but may be migrating its data, until the stack's \`timeout\``;
     if (message !== shown) ctx.note(message);
     shown = message;
-    await runUntilSuperseded(ctx.signal, run.superseded?.get(stack), (signal) => clock.sleep(POLL_MS, signal));
+    await runUntilSuperseded(ctx.signal, run.controller?.superseded.get(stack), (signal) =>
+      clock.sleep(POLL_MS, signal),
+    );
   }
   return fault;
 }

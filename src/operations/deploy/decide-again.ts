@@ -9,18 +9,20 @@ import { findBlocker } from '../guards/find-blocker.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { findCurrentHold, toHold } from '../reconcile/current-hold.ts';
 import { decide } from '../reconcile/decide.ts';
-import { MANUAL_POLICY } from '../reconcile/policy.ts';
+import { MANUAL_POLICY, type Policy } from '../reconcile/policy.ts';
 import { collectStackFacts } from '../reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
 
 /** Ends the deploy as superseded if it would not be started now. The stack's next reconcile then says what it waits for. */
 export function assertStillDue(
-  { deps, policy = MANUAL_POLICY, collectFacts }: DeployRun,
+  { deps, controller }: DeployRun,
   planned: EvaluatedStack,
+  policy: Policy = MANUAL_POLICY,
 ): void {
   const { name: stack } = planned;
-  const facts = collectFacts?.(planned) ?? collectStackFacts(deps, planned, findCurrentHold(deps, planned.stack));
+  const facts =
+    controller?.collectFacts(planned) ?? collectStackFacts(deps, planned, findCurrentHold(deps, planned.stack));
   const blocker = findBlocker(deps, 'deploy', { stack, ignoresJobs: true, ignoresActivities: true });
   const decision = decide({ ...facts, hold: facts.hold ?? (blocker && toHold(deps, blocker)) }, policy);
   if (decision.kind !== 'skip' && decision.kind !== 'wait') return;

@@ -1,13 +1,13 @@
 // What a caller asks of a deploy, and what it gets back.
 
-import type { Semaphore } from '../../core/async/concurrency.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { Observer } from '../../engine/observer.ts';
 import type { OperationContext } from '../context.ts';
+import type { Policy } from '../reconcile/policy.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import type { DeployRun } from './deploy-run.ts';
+import type { DeployController, StoppedClients, UpgradeDatabases } from './deploy-run.ts';
 
 export interface DeployOptions {
   readonly ctx: OperationContext;
@@ -24,8 +24,9 @@ export interface DeployOptions {
    * Set if the caller holds the stack's lease and has checked that nothing blocks the deploy, as a restore always has.
    */
   readonly isNested?: boolean;
-  readonly upgradeDatabases?: DeployRun['upgradeDatabases'];
-  readonly clients?: DeployRun['clients'];
+  /** Only a signed upgrade and a rehearsal set this. Any other deploy is held if a database gets a new major version. */
+  readonly upgradeDatabases?: UpgradeDatabases | undefined;
+  readonly clients?: StoppedClients | undefined;
   readonly signal?: AbortSignal;
   /** Requests a graceful stop: running steps finish, and no new ones start. */
   readonly stop?: AbortSignal;
@@ -33,12 +34,9 @@ export interface DeployOptions {
   readonly confirm?: () => Promise<boolean> | boolean;
   readonly preview?: (text: string) => void;
   readonly dryRun?: boolean;
-  readonly worker?: Semaphore;
-  readonly superseded?: DeployRun['superseded'];
-  readonly policy?: DeployRun['policy'];
-  readonly collectFacts?: DeployRun['collectFacts'];
-  readonly getNewest?: DeployRun['getNewest'];
-  readonly interruptedHooks?: DeployRun['interruptedHooks'];
+  /** The policy under which the deploy was started, and is decided again after a rehearsal. By default, the manual one. */
+  readonly policy?: Policy | undefined;
+  readonly controller?: DeployController;
   /** The stacks to be pruned. One whose port or name is taken over is uninstalled just before its successor starts. */
   readonly outgoing?: readonly Applied[];
 }

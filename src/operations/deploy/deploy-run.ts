@@ -1,13 +1,12 @@
 // The state that the steps of one deploy share, including the latest evaluation of each stack.
 
+import type { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
-import type { HookRecord } from '../../core/status/event.ts';
 import { planKey } from '../../engine/cache.ts';
 import type { StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
 import type { VersionChange } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { Policy } from '../reconcile/policy.ts';
 import type { StackFacts } from '../reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -49,51 +48,37 @@ export interface StoppedClients {
   reportHeld(): void;
 }
 
+/** What only the controller gives to a deploy. A deploy that a command or a request has started has none of it. */
+export interface DeployController {
+  /** The slots that the controller's deploys of single stacks share. */
+  readonly worker: Semaphore;
+  /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
+  readonly superseded: ReadonlyMap<string, AbortSignal>;
+  /** Collects the facts with which the deploy is decided again after a rehearsal. */
+  readonly collectFacts: (planned: EvaluatedStack) => StackFacts;
+  /** Returns the controller's newest commit. */
+  readonly getNewest: () => FleetSnapshot | null;
+  /**
+   * For each stack, the error of a hook of this deploy that a crash interrupted. The deploy fails with it before
+   * changing anything.
+   */
+  readonly interruptedHooks?: ReadonlyMap<string, Fault>;
+}
+
+/** What every step receives. The registry passes the rest only to the steps that use it. */
 export interface DeployRun {
-  readonly startedAtMs: number;
   readonly deps: Dependencies;
   readonly ctx: OperationContext;
   /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
   readonly stacks: Map<string, EvaluatedStack>;
   /** Shares the workers among the stacks of this deploy. */
   readonly scheduler: DeployScheduler;
-  /**
-   * The slots that the controller's deploys of single stacks share. A stack holds one while it changes the engine but
-   * not while it settles, so that waiting never blocks another stack.
-   */
-  readonly worker: { acquire(signal: AbortSignal, stack: string): Promise<() => void> } | null;
+  readonly startedAtMs: number;
   /** Set if the deploy is a step of a restore or an upgrade, which keeps all other work off the stack until it ends. */
   readonly isNested: boolean;
   /** Aborts at a graceful stop, which lets running steps finish. */
   readonly stop?: AbortSignal | undefined;
-  /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
-  readonly superseded?: ReadonlyMap<string, AbortSignal>;
-  /** The policy under which the deploy was started, and is decided again after a rehearsal. By default, the manual one. */
-  readonly policy?: Policy | undefined;
-  /** Collects the facts for that decision, if the caller knows more than the stored holds and the planned windows. */
-  readonly collectFacts?: ((planned: EvaluatedStack) => StackFacts) | undefined;
-  /** Returns the controller's newest commit. Only the controller's deploys have it. */
-  readonly getNewest?: () => FleetSnapshot | null;
-  /**
-   * For each stack, the error of a hook of this deploy that a crash interrupted. The deploy fails with it before
-   * changing anything.
-   */
-  readonly interruptedHooks?: ReadonlyMap<string, Fault>;
-  /**
-   * Uninstalls the pruned stacks whose port or container name this stack takes over, just before its containers are
-   * created.
-   */
-  readonly uninstallPredecessors?: (
-    evaluated: EvaluatedStack,
-    ctx: Pick<StepContext, 'signal' | 'note'>,
-  ) => Promise<void>;
-  /**
-   * Only a signed upgrade and a rehearsal set this. Any other deploy is held if a database gets a new major version.
-   */
-  readonly upgradeDatabases?: UpgradeDatabases | undefined;
-  readonly clients?: StoppedClients | undefined;
-  /** Adds a finished hook phase, successful or not, to the run's record. */
-  recordHook(stack: string, hook: HookRecord): void;
+  readonly controller?: DeployController | undefined;
 }
 
 const evaluationKey = planKey<EvaluatedStack>('evaluated');

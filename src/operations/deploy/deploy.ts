@@ -52,28 +52,16 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const history = new DeployHistory(options, await readReplacedLogs(options));
   const plan = planDeploy(stacks, layers, deps.settings.concurrency);
   const predecessors = trackPredecessors(options);
-  const reports = reportDeploySteps(deps, options.worker);
-  const run: DeployRun = {
-    startedAtMs: deps.clock.nowMs(),
-    deps,
-    ctx,
-    stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
-    scheduler: new DeployScheduler(deps.settings.concurrency),
-    worker: reports.worker,
-    isNested: options.isNested ?? false,
-    stop: options.stop,
-    policy: options.policy,
-    collectFacts: options.collectFacts,
-    upgradeDatabases: options.upgradeDatabases,
-    clients: options.clients,
-    ...(options.superseded ? { superseded: options.superseded } : {}),
-    ...(options.getNewest ? { getNewest: options.getNewest } : {}),
-    ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
+  const reports = reportDeploySteps(deps, options.controller?.worker);
+  const run = createRun(options);
+  const steps = deploySteps(run, {
+    ...options,
+    acquireWorker: reports.acquireWorker,
     uninstallPredecessors: predecessors.uninstall,
     recordHook: (stack, hook) => history.addHook(stack, hook),
-  };
+  });
   try {
-    await executePlan(Plan.fromData(plan.data, { steps: deploySteps(run) }), options, {
+    await executePlan(Plan.fromData(plan.data, { steps }), options, {
       id: history.id,
       schedule: run.scheduler.schedule,
       observer: reports.observer,
@@ -87,6 +75,17 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   }
   return { digest: plan.digest, ...history.toOutcome(), removed: predecessors.removed };
 }
+
+const createRun = ({ ctx, stacks, isNested = false, stop, controller }: DeployOptions): DeployRun => ({
+  deps: ctx.deps,
+  ctx,
+  stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
+  scheduler: new DeployScheduler(ctx.deps.settings.concurrency),
+  startedAtMs: ctx.deps.clock.nowMs(),
+  isNested,
+  stop,
+  controller,
+});
 
 /**
  * Reads the log of each release that a rollback replaces. If it crashed after its deploy, or that deploy was cut short,

@@ -16,7 +16,7 @@ import { createJobReporter } from './report-waiting.ts';
 export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
   ...step,
   execute: (ctx, target) =>
-    runUntilSuperseded(ctx.signal, run.superseded?.get(target.id), (signal) =>
+    runUntilSuperseded(ctx.signal, run.controller?.superseded.get(target.id), (signal) =>
       step.execute({ ...ctx, signal }, target),
     ),
 });
@@ -26,11 +26,11 @@ export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): S
  * older commit, so that any newer commit would look like a fix.
  */
 export const findPossibleFix = (run: DeployRun, { rolledBackFrom }: EvaluatedStack): FleetSnapshot | null =>
-  rolledBackFrom ? null : (run.getNewest?.() ?? null);
+  rolledBackFrom ? null : (run.controller?.getNewest() ?? null);
 
 /** Returns undefined for a deploy that nothing supersedes. */
 export function trackNewerCommit(run: DeployRun, evaluated: EvaluatedStack, ctx: RunContext): NewerCommit | undefined {
-  const signal = run.superseded?.get(evaluated.name);
+  const signal = run.controller?.superseded.get(evaluated.name);
   if (!signal) return undefined;
   const reportJob = createJobReporter(run.deps, evaluated.name, (line) => ctx.note(line));
   const checked = new Map<string, FleetSnapshot>();

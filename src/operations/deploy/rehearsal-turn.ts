@@ -11,6 +11,7 @@ import { cancelForRemedy } from '../guards/make-way.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { ACTIVITY_POLL_MS, isCancelledBy, withActivity } from '../guards/with-activity.ts';
 import { overtakesJobs, waitForJobs } from '../jobs/wait-for-jobs.ts';
+import type { Policy } from '../reconcile/policy.ts';
 import { findRemedy } from '../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { storeCancellation } from './cancelled-rehearsal.ts';
@@ -24,6 +25,12 @@ import { showProgress } from './report-waiting.ts';
  */
 const UNSHARED_TURN: RehearsalTurn = { leave: (work) => work(), take: async () => {} };
 
+interface TurnOptions {
+  readonly signal: AbortSignal;
+  readonly note: (line: string) => void;
+  readonly policy: Policy | undefined;
+}
+
 /**
  * Runs `work`, the rehearsal, which may leave the live stack to other operations. When it has succeeded, the deploy has
  * the stack to itself again, and is still due.
@@ -31,7 +38,7 @@ const UNSHARED_TURN: RehearsalTurn = { leave: (work) => work(), take: async () =
 export async function withRehearsalTurn(
   deploy: DeployRun,
   stack: string,
-  { signal, note }: { readonly signal: AbortSignal; readonly note: (line: string) => void },
+  { signal, note, policy }: TurnOptions,
   work: (signal: AbortSignal, turn: RehearsalTurn) => Promise<void>,
 ): Promise<void> {
   const { ctx, deps, stacks, isNested } = deploy;
@@ -52,7 +59,7 @@ export async function withRehearsalTurn(
       };
       const take = async (): Promise<void> => {
         for (;;) {
-          assertStillDue(deploy, planned);
+          assertStillDue(deploy, planned, policy);
           const blocker = findBlocker(deps, 'deploy', subject);
           if (!blocker) break;
           const message = `the update waits, because ${blocker.reason}`;

@@ -4,24 +4,27 @@ import { isRedundantProgress } from '../../core/status/compose-progress.ts';
 import type { Observer } from '../../engine/observer.ts';
 import { createStepReporter, type ReportStep } from '../../state/current-steps.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { DeployRun } from './deploy-run.ts';
 
-/** The returned `worker` reports a stack's place in the queue for one of the `slots`. */
+/**
+ * Takes one of the slots that the controller's deploys share, and returns the function that frees it. A stack holds a
+ * slot while it changes the engine but not while it settles, so that waiting never blocks another stack.
+ */
+export type AcquireWorker = (signal: AbortSignal, stack: string) => Promise<() => void>;
+
+/** The returned `acquireWorker` reports a stack's place in the queue for one of the `slots`. */
 export function reportDeploySteps(
   deps: Dependencies,
   slots: Semaphore | undefined,
-): Pick<DeployRun, 'worker'> & { readonly observer: Observer } {
+): { readonly acquireWorker: AcquireWorker; readonly observer: Observer } {
   const reporters = new Map<string, ReportStep>();
   const report = (stack: string, text: string | null): void => reporters.get(stack)?.(text);
   return {
-    worker: {
-      async acquire(signal, stack) {
-        const release = await slots?.acquire(signal, (place) =>
-          report(stack, `waiting for other deploys on its node, at place ${place} in the queue`),
-        );
-        report(stack, 'preparing');
-        return () => release?.();
-      },
+    async acquireWorker(signal, stack) {
+      const release = await slots?.acquire(signal, (place) =>
+        report(stack, `waiting for other deploys on its node, at place ${place} in the queue`),
+      );
+      report(stack, 'preparing');
+      return () => release?.();
     },
     observer: {
       onTargetStart(_phase, stack) {

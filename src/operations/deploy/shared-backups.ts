@@ -87,7 +87,7 @@ function canShare(run: DeployRun, update: EvaluatedStack, provider: string, back
   if (backup.clients.has(update.name) || Math.abs(clock.nowMs() - backup.endedAtMs) > MAX_SHARED_AGE_MS) return false;
   const [restore] = store.runs({ stack: provider, operations: ['restore'], limit: 1 });
   if (restore && restore.startedAtMs > backup.startedAtMs) return false;
-  const isSameRollout = run.getNewest !== undefined && backup.commit === update.snapshot.revision.commit;
+  const isSameRollout = run.controller !== undefined && backup.commit === update.snapshot.revision.commit;
   return isSameRollout ? run.startedAtMs <= backup.endedAtMs + START_SPREAD_MS : run.startedAtMs <= backup.startedAtMs;
 }
 

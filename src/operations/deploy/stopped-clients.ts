@@ -3,7 +3,7 @@
 
 import { Fault, type FaultCode, ignoreFault } from '../../core/fault.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
-import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, type StoppedClients } from './deploy-run.ts';
 
 type DeployStep = Step<DeployTarget>;
 
@@ -17,8 +17,12 @@ const SERVICE_CODES: ReadonlySet<FaultCode> = new Set([
 ]);
 
 /** Returns the two steps as they are if no client is stopped. */
-export function withStoppedClients(run: DeployRun, converge: DeployStep, settle: DeployStep): readonly DeployStep[] {
-  const { clients } = run;
+export function withStoppedClients(
+  run: DeployRun,
+  clients: StoppedClients | undefined,
+  converge: DeployStep,
+  settle: DeployStep,
+): readonly DeployStep[] {
   if (!clients?.exist) return [converge, settle];
   const limitMs = converge.deadlineMs ?? run.deps.settings.timeoutMs;
   const withRetry = (step: DeployStep): DeployStep => ({
@@ -44,9 +48,11 @@ export function withStoppedClients(run: DeployRun, converge: DeployStep, settle:
     deadlineMs: Math.min(2 * limitMs, MAX_TIMER_MS),
     async execute(ctx, target) {
       const ended = new AbortController();
-      const watching = watchRows(run, ctx, target.id, { ended: ended.signal, limitMs }).catch((error: unknown) => ({
-        error,
-      }));
+      const watching = watchRows(run, ctx, target.id, { clients, ended: ended.signal, limitMs }).catch(
+        (error: unknown) => ({
+          error,
+        }),
+      );
       try {
         await converge.execute(ctx, target);
       } finally {
@@ -87,19 +93,23 @@ async function watchRows(
   run: DeployRun,
   { cache, signal }: StepContext,
   stack: string,
-  { ended, limitMs }: { readonly ended: AbortSignal; readonly limitMs: number },
+  {
+    clients,
+    ended,
+    limitMs,
+  }: { readonly clients: StoppedClients; readonly ended: AbortSignal; readonly limitMs: number },
 ): Promise<void> {
   const { clock } = run.deps;
   const planned = await getEvaluation(run, { cache, fresh: false }, stack);
   const { evaluator, observer } = run.ctx.forStack(planned.stack);
   const { desired } = planned.resolved;
   const untilMs = clock.nowMs() + limitMs;
-  const check = async (): Promise<boolean | undefined> => {
+  const check = async (): Promise<boolean> => {
     const current = await evaluator.reevaluate(planned, await observer.observeStacks([desired]));
     if (ended.aborted) return false;
     // A one-shot that has completed before may be about to run again.
     const unready = [...current.health.problems, ...current.diff.changes].map(({ service }) => service);
-    return run.clients?.start(current, unready, { signal, isOverdue: clock.nowMs() >= untilMs });
+    return clients.start(current, unready, { signal, isOverdue: clock.nowMs() >= untilMs });
   };
   for (;;) {
     await clock.sleep(POLL_MS, ended, true).catch(() => {});

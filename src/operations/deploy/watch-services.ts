@@ -36,14 +36,15 @@ const SAFEGUARD_STEPS: ReadonlySet<string> = new Set(['rehearse', 'back-up']);
 type Healer = Pick<DeployRun, 'ctx' | 'deps'>;
 type Progress = Pick<StepContext, 'signal' | 'note'>;
 
-export function watchServices(run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> {
-  if (run.upgradeDatabases && SAFEGUARD_STEPS.has(step.name))
+/** `isUpgrade` is set if the deploy may replace the files of its databases. */
+export function watchServices(run: DeployRun, step: Step<DeployTarget>, isUpgrade: boolean): Step<DeployTarget> {
+  if (isUpgrade && SAFEGUARD_STEPS.has(step.name))
     return {
       ...step,
       execute: (ctx, target) =>
         healDeployedDuring(run.ctx, run.stacks.get(target.id)!, step.name, ctx, async () => step.execute(ctx, target)),
     };
-  if (!run.getNewest) return step;
+  if (!run.controller) return step;
   return {
     ...step,
     execute: (ctx, target) => watchDuring(run, ctx, target.id, step.name, async () => step.execute(ctx, target)),
@@ -57,7 +58,7 @@ export function watchDuring<T>(
   step: string,
   work: () => Promise<T>,
 ): Promise<T> {
-  if (!run.getNewest || !run.stacks.get(stack)?.applied) return work();
+  if (!run.controller || !run.stacks.get(stack)?.applied) return work();
   return healDuring(run, stack, ctx, (ended) => checkServices(run, ctx, stack, step, ended), work);
 }
 

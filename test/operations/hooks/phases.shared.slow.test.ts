@@ -1,7 +1,9 @@
 // Tests which hook phases each operation runs, what a failure stops, and how a restart recovers from a crash.
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { jobLabels } from '../../../src/adapters/docker/jobs/container-spec.ts';
 import { Controller } from '../../../src/controller/controller.ts';
+import { Semaphore } from '../../../src/core/async/concurrency.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { RunRecord } from '../../../src/core/status/event.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
@@ -10,6 +12,7 @@ import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
 import { scaleStack } from '../../../src/operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { listOrphanedVolumes, uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
+import { collectStackFacts } from '../../../src/operations/reconcile/stack-facts.ts';
 import { isLocked } from '../../../src/state/leases.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -174,7 +177,14 @@ describe('the phases of an operation', () => {
       files('  pre_update: [{ scale: { web: 0 } }, { job: say }, { job: say }]\n', 'sleep 20', 'windlass-test/web:1'),
     );
     const superseded = new AbortController();
-    const outcome = sim.apply({ superseded: new Map([['shop', superseded.signal]]) });
+    const outcome = sim.apply({
+      controller: {
+        worker: new Semaphore(1),
+        superseded: new Map([['shop', superseded.signal]]),
+        collectFacts: (planned) => collectStackFacts(sim.deps, planned, null),
+        getNewest: () => null,
+      },
+    });
     const job = () =>
       sim.world
         .containersOf('shop')

@@ -7,15 +7,15 @@ import {
   listGuardedServers,
   listVersionChanges,
 } from '../../databases/version-change.ts';
-import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, type UpgradeDatabases } from '../deploy-run.ts';
 
-export function checkDatabases(run: DeployRun): Step<DeployTarget> {
+export function checkDatabases(run: DeployRun, upgradeDatabases: UpgradeDatabases | undefined): Step<DeployTarget> {
   return {
     name: 'check-databases',
     title: 'check the versions of the databases',
     touches: 'runtime',
     async applicable({ cache }, { payload }) {
-      if (run.upgradeDatabases) return true;
+      if (upgradeDatabases) return true;
       const evaluated = await getEvaluation(run, { cache, fresh: false }, payload.stack);
       return listGuardedServers(run.deps, evaluated).length > 0 && !isExemptFromHold(run.deps, evaluated);
     },
@@ -25,8 +25,8 @@ export function checkDatabases(run: DeployRun): Step<DeployTarget> {
       const evaluated = await evaluate();
       const { deps } = run.ctx.forStack(evaluated.stack);
       const changes = await listVersionChanges(deps, evaluated, { signal, mayRun: true });
-      if (run.upgradeDatabases) {
-        await run.upgradeDatabases(changes, evaluate, signal);
+      if (upgradeDatabases) {
+        await upgradeDatabases(changes, evaluate, signal);
         await evaluate();
       } else if (changes[0]) throw createHoldFault(deps, evaluated, changes[0]);
     },

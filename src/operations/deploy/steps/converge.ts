@@ -19,6 +19,8 @@ import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.
 import { excuseFailedOneShots, mayFail } from '../failed-one-shots.ts';
 import { canMigrate } from '../migrating-containers.ts';
 import { trackNewerCommit } from '../newer-commit.ts';
+import type { UninstallPredecessors } from '../predecessors.ts';
+import type { AcquireWorker } from '../report-steps.ts';
 
 /**
  * The limit on rounds of repairs. One repair may reveal another, as when a started container lacks an alias. Needing
@@ -57,6 +59,7 @@ export async function beginChanges(
   ctx: StepContext,
   evaluated: EvaluatedStack,
   changes: readonly Change[],
+  uninstallPredecessors: UninstallPredecessors,
 ): Promise<void> {
   const { store } = run.deps;
   await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, {
@@ -64,7 +67,7 @@ export async function beginChanges(
     note: (line) => ctx.note(line),
     stopServices: (services) => stopUntilReplaced(run.ctx, evaluated, services, ctx.signal),
   });
-  await run.uninstallPredecessors?.(evaluated, ctx);
+  await uninstallPredecessors(evaluated, ctx);
   attempts(store, evaluated.name).markChanged();
   expectChanges(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
 }
@@ -89,7 +92,12 @@ export async function applyChanges(run: DeployRun, ctx: StepContext, evaluated: 
   }
 }
 
-export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
+export function converge(
+  run: DeployRun,
+  deadlineMs: number,
+  acquireWorker: AcquireWorker,
+  uninstallPredecessors: UninstallPredecessors,
+): Step<DeployTarget> {
   const { store, state } = run.deps;
   const hasOwnerCorrections = (evaluated: EvaluatedStack): boolean =>
     run.ctx.runtimeFor(evaluated.stack).hasOwnerCorrections(evaluated);
@@ -108,8 +116,8 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
       };
     },
     async execute(ctx, { payload }) {
-      const release = await runUntilSuperseded(ctx.signal, run.superseded?.get(payload.stack), (signal) =>
-        run.worker?.acquire(signal, payload.stack),
+      const release = await runUntilSuperseded(ctx.signal, run.controller?.superseded.get(payload.stack), (signal) =>
+        acquireWorker(signal, payload.stack),
       );
       try {
         const { refusedClients = [] } = findUnfinishedRestore(run.deps, payload.stack) ?? {};
@@ -122,7 +130,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           );
           confirmStorage(run.deps, evaluated);
           if (changes.length === 0 && !hasOwnerCorrections(evaluated)) break;
-          if (!hasBegun) await beginChanges(run, ctx, evaluated, changes);
+          if (!hasBegun) await beginChanges(run, ctx, evaluated, changes, uninstallPredecessors);
           hasBegun = true;
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (!(await applyChanges(run, ctx, { ...evaluated, diff: { ...evaluated.diff, changes } }))) {
@@ -138,7 +146,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
         }
         attempts(store, payload.stack).markConverged();
       } finally {
-        release?.();
+        release();
       }
     },
     // The settle step checks what the containers do after they start.

@@ -13,6 +13,7 @@ import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { buildAndCompare, listForeignBuilds } from '../../takeover/compare-images.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+import type { AcquireWorker } from '../report-steps.ts';
 import { keepUnchangedBuilds, readRunningBuilds } from '../unchanged-builds.ts';
 
 const DEADLINE_MS = 30 * 60_000;
@@ -51,7 +52,7 @@ function addLostImageHelp(error: unknown, { applied, index }: EvaluatedStack, im
  * The step that pulls images. It runs before the project files are written, because pulls are slow and often fail, and
  * running containers see mounted files immediately.
  */
-export function pullImages(run: DeployRun): Step<DeployTarget> {
+export function pullImages(run: DeployRun, acquireWorker: AcquireWorker): Step<DeployTarget> {
   return {
     name: 'pull-images',
     title: 'pull images',
@@ -65,7 +66,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
       const { deps } = run.ctx.forStack(evaluated.stack);
-      const release = await run.worker?.acquire(ctx.signal, payload.stack);
+      const release = await acquireWorker(ctx.signal, payload.stack);
       try {
         for (const [image, platform] of needs.pull) {
           ctx.note(`pulling ${image}`);
@@ -79,13 +80,13 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
           await recordPulledImages(deps, payload.stack, [...needs.pull.keys()], ctx.signal);
         ctx.cache.set(pulledKey.at(payload.stack), new Set(needs.pull.keys()));
       } finally {
-        release?.();
+        release();
       }
     },
   };
 }
 
-export function buildImages(run: DeployRun): Step<DeployTarget> {
+export function buildImages(run: DeployRun, acquireWorker: AcquireWorker): Step<DeployTarget> {
   const cleared = new Set([...run.stacks.values()].flatMap(({ name, acceptsLoss }) => (acceptsLoss ? name : [])));
   /**
    * Whether a takeover must compare its builds with the running images. It must until it has changed a container, even
@@ -114,7 +115,7 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
         const model = await (resolved.unpinned ?? resolved).model(ctx.signal);
         await buildServices(stackCtx, { stack, desired: resolved.desired, model }, services, ctx);
       };
-      const release = await run.worker?.acquire(ctx.signal, payload.stack);
+      const release = await acquireWorker(ctx.signal, payload.stack);
       try {
         const before = await readRunningBuilds(stackCtx, evaluated, needs.build, ctx.signal);
         const buildAll = (): Promise<void> => build(evaluated, needs.build);
@@ -132,7 +133,7 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
         const { build: lost } = run.ctx.runtimeFor(reduced.stack).listRequiredImages(reduced, new Set());
         if (lost.length > 0) await build(reduced, lost);
       } finally {
-        release?.();
+        release();
       }
     },
   };

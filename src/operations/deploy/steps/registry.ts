@@ -2,8 +2,11 @@
 
 import type { Step } from '../../../engine/step.ts';
 import { afterMigrations, countMigrationWaits, outlastMigrations } from '../await-migrations.ts';
+import type { DeployOptions } from '../deploy-options.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
+import type { UninstallPredecessors } from '../predecessors.ts';
+import type { AcquireWorker } from '../report-steps.ts';
 import { explainSlowHealthchecks } from '../slow-healthchecks.ts';
 import { withStoppedClients } from '../stopped-clients.ts';
 import { watchServices } from '../watch-services.ts';
@@ -14,11 +17,19 @@ import { buildImages, pullImages } from './images.ts';
 import { materialize } from './materialize.ts';
 import { mintSecrets } from './mint-secrets.ts';
 import { record } from './record.ts';
-import { createFinishHooksStep, createHooksStep } from './run-hooks.ts';
+import { createFinishHooksStep, createHooksStep, type RecordHook } from './run-hooks.ts';
 import { backUpBeforeUpdate, rehearseUpdate } from './safeguards.ts';
 import { settle } from './settle.ts';
 
-export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
+/** What only some of the steps need. */
+export interface StepInputs extends Pick<DeployOptions, 'policy' | 'clients' | 'upgradeDatabases'> {
+  readonly acquireWorker: AcquireWorker;
+  readonly uninstallPredecessors: UninstallPredecessors;
+  readonly recordHook: RecordHook;
+}
+
+export function deploySteps(run: DeployRun, inputs: StepInputs): readonly Step<DeployTarget>[] {
+  const { policy, clients, upgradeDatabases, acquireWorker, uninstallPredecessors, recordHook } = inputs;
   const { timeoutMs } = run.deps.settings;
   const getTimeout = (stack: string): number => run.stacks.get(stack)?.stack.timeoutMs ?? timeoutMs;
   const maxTimeoutMs = Math.max(timeoutMs, ...[...run.stacks.keys()].map(getTimeout));
@@ -29,26 +40,29 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
   );
   // A timer fires at once if it is set for longer than this.
   const convergeMs = Math.min(maxTimeoutMs + Math.max(0, ...rolloutMs), 2 ** 31 - 1);
-  const guard = (step: Step<DeployTarget>): Step<DeployTarget> => afterMigrations(run, watchServices(run, step));
+  const watch = (step: Step<DeployTarget>): Step<DeployTarget> =>
+    watchServices(run, step, upgradeDatabases !== undefined);
+  const guard = (step: Step<DeployTarget>): Step<DeployTarget> => afterMigrations(run, watch(step));
   const outlast = (step: Step<DeployTarget>): Step<DeployTarget> =>
-    explainSlowHealthchecks(run, outlastMigrations(run, watchServices(run, step)));
+    explainSlowHealthchecks(run, outlastMigrations(run, watch(step)));
   return [
-    createFinishHooksStep(run),
+    createFinishHooksStep(run, recordHook),
     mintSecrets(run),
-    guard(abortWhenSuperseded(run, pullImages(run))),
-    guard(abortWhenSuperseded(run, rehearseUpdate(run))),
+    guard(abortWhenSuperseded(run, pullImages(run, acquireWorker))),
+    guard(abortWhenSuperseded(run, rehearseUpdate(run, policy))),
     afterMigrations(run, materialize(run)),
-    guard(abortWhenSuperseded(run, buildImages(run))),
+    guard(abortWhenSuperseded(run, buildImages(run, acquireWorker))),
     guard(abortWhenSuperseded(run, backUpBeforeUpdate(run))),
-    afterMigrations(run, checkDatabases(run)),
-    afterMigrations(run, outlast(createHooksStep(run, 'before'))),
+    afterMigrations(run, checkDatabases(run, upgradeDatabases)),
+    afterMigrations(run, outlast(createHooksStep(run, 'before', recordHook, uninstallPredecessors))),
     ...withStoppedClients(
       run,
-      afterMigrations(run, outlast(converge(run, convergeMs))),
-      outlast(settle(run, getTimeout)),
+      clients,
+      afterMigrations(run, outlast(converge(run, convergeMs, acquireWorker, uninstallPredecessors))),
+      outlast(settle(run, getTimeout, clients)),
     ),
-    watchServices(run, createHooksStep(run, 'after')),
-    watchServices(run, abortWhenSuperseded(run, askAfterUpdate(run, getTimeout))),
+    watch(createHooksStep(run, 'after', recordHook, uninstallPredecessors)),
+    watch(abortWhenSuperseded(run, askAfterUpdate(run, getTimeout))),
     record(run),
   ];
 }

@@ -4,6 +4,7 @@ import { describeAction, omitAddressed } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
 import type { Attempt } from '../../../core/state/applied.ts';
+import type { HookRecord } from '../../../core/status/event.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { getAttemptOperation } from '../../hooks/completed-phases.ts';
@@ -23,13 +24,22 @@ import { awaitMigrations } from '../await-migrations.ts';
 import { backUpProviders, listDueProviders } from '../database-backups.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 import { findPossibleFix } from '../newer-commit.ts';
+import type { UninstallPredecessors } from '../predecessors.ts';
 import { createJobReporter } from '../report-waiting.ts';
 import { applyChanges, beginChanges } from './converge.ts';
 
 const POLL_MS = 500;
 
+/** Adds a finished hook phase, successful or not, to the stack's run in the history. */
+export type RecordHook = (stack: string, hook: HookRecord) => void;
+
 /** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */
-export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<DeployTarget> {
+export function createHooksStep(
+  run: DeployRun,
+  when: 'before' | 'after',
+  recordHook: RecordHook,
+  uninstallPredecessors: UninstallPredecessors,
+): Step<DeployTarget> {
   const { store } = run.deps;
   const loadDuePhases = async (ctx: Parameters<typeof getEvaluation>[1], name: string) => {
     // The due phases depend on the stored attempt, so there is no need to observe the engine again.
@@ -62,9 +72,11 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
         if (when === 'before') attempts(store, name).owePostPhases();
         const isBeforeDeploy = when === 'before' && attempt.operation !== 'restore';
-        const deploy = isBeforeDeploy ? await preparePrePhase(run, ctx, evaluated, phase) : undefined;
+        const deploy = isBeforeDeploy
+          ? await preparePrePhase(run, ctx, evaluated, phase, uninstallPredecessors)
+          : undefined;
         const early = (phase === 'pre_update' && attempt.migration?.earlyServices) || [];
-        if (early.length > 0) await startEarlyServices(run, ctx, name, early);
+        if (early.length > 0) await startEarlyServices(run, ctx, name, early, uninstallPredecessors);
         const result = await runPhase(
           run.ctx,
           { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
@@ -80,7 +92,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
           },
         );
         if (result) {
-          run.recordHook(name, toHookRecord(result.state));
+          recordHook(name, toHookRecord(result.state));
           summaries.set(name, [...(summaries.get(name) ?? []), summarizeRun(result.state)]);
         }
         if (result?.fault) {
@@ -125,6 +137,7 @@ async function startEarlyServices(
   ctx: StepContext,
   stack: string,
   services: readonly string[],
+  uninstallPredecessors: UninstallPredecessors,
 ): Promise<void> {
   const { clock, settings } = run.deps;
   const evaluate = () => getEvaluation(run, { cache: ctx.cache, fresh: true }, stack);
@@ -135,7 +148,7 @@ async function startEarlyServices(
   for (let isDone = false; !isDone; current = await evaluate()) {
     const changes = current.diff.changes.filter(({ service }) => services.includes(service));
     if (changes.length === 0) break;
-    await beginChanges(run, ctx, current, changes);
+    await beginChanges(run, ctx, current, changes, uninstallPredecessors);
     isDone = await applyChanges(run, limited, { ...current, diff: { ...current.diff, changes } });
   }
   const servers = current.resolved.desired.services.filter(
@@ -158,6 +171,7 @@ async function preparePrePhase(
   ctx: StepContext,
   evaluated: EvaluatedStack,
   phase: HookPhase,
+  uninstallPredecessors: UninstallPredecessors,
 ): Promise<PhaseOptions['deploy']> {
   const { name, stack, snapshot, resolved } = evaluated;
   const { actions } = renderPhaseActions(stack, snapshot, phase);
@@ -181,38 +195,38 @@ async function preparePrePhase(
     },
     beginChange(current, service) {
       const changes = current.diff.changes.filter((change) => change.service === service);
-      return beginChanges(run, ctx, current, changes);
+      return beginChanges(run, ctx, current, changes, uninstallPredecessors);
     },
   };
 }
 
 /** Creates the step that finishes a stack's interrupted hook runs before anything else changes the stack. */
-export function createFinishHooksStep(run: DeployRun): Step<DeployTarget> {
+export function createFinishHooksStep(run: DeployRun, recordHook: RecordHook): Step<DeployTarget> {
   return {
     name: 'finish-hooks',
     title: 'finish the hooks of an interrupted run',
     touches: 'runtime',
     applicable: (_ctx, { payload: { stack } }) =>
-      describeUnfinishedWork(run.ctx, stack).length > 0 || run.interruptedHooks?.has(stack) === true,
+      describeUnfinishedWork(run.ctx, stack).length > 0 || run.controller?.interruptedHooks?.has(stack) === true,
     check(_ctx, { payload }) {
       const lines = [...describeUnfinishedWork(run.ctx, payload.stack)];
-      if (run.interruptedHooks?.has(payload.stack)) lines.push('a hook phase that was resumed has failed');
+      if (run.controller?.interruptedHooks?.has(payload.stack)) lines.push('a hook phase that was resumed has failed');
       return { satisfied: lines.length === 0, ...(lines.length === 0 ? {} : { note: lines.join('\n') }) };
     },
     async execute(ctx, { payload }) {
       const resumed = await resumeInterruptedHooks(run.ctx, [payload.stack], {
         signal: ctx.signal,
         note: ctx.note,
-        ended: (stack, hook) => run.recordHook(stack, hook),
+        ended: recordHook,
         newest: () =>
-          (run.superseded?.get(payload.stack)?.aborted && run.getNewest?.()) ||
+          (run.controller?.superseded.get(payload.stack)?.aborted && run.controller.getNewest()) ||
           (run.stacks.get(payload.stack)?.snapshot ?? null),
       });
       await unquiesceStack(run.ctx, payload.stack, ctx.signal);
       await endAbandonedPhases(run.ctx, payload.stack, {
         signal: ctx.signal,
         note: ctx.note,
-        ended: (hook) => run.recordHook(payload.stack, hook),
+        ended: (hook) => recordHook(payload.stack, hook),
       });
       // Replica counts have been restored, so evaluate the stack again.
       setEvaluation(run, ctx, await getEvaluation(run, { cache: ctx.cache, fresh: true }, payload.stack));
@@ -221,7 +235,7 @@ export function createFinishHooksStep(run: DeployRun): Step<DeployTarget> {
       const crashFault =
         attempt &&
         resumed.map((result) => getUnreportedFault(result, attempt.digest, getAttemptOperation(attempt))).find(Boolean);
-      const fault = crashFault ?? run.interruptedHooks?.get(payload.stack);
+      const fault = crashFault ?? run.controller?.interruptedHooks?.get(payload.stack);
       if (fault) throw fault;
     },
   };
@@ -232,7 +246,7 @@ function describeSupervision(
   evaluated: EvaluatedStack,
   note: (line: string) => void,
 ): Omit<Supervision, 'stack' | 'phase'> | undefined {
-  const superseded = run.superseded?.get(evaluated.name);
+  const superseded = run.controller?.superseded.get(evaluated.name);
   if (!superseded) return undefined;
   const reportJob = createJobReporter(run.deps, evaluated.name, note);
   return {

@@ -20,6 +20,7 @@ import { publishEvent } from '../../../state/event-bus.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
 import { areSafeguardsDue, findDueSafeguards, guardsOnlyDatabases } from '../../hooks/due-phases.ts';
 import { isFixOfOutage } from '../../reconcile/outages.ts';
+import type { Policy } from '../../reconcile/policy.ts';
 import { isAutomaticRetry } from '../../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { assertNotCancelled } from '../cancelled-rehearsal.ts';
@@ -52,7 +53,7 @@ async function loadDue(
  * The step that rehearses the update. It runs before the project files are written, so that a failure leaves the live
  * stack as it is.
  */
-export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
+export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step<DeployTarget> {
   return {
     name: 'rehearse',
     title: 'rehearse the update',
@@ -64,7 +65,7 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       const { rehearseUpdate } = run.ctx;
       if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
       // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new try.
-      const reusesFailure = run.getNewest !== undefined;
+      const reusesFailure = run.controller !== undefined;
       const note = (line: string): void => ctx.note(line);
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
@@ -72,7 +73,7 @@ export function rehearseUpdate(run: DeployRun): Step<DeployTarget> {
       let answers: readonly ComparedAnswer[] = [];
       // The decision is read after the turn has begun, so that a later one finds the rehearsal and ends it. A signed
       // upgrade is always rehearsed.
-      await withRehearsalTurn(run, payload.stack, { signal: stop, note }, async (signal, turn) => {
+      await withRehearsalTurn(run, payload.stack, { signal: stop, note, policy }, async (signal, turn) => {
         const skip = run.isNested ? null : describeSkip(run.deps, evaluated);
         if (skip) return note(`warning: ${skip}`);
         if (reusesFailure) assertNotCancelled(run.deps, evaluated);

@@ -12,7 +12,7 @@ import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { formatHealthCheck } from '../../runtime/health-check-output.ts';
 import { confirmStorage } from '../../storage/track-storage.ts';
-import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth, type StoppedClients } from '../deploy-run.ts';
 import { excuseFailedOneShots } from '../failed-one-shots.ts';
 import { sortByCause } from '../failure-log.ts';
 import { createWaitReporter } from '../report-waiting.ts';
@@ -25,7 +25,11 @@ const MIN_READY_POLL_MS = 200;
 
 export const settledKey = planKey<Health>('settled');
 
-export function settle(run: DeployRun, getTimeout: (stack: string) => number): Step<DeployTarget> {
+export function settle(
+  run: DeployRun,
+  getTimeout: (stack: string) => number,
+  clients: Pick<StoppedClients, 'start'> | undefined,
+): Step<DeployTarget> {
   const { clock, settings } = run.deps;
   const { readiness } = run.ctx;
   return {
@@ -50,7 +54,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
     },
     async execute(ctx, { payload }) {
       run.scheduler.releaseWorker(payload.stack);
-      const superseded = run.superseded?.get(payload.stack);
+      const superseded = run.controller?.superseded.get(payload.stack);
       const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const runtime = run.ctx.runtimeFor(planned.stack);
@@ -77,7 +81,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         if (await runtime.continueRollout?.(evaluated, ctx)) continue;
         const health = ignoreServices(assessHealth(evaluated), brokenServices);
         const unready = health.problems.map(({ service }) => service);
-        if (await run.clients?.start(evaluated, unready, ctx)) {
+        if (await clients?.start(evaluated, unready, ctx)) {
           deadline = clock.nowMs() + timeoutMs;
           continue;
         }
