@@ -41,6 +41,7 @@ import { recordRunningInputs } from '../operations/resolve/running-inputs.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
+import { nameRestoredVersions } from '../state/restored-revisions.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { ActivityWatch, getLeaseRetryMs } from './activity-watch.ts';
@@ -411,7 +412,8 @@ export class StackReconciler {
     // Another process has the lease. This must not count as a failure, because the backoff would ignore the events of
     // the stack, for minutes after a long wait.
     if (isLockedExclusively(deps, name)) return { kind: 'after', ms: getLeaseRetryMs(deps, name) };
-    reporter.log(`${kind} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${trigger})`, { stack: name });
+    const version = nameRestoredVersions(deps.state, evaluated.snapshot.revision.commit.slice(0, 7));
+    reporter.log(`${kind} ${version} (${trigger})`, { stack: name });
     // Check the holds again just before the lease is taken, because a restore may have started.
     const hold = this.#findHold(run, evaluated);
     if (hold) return this.#record(run, evaluated, getHoldOutcome(hold));

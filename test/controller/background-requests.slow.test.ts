@@ -5,7 +5,7 @@ import { openLedger } from '../../src/adapters/sqlite/ledger.ts';
 import { App } from '../../src/app/app.ts';
 import { findRequestActivity } from '../../src/app/requests/activity.ts';
 import { summarizeStacks } from '../../src/app/stacks/status.ts';
-import { formatStatuses } from '../../src/cli/views/status.ts';
+import { formatStatus, formatStatuses } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -36,7 +36,8 @@ async function setUp(stage: 'planning' | 'execution') {
   cleanups.push(() => world.dispose());
   const firstTip = sim.source.push(FILES);
   await sim.apply();
-  const archive = await world.archive('shop', { volumes: { data: 'archived' } });
+  const revision = { source: 'fleet', ref: 'refs/heads/main', commit: firstTip };
+  const archive = await world.archive('shop', { volumes: { data: 'archived' }, change: { revision } });
   const ledger = openLedger({ directory: sim.dir, fleet: 'f' });
   cleanups.push(() => ledger.close());
   const request: Request = {
@@ -167,6 +168,27 @@ describe('while a restore runs', () => {
     const stacks = summarizeStacks(sim.ctx, ['shop']);
     expect(stacks[0]?.revision).toBe(sim.deps.store.applied('shop')?.revision);
     expect(formatStatuses({ width: 200, paint: (_, text) => text }, stacks, 0)).toMatch(/^shop +\w+ +\w+ +archive /m);
+  });
+
+  it('the record names the archive and its commit afterwards, also once the restored revision is forgotten', async () => {
+    const { sim, start, until, open, state } = await setUp('execution');
+    const commit = sim.deps.store.applied('shop')?.revision;
+    await start();
+    open();
+    await until(() => state() === 'succeeded');
+    const revision = sim.deps.store.applied('shop')?.revision ?? '';
+    const restored = { archive: sim.deps.state.archive.syntheticCommits.get(revision)?.archive, commit };
+    const app = new App(sim.deps);
+    const status = await app.stacks.get({ stack: 'shop' });
+    expect(status.restoredVersions).toEqual({ [revision]: restored });
+    expect((await app.stacks.overview({ stack: 'shop' })).commit).toMatchObject({ id: revision, restored });
+    expect(formatStatus({ paint: (_, text) => text }, status, 0)).not.toContain(revision.slice(0, 7));
+    sim.deps.state.archive.syntheticCommits.delete(revision);
+    const events = await app.stacks.events({ stack: 'shop', limit: 50 });
+    expect(events.find(({ reason }) => reason === 'Restored')).toMatchObject({ revision, restored });
+    expect(events.map(({ message }) => message).join()).not.toContain(revision.slice(0, 7));
+    const runs = await app.stacks.history({ stack: 'shop', limit: 50 });
+    expect(runs.find((run) => run.revision === revision)?.restored).toEqual(restored);
   });
 
   it('its own stack is not deployed', async () => {

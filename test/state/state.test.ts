@@ -117,6 +117,7 @@ const KEYS = {
     damagedAtMs: 'archive-damaged/',
     imageIds: 'archive-images/',
     syntheticCommits: 'restored/',
+    restoredVersions: 'restored-version/',
     restoredBlobs: 'restored-blob/',
     groupBackups: 'grouping/',
     activeDrills: 'drilling/',

@@ -1,4 +1,5 @@
 // The service that the HTTP API needs besides those of the CLI.
+
 import { Fault } from '../../core/fault.ts';
 import { redactJson } from '../../core/redact-json.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
@@ -9,6 +10,7 @@ import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../
 import type { Call } from '../call.ts';
 import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '../deployments/reconcile.ts';
 import { expose } from '../expose.ts';
+import { showEvent } from '../stacks/events.ts';
 import { findFailingChange } from '../stacks/failing-change.ts';
 import { requireStack, requireStackOrData } from '../stacks/lookup.ts';
 import { runningControllers } from '../system/running-controller.ts';
@@ -58,9 +60,11 @@ export function createServingService(ctx: OperationContext, controllerCtx: Opera
     requestRollback: expose(ctx, requestRollback),
     getLatestEventSeq: (): number => getLatestEventSeq(deps.store),
     /** Synchronous, so that a caller can join a subscription without missing or repeating an event. */
-    readEventsAfter: (afterSeq: number, limit: number) => redact(deps.store.events({ afterSeq, limit })),
+    readEventsAfter: (afterSeq: number, limit: number) =>
+      redact(deps.store.events({ afterSeq, limit }).map((event) => showEvent(ctx, event))),
     async *subscribeToEvents(afterSeq: number, signal: AbortSignal): AsyncGenerator<EventDelivery> {
-      for await (const delivery of subscribeToEvents(deps, { afterSeq }, signal)) yield redact(delivery);
+      for await (const delivery of subscribeToEvents(deps, { afterSeq }, signal))
+        yield redact(delivery.kind === 'event' ? { ...delivery, event: showEvent(ctx, delivery.event) } : delivery);
     },
   };
 }

@@ -115,7 +115,7 @@ export async function getStack(
   const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck ?? attempted?.healthCheck;
   const [rehearsed] = listRehearsals(ctx.deps, name);
   const applied = store.applied(name);
-  const { restoredFrom } = summary;
+  const { restoredFrom, restoredVersions } = summary;
   // A slow fetch or a full queue delays every stack.
   const steps = [...(summary.steps ?? []), ...((name !== FLEET && listCurrentSteps(ctx.deps).get(FLEET)) || [])];
   return {
@@ -123,6 +123,7 @@ export async function getStack(
     conditions: summary.conditions,
     applied: withoutExactValues(applied),
     ...(restoredFrom && { restoredFrom }),
+    ...(restoredVersions && { restoredVersions }),
     attempt: store.attempt(name),
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),

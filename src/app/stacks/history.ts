@@ -1,10 +1,12 @@
 // Lists past deploys and other runs.
+
 import { ignoreFault } from '../../core/fault.ts';
-import type { CommitSummary } from '../../core/state/revision.ts';
+import type { CommitSummary, RestoredVersion } from '../../core/state/revision.ts';
 import { BACKUP_OPERATIONS, type RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
+import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import { requireStack } from './lookup.ts';
 
 export interface HistoryInput {
@@ -18,6 +20,8 @@ export interface HistoryInput {
 export interface RunSummary extends RunRecord {
   /** The last commit up to `revision` that changed the stack. Absent if it cannot be read. */
   readonly commit?: CommitSummary;
+  /** Set if `revision` is that of a restore, and so no commit of the repository. */
+  readonly restored?: RestoredVersion;
 }
 
 /** Returns the newest runs first. An unknown stack is an error, not an empty history. */
@@ -29,7 +33,7 @@ export async function listRuns(ctx: OperationContext, input: HistoryInput): Prom
   const summaries: RunSummary[] = [];
   for (const run of runs) {
     const commit = await findLastChange(ctx, fleet, run.stack, run.revision);
-    summaries.push(commit ? { ...run, commit } : run);
+    summaries.push(withRestoredVersion(ctx.deps.state, commit ? { ...run, commit } : run));
   }
   return summaries;
 }

@@ -5,6 +5,7 @@ import type { RequestActivity } from '../../core/request/activity.ts';
 import { describeDroppedInclude } from '../../core/spec/load/dropped-includes.ts';
 import type { DroppedInclude } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import type { RestoredVersion } from '../../core/state/revision.ts';
 import { FLEET, getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Activity } from '../../core/status/activity.ts';
 import { computeStatus, withDeployInProgress } from '../../core/status/compute-status.ts';
@@ -31,6 +32,7 @@ import { listDataNotices } from '../../operations/storage/vanished-data.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { listStackRequests } from '../requests/activity.ts';
 import { withRequest } from './request-wait.ts';
@@ -46,6 +48,8 @@ export interface StackSummary {
   readonly revision: string | null;
   /** The archive whose version is deployed. If it is set, the deployed revision is no commit of the repository. */
   readonly restoredFrom?: string;
+  /** What stands behind each revision in this status that is no commit of the repository. Absent if there is none. */
+  readonly restoredVersions?: Readonly<Record<string, RestoredVersion>>;
   /** What the running work is doing now. Absent if there is none, or if `request` has the step. */
   readonly steps?: readonly CurrentStep[];
   /** The pulled images of the deployed version, with the last changed ones first. Absent if it was never deployed. */
@@ -137,6 +141,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,
     ...describeVersion(ctx, name),
+    ...describeRestoredVersions(ctx, name, conditions.get(name) ?? []),
     ...(steps.has(name) && !requests.get(name)?.detail && { steps: steps.get(name)! }),
     ...describeBackups(ctx, name),
     ...withJobs(listJobStatuses(ctx.deps, name)),
@@ -179,6 +184,19 @@ function describeVersion(
     images: listDeployedImages(applied, state.stack.previous.get(name)?.images),
     ...((changedBy === 'update' || changedBy === 'rollback') && { isPartlyReplaced: true }),
   };
+}
+
+function describeRestoredVersions(
+  { deps: { store, state } }: OperationContext,
+  name: string,
+  conditions: readonly Condition[],
+): Pick<StackSummary, 'restoredVersions'> {
+  const revisions = new Set([store.applied(name), store.attempt(name), ...conditions].map((each) => each?.revision));
+  const entries = [...revisions].flatMap((revision) => {
+    const restored = findRestoredVersion(state, revision);
+    return restored ? [[revision, restored]] : [];
+  });
+  return entries.length > 0 ? { restoredVersions: Object.fromEntries(entries) } : {};
 }
 
 function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary, 'protection' | 'backup' | 'hasData'> {

@@ -2,6 +2,7 @@
 
 import { assumeEmptyEngine } from '../../core/diff/partial-observation.ts';
 import { Fault } from '../../core/fault.ts';
+import type { RestoredVersion } from '../../core/state/revision.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import {
@@ -14,6 +15,7 @@ import {
 import { getServiceKey } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../state/inventory.ts';
+import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 
 export interface ContainerTrace {
@@ -23,6 +25,8 @@ export interface ContainerTrace {
   readonly node: string;
   readonly image: string;
   readonly revision: string;
+  /** Set if `revision` is that of a restore, and so no commit of the repository. */
+  readonly restored?: RestoredVersion;
   readonly subject: string;
   readonly author: string;
   readonly signer: string | null;
@@ -122,7 +126,7 @@ export async function traceContainers(
       // A Compose project and a Swarm stack may have the same name.
       const applied = (record?.runtime === 'swarm') === (match.task !== undefined) ? record : null;
       const commit = applied ? await ctx.deps.source.commit(applied.revision).catch(() => null) : null;
-      return {
+      return withRestoredVersion(ctx.deps.state, {
         container: match.container,
         service: match.service,
         stack: applied?.stack ?? '',
@@ -137,7 +141,7 @@ export async function traceContainers(
             ? await identifyCommitSigner(ctx.deps, commit.id)
             : null,
         ...(match.task === undefined ? {} : { task: match.task, swarmNode: match.swarmNode ?? null }),
-      };
+      });
     }),
   );
 }

@@ -6,6 +6,7 @@ import { oneLine } from '../../core/escape-text.ts';
 import { formatRequestActivity } from '../../core/request/activity.ts';
 import { formatSize } from '../../core/size.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { formatRestored } from '../../core/state/revision.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { nameActivity } from '../../core/status/activity.ts';
 import { findCondition } from '../../core/status/condition.ts';
@@ -164,13 +165,17 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   // The gate's failure is shown once, at the end.
   const held = findGateFailure(status.conditions)?.message;
   const quote = (message: string): string => (message === held ? '(see below)' : message);
-  const conditions = status.conditions.map((condition) => ({ ...condition, message: quote(condition.message) }));
+  const conditions = status.conditions.map((condition) => ({
+    ...condition,
+    message: quote(condition.message),
+    revision: status.restoredVersions?.[condition.revision] ? 'archive' : condition.revision,
+  }));
   const rows: Row[] = [['stack', io.paint('bold', status.name)], ...formatDeployed(io, status, nowMs)];
   if (status.attempt) {
     const { count, revision, lastFault } = status.attempt;
     rows.push([
       'attempt',
-      `${count} at ${revision.slice(0, 12)}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`,
+      `${count} at ${formatVersion(status, revision)}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`,
     ]);
   }
   rows.push(...formatOpenMatters(io, status, nowMs), ...formatUpkeep(io, status, nowMs));
@@ -196,14 +201,20 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   ].join('\n');
 }
 
+function formatVersion({ restoredVersions, restoredFrom, applied }: StackStatus, revision: string): string {
+  // A server of an earlier release sends only `restoredFrom`.
+  const deployed = restoredFrom && revision === applied?.revision ? { archive: restoredFrom } : null;
+  const restored = restoredVersions?.[revision] ?? deployed;
+  return restored ? formatRestored(restored) : revision.slice(0, 12);
+}
+
 function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] {
-  const { node, swarm, applied, restoredFrom, lastRun } = status;
+  const { node, swarm, applied, lastRun } = status;
   const rows: Row[] = [];
   if (node !== LOCAL_NODE) rows.push(['node', node]);
   if (swarm) rows.push(['runtime', 'swarm']);
   if (applied) {
-    const version = restoredFrom ? `archive ${restoredFrom.slice(0, 12)}` : applied.revision.slice(0, 12);
-    rows.push(['deployed', `${version}, ${formatAge(nowMs - applied.atMs)} ago`]);
+    rows.push(['deployed', `${formatVersion(status, applied.revision)}, ${formatAge(nowMs - applied.atMs)} ago`]);
     // These rows show the deployed spec. The conditions show the live state.
     for (const { name, image, replicas } of swarm?.services?.length ? [] : applied.desired.services)
       rows.push([

@@ -1,5 +1,6 @@
 // A message about a change of state, in the form that every kind of receiver gets.
-import type { CommitSummary } from '../state/revision.ts';
+import type { CommitSummary, RestoredVersion } from '../state/revision.ts';
+import type { RunCause } from '../status/run-cause.ts';
 
 export type NotificationLevel = 'info' | 'warning' | 'error';
 
@@ -31,8 +32,12 @@ export interface Notification {
   readonly request?: string;
   /** The full commit ID. */
   readonly revision?: string;
-  /** The last commit up to `revision` that changed the stack. */
+  /** Set if `revision` is that of a restore, and so no commit of the repository. */
+  readonly restored?: RestoredVersion;
+  /** The last commit up to `revision` that changed the stack. Absent if the message is about another change. */
   readonly commit?: CommitSummary;
+  /** What started the deploy that the message is about, or the last one before an outage. */
+  readonly causes?: readonly RunCause[];
   /** The subject's page in the dashboard. It comes from the settings, and is the only text that becomes a link. */
   readonly url?: string;
 }

@@ -1,5 +1,7 @@
 // Formats a notification as plain text, and shortens text to a receiver's limit.
+
 import { escapeInvisible, oneLine } from '../escape-text.ts';
+import { formatRestored } from '../state/revision.ts';
 import type { Notification } from './notification.ts';
 
 const MAX_TITLE_LENGTH = 200;
@@ -23,13 +25,12 @@ export const formatTitle = ({ title }: Notification): string => truncate(oneLine
 
 /** Returns the message, shortened to fit `limit` together with a last line for the reason, node and commit. */
 export function formatDetails(
-  { message, reason, node, revision, commit }: Notification,
+  { message, reason, node, revision, commit, restored }: Notification,
   limit: number,
   sizeOf = (part: string): number => part.length,
 ): string {
-  const facts = [reason, node && `node ${node}`, revision && `commit ${(commit?.id ?? revision).slice(0, 12)}`].filter(
-    Boolean,
-  );
+  const version = restored ? formatRestored(restored) : revision && `commit ${(commit?.id ?? revision).slice(0, 12)}`;
+  const facts = [reason, node && `node ${node}`, version].filter(Boolean);
   const footer = `\n\n${truncate(oneLine(facts.join(' · ')), MAX_TITLE_LENGTH, sizeOf)}`;
   const lines = message.trim().replaceAll('\t', '  ').split(/\r?\n/);
   const text = truncate(lines.map(escapeInvisible).join('\n'), limit - sizeOf(footer), sizeOf);

@@ -15,6 +15,17 @@ export interface Revision {
   readonly signer: string | null;
 }
 
+/** What a restored stack runs. Its revision is an ID that Windlass has built from the archive, and that git lacks. */
+export interface RestoredVersion {
+  readonly archive: string;
+  /** The commit of the repository that was deployed when the archive was made. Absent if it is not known. */
+  readonly commit?: string;
+}
+
+/** Formats a restored version, such as `archive 0123456789ab (commit 4be1c2d)`. */
+export const formatRestored = ({ archive, commit }: RestoredVersion): string =>
+  `archive ${archive.slice(0, 12)}${commit ? ` (commit ${commit.slice(0, 7)})` : ''}`;
+
 /** Names a commit for people. The subject and author are one line each, and must be shown as text. */
 export interface CommitSummary {
   readonly id: string;
@@ -22,6 +33,8 @@ export interface CommitSummary {
   readonly author: string;
   /** The commit's page on the forge. Null unless the settings name a forge, or the source is on a well-known one. */
   readonly url: string | null;
+  /** Set if `id` is the revision of a restore, and so no commit of the repository. */
+  readonly restored?: RestoredVersion;
 }
 
 /** Formats the subject and the author's name, such as `Raise the cache size (Cleo Coder)`. */

@@ -3,6 +3,7 @@
 import type { ActionOutline } from '../hook/outline.ts';
 import type { Reason } from './condition.ts';
 import type { Rehearsal } from './rehearsal.ts';
+import type { RunCause } from './run-cause.ts';
 
 /** A change of a condition is published under the condition's reason. */
 export type EventReason =
@@ -114,6 +115,8 @@ export interface RunRecord {
   readonly stack: string;
   readonly operation: string;
   readonly trigger: string;
+  /** What made a deploy, heal or request necessary. Empty if that is not known. Absent in other runs and older records. */
+  readonly causes?: readonly RunCause[];
   readonly revision: string;
   readonly digest: string;
   readonly startedAtMs: number;

@@ -12,6 +12,7 @@ import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import { CONVERGED } from '../../core/status/status-rules.ts';
 import { describeUnplanned } from '../../core/storage/record.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { nameRestoredVersions } from '../../state/restored-revisions.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordExternalNetworks } from '../runtime/external-networks.ts';
@@ -87,7 +88,11 @@ export function updateStackStatus(
   });
   // A reconcile that began before a resume still sees the rollback, and `windlass wait` would end on that stall.
   const endedStalls = isRollbackResumed(deps, stack) ? (['RolledBack', 'RollbackFailed'] as const) : [];
-  store.putConditions(stack, withoutStall(status.conditions, endedStalls, nowMs));
+  const nameArchives = <T extends { readonly message: string }>(item: T): T => ({
+    ...item,
+    message: nameRestoredVersions(deps.state, item.message),
+  });
+  store.putConditions(stack, withoutStall(status.conditions.map(nameArchives), endedStalls, nowMs));
   const isReady = status.conditions.some((condition) => condition.type === 'Ready' && condition.status === 'True');
   if (wasFailing)
     updateHealthRecord(deps, stack, {
@@ -96,7 +101,7 @@ export function updateStackStatus(
   if (!status.event) return { requeue: status.requeue, event: null };
   return {
     requeue: status.requeue,
-    event: publishEvent(deps, { ...status.event, stack, revision }),
+    event: publishEvent(deps, { ...nameArchives(status.event), stack, revision }),
   };
 }
 

@@ -4,6 +4,7 @@ import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { isUndoneData, putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
@@ -212,6 +213,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   const { target, commit, only } = journal.plan;
   const isResumedDeploy = journal.record.phase === 'switched';
   prepare(journal);
+  await recordRestoredVersion(journal);
   if (journal.record.phase === 'begun') {
     takeOverRollback(journal);
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
@@ -324,6 +326,19 @@ function prepare(journal: RestoreJournal): void {
   if (!plan.made.enclosed)
     state.archive.pins.put(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
   putSyntheticCommit(state, plan.made);
+}
+
+/** Records which archive and commit the restored revision stands for. */
+async function recordRestoredVersion({ ctx: { deps }, plan }: RestoreJournal): Promise<void> {
+  const { state, source } = deps;
+  if (plan.only || plan.upgrade || plan.made.enclosed || state.archive.restoredVersions.get(plan.commit)) return;
+  const read = await readArchive(requireArchiveTools(deps).archives, plan.archive).catch(ignoreFault);
+  if (!read) return;
+  const revision = read.manifest.revision?.commit;
+  // The archive may be of a stack that was itself restored, here or on another host.
+  const earlier = findRestoredVersion(state, revision);
+  const commit = earlier ? earlier.commit : revision && (await source.commit(revision).catch(ignoreFault))?.id;
+  state.archive.restoredVersions.put(plan.commit, { archive: plan.archive, ...(commit && { commit }) });
 }
 
 async function bootStagedData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {

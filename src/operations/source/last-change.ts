@@ -1,11 +1,13 @@
 // Finds the commit that last changed a stack. The revision that was deployed is only the newest commit of that moment,
 // and may be about something else.
+
 import { ignoreFault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { dirname } from '../../core/spec/repository-path.ts';
 import { formatImage, type ImagePins } from '../../core/state/image-pin.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Source } from '../../ports/source.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -23,8 +25,11 @@ const remembered = new WeakMap<Source, Map<string, string>>();
 export async function summarizeCommit(deps: Dependencies, id: string): Promise<CommitSummary | null> {
   const commit = id === '' ? null : await deps.source.commit(id).catch(ignoreFault);
   if (!commit) return null;
-  const prefix = deps.state.archive.syntheticCommits.get(id) ? null : deps.settings.commitUrlPrefix;
-  return { id, subject: commit.subject, author: commit.author, url: prefix ? prefix + id : null };
+  const { subject, author } = commit;
+  const restored = findRestoredVersion(deps.state, id);
+  if (restored) return { id, subject, author, url: null, restored };
+  const prefix = deps.settings.commitUrlPrefix;
+  return { id, subject, author, url: prefix ? prefix + id : null };
 }
 
 /**

@@ -1,6 +1,8 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
+
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
+import type { RestoredVersion } from '../../core/state/revision.ts';
 import type { ArchiveStoreEntry, StorePlace } from '../../ports/archive-store.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type {
@@ -75,6 +77,8 @@ export function defineArchiveScope(store: StateStore) {
     unfreedSpace: new Repository<UnfreedSpace>(store, 'space-unfreed/'),
     /** The commits that Windlass built from archives to deploy restored stacks, by commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
+    /** By the ID of a synthetic commit, what it was built from. It outlives that commit, as events and runs do. */
+    restoredVersions: new Repository<RestoredVersion>(store, 'restored-version/'),
     /** The blobs of deployed synthetic commits that git lacks, in base64, by digest. Host files stay sealed. */
     restoredBlobs: new Repository<string>(store, 'restored-blob/'),
     /** The finished members of each running group backup, by a random ID. */

@@ -38,7 +38,7 @@ export const command: Command = {
             new Date(run.startedAtMs).toISOString().slice(0, 19),
             run.stack,
             run.operation,
-            run.revision.slice(0, 7),
+            formatVersion(run),
             run.rehearsal?.outcome ?? run.outcome,
             run.endedAtMs > 0 ? formatAge(run.endedAtMs - run.startedAtMs) : '-',
             run.trigger,
@@ -57,6 +57,9 @@ export const command: Command = {
     return 0;
   },
 };
+
+const formatVersion = ({ revision, restored }: Pick<RunSummary, 'revision' | 'restored'>): string =>
+  restored ? `archive:${restored.archive.slice(0, 12)}` : revision.slice(0, 7);
 
 function formatChanges({ operation, job, message, changes, hooks = [] }: RunRecord): string {
   if (job !== undefined) return message === '' ? job : `${job}: ${message}`;
@@ -77,14 +80,14 @@ function formatRehearsals(runs: readonly RunRecord[]): string {
  * Formats the container logs that failed runs have kept. Of several attempts at one version, only the newest is shown.
  * A rehearsal's log is left out, because it is printed with the rehearsal's details.
  */
-function formatKeptLogs(runs: readonly RunRecord[]): string {
+function formatKeptLogs(runs: readonly RunSummary[]): string {
   const versions = Map.groupBy(
     runs.filter(({ log, rehearsal }) => log && !rehearsal),
     ({ digest }) => digest,
   );
   const lines = [...versions.values()].flatMap(([run]) => {
     if (!run?.log) return [];
-    const title = `${new Date(run.startedAtMs).toISOString().slice(0, 19)} ${run.operation} ${run.revision.slice(0, 7)}`;
+    const title = `${new Date(run.startedAtMs).toISOString().slice(0, 19)} ${run.operation} ${formatVersion(run)}`;
     return ['', title, ...formatKeptLog(run.log).map((line) => `  ${line}`)];
   });
   return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
@@ -92,7 +95,11 @@ function formatKeptLogs(runs: readonly RunRecord[]): string {
 
 /** A table cuts long lines, so each revision is explained once below it. */
 function formatCommits(runs: readonly RunSummary[]): string {
-  const lines = runs.flatMap(({ revision, commit }) => {
+  const lines = runs.flatMap(({ revision, commit, restored }) => {
+    if (restored)
+      return restored.commit
+        ? `${formatVersion({ revision, restored })}  made at commit ${restored.commit.slice(0, 7)}`
+        : [];
     if (!commit) return [];
     const origin = commit.id === revision ? '' : `changed in ${commit.id.slice(0, 7)}: `;
     return `${revision.slice(0, 7)}  ${origin}${oneLine(formatCommit(commit))}`;

@@ -33,7 +33,7 @@ export const command: Command = {
             entry.stack || '(unmanaged)',
             ...(hasTasks ? [entry.swarmNode ?? '-'] : []),
             entry.image,
-            entry.revision.slice(0, 12) || '-',
+            (entry.restored ? entry.restored.commit : entry.revision)?.slice(0, 12) || '-',
             entry.signer ?? '-',
             entry.author || '-',
             entry.subject,
