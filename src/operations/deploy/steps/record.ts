@@ -4,7 +4,7 @@
 import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
-import type { Step } from '../../../engine/step.ts';
+import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { rememberRepairs } from '../../ask/known-answers.ts';
@@ -65,7 +65,7 @@ export function buildAppliedRecord(
 }
 
 export function record(run: DeployRun): Step<DeployTarget> {
-  const { store, state, source } = run.deps;
+  const { store, source } = run.deps;
   return {
     name: 'record',
     title: 'record the deployment',
@@ -80,60 +80,101 @@ export function record(run: DeployRun): Step<DeployTarget> {
       const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const before = store.applied(payload.stack);
       await source.pin(`stack-${payload.stack}`, evaluated.snapshot.revision.commit);
-      const isNewVersion =
-        before !== null &&
-        (before.desired.digest !== evaluated.resolved.desired.digest || hasImageUpdates(evaluated.images));
-      recordUnpinnedImages(run.deps, evaluated, isNewVersion);
-      keepDeployedVersions(run.deps, payload.stack);
-      if (isNewVersion) {
-        await source.pin(`stack-${payload.stack}-previous`, before.revision);
-        state.stack.previous.put(payload.stack, {
-          revision: before.revision,
-          digest: before.desired.digest,
-          images: readAppliedImages(before, evaluated.index),
-        });
-      }
-      const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
-      const runtime = run.ctx.runtimeFor(evaluated.stack);
-      if (runtime.usesProjectFolder) {
-        const stackCtx = run.ctx.forStack(evaluated.stack);
-        await removeRetainedFiles(stackCtx, evaluated, ctx.signal);
-        await recordWritableFiles(stackCtx.deps, evaluated, { deployed: true });
-      }
-      await runtime.finishDeploy(evaluated, ctx);
-      await recordRunningInputs(run.ctx.forStack(evaluated.stack).deps, evaluated, () =>
-        evaluated.resolved.model(ctx.signal),
-      );
-      await pruneKeptSecrets(run.deps, evaluated, ctx.signal);
-      for (const message of evaluated.resolved.desired.secretWarnings ?? []) {
-        if (before?.desired.digest === evaluated.resolved.desired.digest) break;
-        const revision = evaluated.snapshot.revision.commit;
-        ctx.note(message);
-        publishEvent(run.deps, { stack: payload.stack, level: 'warning', reason: 'SecretNotRead', message, revision });
-      }
-      const after = buildAppliedRecord(run, evaluated, health.roles);
-      if (before) await warnAboutHiddenFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { before, after }, ctx);
-      const hasNewJobs = before !== null && !isNewVersion && (await changesJobs(run.ctx, evaluated, before, after));
-      const change = hasNewJobs ? 'jobs' : null;
-      await recordDeployedVersion(run.deps, after, isNewVersion ? 'services' : change);
-      await recheckWatchedData(run.ctx.forStack(evaluated.stack).deps, evaluated, 'deployed');
-      // A heal, or a commit that leaves the stack as it is, does nothing about a restore hook that has failed.
-      if ((isNewVersion || before?.hooks !== after.hooks) && state.stack.failedClientHooks.get(payload.stack))
-        state.stack.failedClientHooks.delete(payload.stack);
-      store.putApplied(after);
-      if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
-      const operation = store.attempt(payload.stack)?.operation;
-      if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(run.ctx, evaluated);
-      rememberRepairs(state, payload.stack, store.attempt(payload.stack)?.answers?.ofCopy ?? []);
-      openPageCheck(run.deps, payload.stack, operation);
-      recordSettled(run.deps, payload.stack, operation === 'heal');
-      // The new status is stored only after another observation. The old error must not show again until then.
-      const retried = dropRetriedFailure(run.deps, payload.stack, store.conditions(payload.stack));
-      if (retried) store.putConditions(payload.stack, retried);
-      attempts(store, payload.stack).finish();
-      state.stack.installing.delete(payload.stack);
-      if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);
+      await keepPreviousVersion(run, evaluated, before);
+      await finishOnNode(run, ctx, evaluated);
+      if (before?.desired.digest !== evaluated.resolved.desired.digest) warnAboutSecrets(run, ctx, evaluated);
+      const { hasNewJobs } = await storeApplied(run, ctx, evaluated, before);
+      await closeAttempt(run, evaluated, hasNewJobs);
     },
     verify: () => {},
   };
+}
+
+const isNewVersion = ({ resolved, images }: EvaluatedStack, before: Applied | null): boolean =>
+  before !== null && (before.desired.digest !== resolved.desired.digest || hasImageUpdates(images));
+
+/** Keeps the commit and the images that a rollback would return to. */
+async function keepPreviousVersion(
+  { deps }: DeployRun,
+  evaluated: EvaluatedStack,
+  before: Applied | null,
+): Promise<void> {
+  const { name, index } = evaluated;
+  recordUnpinnedImages(deps, evaluated, isNewVersion(evaluated, before));
+  keepDeployedVersions(deps, name);
+  if (!before || !isNewVersion(evaluated, before)) return;
+  await deps.source.pin(`stack-${name}-previous`, before.revision);
+  deps.state.stack.previous.put(name, {
+    revision: before.revision,
+    digest: before.desired.digest,
+    images: readAppliedImages(before, index),
+  });
+}
+
+/** Removes what only the old version needed, and records the files and inputs with which the new one runs. */
+async function finishOnNode(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<void> {
+  const runtime = run.ctx.runtimeFor(evaluated.stack);
+  const stackCtx = run.ctx.forStack(evaluated.stack);
+  if (runtime.usesProjectFolder) {
+    await removeRetainedFiles(stackCtx, evaluated, ctx.signal);
+    await recordWritableFiles(stackCtx.deps, evaluated, { deployed: true });
+  }
+  await runtime.finishDeploy(evaluated, ctx);
+  await recordRunningInputs(stackCtx.deps, evaluated, () => evaluated.resolved.model(ctx.signal));
+  await pruneKeptSecrets(run.deps, evaluated, ctx.signal);
+}
+
+function warnAboutSecrets(
+  { deps }: DeployRun,
+  ctx: StepContext,
+  { name: stack, resolved, snapshot }: EvaluatedStack,
+): void {
+  const revision = snapshot.revision.commit;
+  for (const message of resolved.desired.secretWarnings ?? []) {
+    ctx.note(message);
+    publishEvent(deps, { stack, level: 'warning', reason: 'SecretNotRead', message, revision });
+  }
+}
+
+/** `hasNewJobs` is set if the deploy has changed the stack's jobs, but none of its services. */
+async function storeApplied(
+  run: DeployRun,
+  ctx: StepContext,
+  evaluated: EvaluatedStack,
+  before: Applied | null,
+): Promise<{ readonly hasNewJobs: boolean }> {
+  const { store, state } = run.deps;
+  const { name } = evaluated;
+  const nodeDeps = run.ctx.forStack(evaluated.stack).deps;
+  const health = ctx.cache.get(settledKey.at(name)) ?? evaluated.health;
+  const after = buildAppliedRecord(run, evaluated, health.roles);
+  if (before) await warnAboutHiddenFiles(nodeDeps, evaluated, { before, after }, ctx);
+  const isNew = isNewVersion(evaluated, before);
+  const hasNewJobs = before !== null && !isNew && (await changesJobs(run.ctx, evaluated, before, after));
+  const change = hasNewJobs ? 'jobs' : null;
+  await recordDeployedVersion(run.deps, after, isNew ? 'services' : change);
+  await recheckWatchedData(nodeDeps, evaluated, 'deployed');
+  // A heal, or a commit that leaves the stack as it is, does nothing about a restore hook that has failed.
+  if ((isNew || before?.hooks !== after.hooks) && state.stack.failedClientHooks.get(name))
+    state.stack.failedClientHooks.delete(name);
+  store.putApplied(after);
+  if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, name);
+  return { hasNewJobs };
+}
+
+/** Call this after the applied record is stored. Until the attempt is deleted, a crash makes the deploy run again. */
+async function closeAttempt({ ctx, deps }: DeployRun, evaluated: EvaluatedStack, hasNewJobs: boolean): Promise<void> {
+  const { store, state } = deps;
+  const { name } = evaluated;
+  const operation = store.attempt(name)?.operation;
+  if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(ctx, evaluated);
+  rememberRepairs(state, name, store.attempt(name)?.answers?.ofCopy ?? []);
+  openPageCheck(deps, name, operation);
+  recordSettled(deps, name, operation === 'heal');
+  // The new status is stored only after another observation. The old error must not show again until then.
+  const retried = dropRetriedFailure(deps, name, store.conditions(name));
+  if (retried) store.putConditions(name, retried);
+  attempts(store, name).finish();
+  state.stack.installing.delete(name);
+  if (evaluated.images.isRollback) finishImageRollback(state, name);
 }

@@ -3,6 +3,7 @@
 import { describeAction, omitAddressed } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
+import type { HookState } from '../../../core/hook/run-state.ts';
 import type { Attempt } from '../../../core/state/applied.ts';
 import type { HookRecord } from '../../../core/status/event.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
@@ -48,6 +49,10 @@ export function createHooksStep(
   };
   /** The summaries of the phases that ran, by stack name. */
   const summaries = new Map<string, string[]>();
+  const report = (stack: string, state: HookState): void => {
+    recordHook(stack, toHookRecord(state));
+    summaries.set(stack, [...(summaries.get(stack) ?? []), summarizeRun(state)]);
+  };
   return {
     name: when === 'before' ? 'pre-hooks' : 'post-hooks',
     title: when === 'before' ? 'run the hooks before the change' : 'run the hooks after the change',
@@ -66,50 +71,8 @@ export function createHooksStep(
       const name = payload.stack;
       if (when === 'after') await run.scheduler.acquirePostHookWorker(name, ctx.signal);
       const { evaluated, phases } = await loadDuePhases(ctx, name);
-      for (const phase of phases) {
-        ctx.signal.throwIfAborted();
-        const attempt = store.attempt(name);
-        if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
-        if (when === 'before') attempts(store, name).owePostPhases();
-        const isBeforeDeploy = when === 'before' && attempt.operation !== 'restore';
-        const deploy = isBeforeDeploy
-          ? await preparePrePhase(run, ctx, evaluated, phase, uninstallPredecessors)
-          : undefined;
-        const early = (phase === 'pre_update' && attempt.migration?.earlyServices) || [];
-        if (early.length > 0) await startEarlyServices(run, ctx, name, early, uninstallPredecessors);
-        const result = await runPhase(
-          run.ctx,
-          { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
-          { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
-          {
-            signal: ctx.signal,
-            deploy,
-            ...narrowPhase(evaluated, phase, attempt),
-            supervision: describeSupervision(run, evaluated, ctx.note),
-            // Suspension does not stop a restore, because the operator requested it explicitly.
-            isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
-            note: ctx.note,
-          },
-        );
-        if (result) {
-          recordHook(name, toHookRecord(result.state));
-          summaries.set(name, [...(summaries.get(name) ?? []), summarizeRun(result.state)]);
-        }
-        if (result?.fault) {
-          clearHookRun(run.ctx, result);
-          throw result.fault;
-        }
-        attempts(store, name).completePhase(phase, digestPhase(evaluated, phase), attempt);
-        if (result) clearHookRun(run.ctx, result);
-        const started = result?.state.services?.started ?? early;
-        if (started.length > 0)
-          await stopFailedDependencies(
-            run.ctx,
-            await getEvaluation(run, { cache: ctx.cache, fresh: true }, name),
-            started.filter((service) => !isOneShot(evaluated.applied, service)),
-            ctx.signal,
-          );
-      }
+      for (const phase of phases)
+        await runDuePhase({ run, ctx, when, report, uninstallPredecessors }, evaluated, phase);
       // The hooks may have kept a manual change to a replica count, so observe again before converging.
       if (when === 'before' && summaries.has(name)) await getEvaluation(run, { cache: ctx.cache, fresh: true }, name);
     },
@@ -118,6 +81,57 @@ export function createHooksStep(
       return { satisfied: phases.length === 0, note: (summaries.get(payload.stack) ?? []).join('\n') };
     },
   };
+}
+
+interface HooksExecution {
+  readonly run: DeployRun;
+  readonly ctx: StepContext;
+  readonly when: 'before' | 'after';
+  /** Receives each phase that has run, successful or not. */
+  readonly report: (stack: string, state: HookState) => void;
+  readonly uninstallPredecessors: UninstallPredecessors;
+}
+
+/** Prepares, runs and records one phase. Throws the fault of a hook that has failed. */
+async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack, phase: HookPhase): Promise<void> {
+  const { run, ctx, when, report } = execution;
+  const { store } = run.deps;
+  const { name } = evaluated;
+  ctx.signal.throwIfAborted();
+  const attempt = store.attempt(name);
+  if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
+  if (when === 'before') attempts(store, name).owePostPhases();
+  const isBeforeDeploy = when === 'before' && attempt.operation !== 'restore';
+  const deploy = isBeforeDeploy ? await preparePrePhase(execution, evaluated, phase) : undefined;
+  const early = (phase === 'pre_update' && attempt.migration?.earlyServices) || [];
+  if (early.length > 0) await startEarlyServices(execution, name, early);
+  const result = await runPhase(
+    run.ctx,
+    { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
+    { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
+    {
+      signal: ctx.signal,
+      deploy,
+      ...narrowPhase(evaluated, phase, attempt),
+      supervision: describeSupervision(run, evaluated, ctx.note),
+      // Suspension does not stop a restore, because the operator requested it explicitly.
+      isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
+      note: ctx.note,
+    },
+  );
+  if (result) report(name, result.state);
+  // The phase is completed before its hook run is cleared, or a crash in between would run it again.
+  if (!result?.fault) attempts(store, name).completePhase(phase, digestPhase(evaluated, phase), attempt);
+  if (result) clearHookRun(run.ctx, result);
+  if (result?.fault) throw result.fault;
+  const started = result?.state.services?.started ?? early;
+  if (started.length > 0)
+    await stopFailedDependencies(
+      run.ctx,
+      await getEvaluation(run, { cache: ctx.cache, fresh: true }, name),
+      started.filter((service) => !isOneShot(evaluated.applied, service)),
+      ctx.signal,
+    );
 }
 
 /** A partial restore runs only some of a phase's actions. */
@@ -133,11 +147,9 @@ function narrowPhase(
 
 /** Starts the services that a restore has stopped and that its `pre_update` needs, and waits while they are starting. */
 async function startEarlyServices(
-  run: DeployRun,
-  ctx: StepContext,
+  { run, ctx, uninstallPredecessors }: HooksExecution,
   stack: string,
   services: readonly string[],
-  uninstallPredecessors: UninstallPredecessors,
 ): Promise<void> {
   const { clock, settings } = run.deps;
   const evaluate = () => getEvaluation(run, { cache: ctx.cache, fresh: true }, stack);
@@ -167,11 +179,9 @@ async function startEarlyServices(
 }
 
 async function preparePrePhase(
-  run: DeployRun,
-  ctx: StepContext,
+  { run, ctx, uninstallPredecessors }: HooksExecution,
   evaluated: EvaluatedStack,
   phase: HookPhase,
-  uninstallPredecessors: UninstallPredecessors,
 ): Promise<PhaseOptions['deploy']> {
   const { name, stack, snapshot, resolved } = evaluated;
   const { actions } = renderPhaseActions(stack, snapshot, phase);

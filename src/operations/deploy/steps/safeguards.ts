@@ -17,6 +17,7 @@ import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import type { RehearsalTurn } from '../../context.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
 import { areSafeguardsDue, findDueSafeguards, guardsOnlyDatabases } from '../../hooks/due-phases.ts';
 import { isFixOfOutage } from '../../reconcile/outages.ts';
@@ -40,11 +41,10 @@ import { askBeforeUpdate } from './ask.ts';
 const rehearsedKey = planKey<true>('rehearsed');
 const backedUpKey = planKey<true>('backed-up');
 
-async function loadDue(
-  run: DeployRun,
-  { cache }: StepContext,
-  stack: string,
-): Promise<{ evaluated: EvaluatedStack } & Safeguards> {
+type DueSafeguards = { readonly evaluated: EvaluatedStack } & Safeguards;
+type Note = (line: string) => void;
+
+async function loadDue(run: DeployRun, { cache }: StepContext, stack: string): Promise<DueSafeguards> {
   const evaluated = await getEvaluation(run, { cache, fresh: false }, stack);
   return { evaluated, ...findDueSafeguards(evaluated, run.deps.store.attempt(stack)) };
 }
@@ -61,57 +61,73 @@ export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step
     applicable: async (ctx, { payload }) => (await loadDue(run, ctx, payload.stack)).rehearsal !== null,
     check: (ctx, { payload }) => ctx.cache.get(rehearsedKey.at(payload.stack)) === true,
     async execute(ctx, { payload }) {
-      const { evaluated, rehearsal, acceptsInconclusive } = await loadDue(run, ctx, payload.stack);
-      const { rehearseUpdate } = run.ctx;
-      if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
-      // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new try.
-      const reusesFailure = run.controller !== undefined;
+      const due = await loadDue(run, ctx, payload.stack);
+      const { evaluated } = due;
       const note = (line: string): void => ctx.note(line);
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
       let answers: readonly ComparedAnswer[] = [];
-      // The decision is read after the turn has begun, so that a later one finds the rehearsal and ends it. A signed
-      // upgrade is always rehearsed.
       await withRehearsalTurn(run, payload.stack, { signal: stop, note, policy }, async (signal, turn) => {
-        const skip = run.isNested ? null : describeSkip(run.deps, evaluated);
-        if (skip) return note(`warning: ${skip}`);
-        if (reusesFailure) assertNotCancelled(run.deps, evaluated);
-        const result = await rehearseUpdate(evaluated, {
-          signal,
-          note,
-          turn,
-          timeoutMs: rehearsal?.timeoutMs ?? null,
-          reusesFailure,
-          isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
-        }).catch((error: unknown) => {
-          const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
-          if (rehearsal?.onFailure !== 'continue' || !isOfGate) throw error;
-          note(`warning: ${error.message}`);
-        });
+        const result = await runRehearsal(run, due, { signal, note, turn });
         if (!result) return;
-        const fault = judge(result);
-        const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
-        if (fault && !goesOn) throw fault;
-        if (fault && result.outcome === 'failed') {
-          const { stack, revision } = result;
-          publishEvent(run.deps, {
-            stack,
-            revision,
-            level: 'error',
-            reason: 'RehearsalFailed',
-            message: fault.message,
-          });
-        }
+        acceptOrHold(run, due, result, note);
         answers = result.evidence?.answers ?? [];
-        for (const line of listObservations(result)) note(`warning: ${line}`);
-        note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizePass(result)}`);
       });
       if (run.isNested || !describeSkip(run.deps, evaluated))
         await askBeforeUpdate(run, evaluated, answers, { signal: stop, note });
       ctx.cache.set(rehearsedKey.at(payload.stack), true);
     },
   };
+}
+
+/** Returns null if the update goes on without a result. */
+async function runRehearsal(
+  run: DeployRun,
+  { evaluated, rehearsal }: DueSafeguards,
+  options: { readonly signal: AbortSignal; readonly note: Note; readonly turn: RehearsalTurn },
+): Promise<Rehearsal | null> {
+  const { rehearseUpdate } = run.ctx;
+  if (!rehearseUpdate) throw new Error('this context cannot rehearse an update');
+  // An operator's decision to skip is read after the turn has begun, so that a later one finds the rehearsal and ends
+  // it. A signed upgrade is always rehearsed.
+  const skip = run.isNested ? null : describeSkip(run.deps, evaluated);
+  if (skip) {
+    options.note(`warning: ${skip}`);
+    return null;
+  }
+  // The controller reuses a failed result, or it would rehearse again for every commit. `apply` asks for a new try.
+  const reusesFailure = run.controller !== undefined;
+  if (reusesFailure) assertNotCancelled(run.deps, evaluated);
+  return rehearseUpdate(evaluated, {
+    ...options,
+    timeoutMs: rehearsal?.timeoutMs ?? null,
+    reusesFailure,
+    isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
+  }).catch((error: unknown) => {
+    const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
+    if (rehearsal?.onFailure !== 'continue' || !isOfGate) throw error;
+    options.note(`warning: ${error.message}`);
+    return null;
+  });
+}
+
+/** Throws if the result holds the update, and otherwise reports what the rehearsal has found. */
+function acceptOrHold(
+  run: DeployRun,
+  { rehearsal, acceptsInconclusive }: DueSafeguards,
+  result: Rehearsal,
+  note: Note,
+): void {
+  const fault = judge(result);
+  const goesOn = rehearsal?.onFailure === 'continue' || (acceptsInconclusive && !hasUpdateFailed(result));
+  if (fault && !goesOn) throw fault;
+  if (fault && result.outcome === 'failed') {
+    const { stack, revision } = result;
+    publishEvent(run.deps, { stack, revision, level: 'error', reason: 'RehearsalFailed', message: fault.message });
+  }
+  for (const line of listObservations(result)) note(`warning: ${line}`);
+  note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizePass(result)}`);
 }
 
 function summarizePass(result: Rehearsal): string {

@@ -5,8 +5,9 @@ import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isSameDefinition } from '../../../core/render/desired-digest.ts';
 import type { Health, HealthProblem } from '../../../core/status/health.ts';
+import { StabilityWindow } from '../../../core/status/stability-window.ts';
 import { planKey } from '../../../engine/cache.ts';
-import type { Step } from '../../../engine/step.ts';
+import type { Step, StepContext } from '../../../engine/step.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -21,17 +22,12 @@ import { createWaitReporter } from '../report-waiting.ts';
  * The converge step ends by observing the stack. Up to this age, that observation serves as the first health sample.
  */
 const MAX_FIRST_SAMPLE_AGE_MS = 250;
-const MIN_READY_POLL_MS = 200;
+
+type Clients = Pick<StoppedClients, 'start'> | undefined;
 
 export const settledKey = planKey<Health>('settled');
 
-export function settle(
-  run: DeployRun,
-  getTimeout: (stack: string) => number,
-  clients: Pick<StoppedClients, 'start'> | undefined,
-): Step<DeployTarget> {
-  const { clock, settings } = run.deps;
-  const { readiness } = run.ctx;
+export function settle(run: DeployRun, getTimeout: (stack: string) => number, clients: Clients): Step<DeployTarget> {
   return {
     name: 'settle',
     title: 'wait until stable',
@@ -49,75 +45,83 @@ export function settle(
         run.deps.store.attempt(payload.stack)?.operation === 'restore' ||
         findUnfinishedRestore(run.deps, payload.stack) !== null;
       // The version that a rehearsal's copy runs may never have settled there.
-      const isProven = !isRestoring && !readiness;
+      const isProven = !isRestoring && !run.ctx.readiness;
       return { satisfied: hasSettled || (inSync && isProven && evaluated.health.state === 'healthy') };
     },
     async execute(ctx, { payload }) {
       run.scheduler.releaseWorker(payload.stack);
-      const superseded = run.controller?.superseded.get(payload.stack);
-      const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
-      const runtime = run.ctx.runtimeFor(planned.stack);
-      const assessHealth = runtime.watchHealth(listUntouchedFailures(run, payload.stack));
-      const { brokenServices = [] } = findUnfinishedRestore(run.deps, payload.stack) ?? {};
-      const timeoutMs =
-        getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
-      const startedAtMs = clock.nowMs();
-      let deadline = startedAtMs + timeoutMs;
-      let progress = 0;
-      ctx.note('waiting until the services are stable');
-      const reportWaiting = createWaitReporter(run.deps, payload.stack, (line) => ctx.note(line));
-      let healthySinceMs: number | null = null;
-      let samples = 0;
-      const intervalMs = Math.max(50, Math.floor(settings.settleMs / settings.settleSamples));
-      let isCurrent = Math.abs(clock.nowMs() - planned.index.observed.atMs) <= MAX_FIRST_SAMPLE_AGE_MS;
-      for (;;) {
-        ctx.signal.throwIfAborted();
-        // Do not wait for a revision that is about to be replaced.
-        if (superseded?.aborted) throw createSupersededFault();
-        const evaluated = isCurrent ? planned : await refreshHealth(run, ctx, payload.stack);
-        isCurrent = false;
-        confirmStorage(run.deps, evaluated);
-        if (await runtime.continueRollout?.(evaluated, ctx)) continue;
-        const health = ignoreServices(assessHealth(evaluated), brokenServices);
-        const unready = health.problems.map(({ service }) => service);
-        if (await clients?.start(evaluated, unready, ctx)) {
-          deadline = clock.nowMs() + timeoutMs;
-          continue;
-        }
-        const now = clock.nowMs();
-        if (health.state === 'failed' && (await excuseFailedOneShots(run.ctx, evaluated, health.problems, ctx)))
-          continue;
-        if (health.state === 'failed') throw await createHealthFault(run, evaluated, health.problems);
-        if ((health.progress ?? 0) > progress) {
-          progress = health.progress ?? 0;
-          deadline = now + timeoutMs;
-        }
-        reportWaiting(health.problems);
-        if (health.state === 'healthy') {
-          healthySinceMs ??= now;
-          samples++;
-        } else {
-          healthySinceMs = null;
-          samples = 0;
-        }
-        const remainingMs = (healthySinceMs ?? Infinity) + settings.settleMs - now;
-        const hasSettled = remainingMs <= 0 && samples >= settings.settleSamples;
-        if (hasSettled || (await readiness?.isReady(evaluated, health, signal))) {
-          ctx.cache.set(settledKey.at(payload.stack), health);
-          return;
-        }
-        if (now >= deadline) throw await createHealthFault(run, evaluated, health.problems);
-        // The live update waits for its rehearsal, so a copy is sampled more often, and right at the end of its time.
-        const pauseMs = readiness
-          ? Math.max(MIN_READY_POLL_MS, Math.min(Math.floor((now - startedAtMs) / 8), remainingMs))
-          : intervalMs;
-        await clock.sleep(Math.min(pauseMs, intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
-          ctx.signal.throwIfAborted();
-        });
-      }
+      const health = await waitUntilStable(run, ctx, planned, getTimeout(payload.stack), clients);
+      ctx.cache.set(settledKey.at(payload.stack), health);
     },
     verify: () => {},
+  };
+}
+
+async function waitUntilStable(
+  run: DeployRun,
+  ctx: StepContext,
+  planned: EvaluatedStack,
+  stackTimeoutMs: number,
+  clients: Clients,
+): Promise<Health> {
+  const { clock, settings } = run.deps;
+  const { readiness } = run.ctx;
+  const superseded = run.controller?.superseded.get(planned.name);
+  const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
+  const timeoutMs =
+    stackTimeoutMs + run.ctx.runtimeFor(planned.stack).estimateRollout(planned, stackTimeoutMs).settleMs;
+  const window = new StabilityWindow({ ...settings, timeoutMs }, clock.nowMs());
+  const sampleHealth = createSampler(run, ctx, planned, clients, window);
+  ctx.note('waiting until the services are stable');
+  const reportWaiting = createWaitReporter(run.deps, planned.name, (line) => ctx.note(line));
+  for (;;) {
+    const { evaluated, health } = await sampleHealth();
+    if (health.state === 'failed') {
+      if (await excuseFailedOneShots(run.ctx, evaluated, health.problems, ctx)) continue;
+      throw await createHealthFault(run, evaluated, health.problems);
+    }
+    window.add(health, clock.nowMs());
+    reportWaiting(health.problems);
+    if (window.isSettled || (await readiness?.isReady(evaluated, health, signal))) return health;
+    if (window.isExpired) throw await createHealthFault(run, evaluated, health.problems);
+    // The live update waits for its rehearsal, so a copy is sampled more often, and right at the end of its time.
+    await clock
+      .sleep(readiness ? window.eagerPauseMs : window.pauseMs, signal)
+      .catch(() => ctx.signal.throwIfAborted());
+  }
+}
+
+/**
+ * Returns a function that observes the stack's health. It continues Swarm's paused rollouts and starts the clients that
+ * a restore has stopped, and observes again after either. Started clients extend the window.
+ */
+function createSampler(
+  run: DeployRun,
+  ctx: StepContext,
+  planned: EvaluatedStack,
+  clients: Clients,
+  window: StabilityWindow,
+): () => Promise<{ readonly evaluated: EvaluatedStack; readonly health: Health }> {
+  const { clock } = run.deps;
+  const runtime = run.ctx.runtimeFor(planned.stack);
+  const assessHealth = runtime.watchHealth(listUntouchedFailures(run, planned.name));
+  const { brokenServices = [] } = findUnfinishedRestore(run.deps, planned.name) ?? {};
+  let isCurrent = Math.abs(clock.nowMs() - planned.index.observed.atMs) <= MAX_FIRST_SAMPLE_AGE_MS;
+  return async () => {
+    for (;;) {
+      ctx.signal.throwIfAborted();
+      // Do not wait for a revision that is about to be replaced.
+      if (run.controller?.superseded.get(planned.name)?.aborted) throw createSupersededFault();
+      const evaluated = isCurrent ? planned : await refreshHealth(run, ctx, planned.name);
+      isCurrent = false;
+      confirmStorage(run.deps, evaluated);
+      if (await runtime.continueRollout?.(evaluated, ctx)) continue;
+      const health = ignoreServices(assessHealth(evaluated), brokenServices);
+      const unready = health.problems.map(({ service }) => service);
+      if (!(await clients?.start(evaluated, unready, ctx))) return { evaluated, health };
+      window.extend(clock.nowMs());
+    }
   };
 }
 
