@@ -1,5 +1,6 @@
 // Finds the other stacks that keep their data in a stack's database servers, and so go back when that stack is restored.
 
+import { mayStoreForOthers } from '../../core/databases/products.ts';
 import { listDatabaseServers } from '../../core/databases/servers.ts';
 import type { SharedServer } from '../../core/published/document.ts';
 import { listDeclaredDependents } from '../../core/spec/fleet-index.ts';
@@ -18,9 +19,6 @@ import { type RestoredMember, warnOfNewerClients, warnOfStayingDatabases } from 
 import { findNeighbours, ignoreUnresolved } from './drill/neighbours.ts';
 
 const MAX_NAMED = 50;
-/** Matches the name or image of a server that stores data for others. */
-const SERVER =
-  /postg|maria|sql|mongo|redis|valkey|elastic|opensearch|clickhouse|minio|database|db(?![a-z])|(?:^|\/)pg/i;
 
 export interface RestoredServices {
   readonly target: string;
@@ -40,9 +38,7 @@ interface Candidate {
 
 function listServers({ stack, desired }: Applied, fleet: LoadedFleet | undefined): readonly DesiredService[] {
   const databases = listDatabaseServers(desired, fleet?.stacks.get(stack)).map(({ name }) => name);
-  return desired.services.filter(
-    ({ name, image }) => databases.includes(name) || SERVER.test(name) || SERVER.test(image.replace(/@.*/, '')),
-  );
+  return desired.services.filter((service) => databases.includes(service.name) || mayStoreForOthers(service));
 }
 
 const listNetworks = (stack: string, services: readonly DesiredService[]): readonly string[] =>

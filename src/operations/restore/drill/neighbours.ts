@@ -1,6 +1,7 @@
 // Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, the databases that it names, and
 // those that an update names for the first time.
 import { readAddresses } from '../../../core/databases/addresses.ts';
+import { mayBeDatabase } from '../../../core/databases/products.ts';
 import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
@@ -12,9 +13,6 @@ import { hasBackups } from '../../hooks/stack-safeguards.ts';
 import { listHostNames, loadSettingTexts, type Version } from '../../lifecycle/host-names.ts';
 import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-
-/** A loose match also finds custom images, and a needless copy does less harm than a missing one. */
-const DATABASE = /postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i;
 
 export interface Neighbour {
   readonly stack: string;
@@ -129,8 +127,7 @@ async function listDirectNeighbours(
     }
     if (named.length === 0) return [];
     const servers = listDatabaseServers(theirs!, other);
-    const isDatabase = (service: DesiredService): boolean =>
-      servers.includes(service) || DATABASE.test(service.name) || DATABASE.test(service.image.replace(/@.*/, ''));
+    const isDatabase = (service: DesiredService): boolean => servers.includes(service) || mayBeDatabase(service);
     return { ...neighbour, use: !named.some(isDatabase) ? 'apart' : hasBackups(state, other) ? 'needed' : 'reachable' };
   });
 }

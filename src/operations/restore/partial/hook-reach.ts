@@ -2,11 +2,12 @@
 
 import { basename } from 'node:path';
 import { type ComposeProject, listMounts, parseProject } from '../../../core/compose/project.ts';
+import { isCacheOrIndex } from '../../../core/databases/products.ts';
 import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { ignoreCodes } from '../../../core/fault.ts';
 import type { HookAction } from '../../../core/hook/action.ts';
 import type { DueAction, Reach, WritableData } from '../../../core/hook/choose-actions.ts';
-import { classifyPlace, DATABASE_FILE_NAMES, getImageName } from '../../../core/protect/classify.ts';
+import { classifyPlace, DATABASE_FILE_NAMES } from '../../../core/protect/classify.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
 import { readSettingNames } from '../../../core/status/missed-hosts.ts';
 import type { NextBackup } from '../../backup/capture/plan-capture.ts';
@@ -17,8 +18,6 @@ import type { StackPart } from './stack-parts.ts';
 
 /** How many levels of folders are searched for the database of an action that has no other. */
 const DEEP_SEARCH = 3;
-/** An application often uses one of these servers beside its SQLite file. */
-const CACHE_OR_INDEX = /redis|valkey|keydb|dragonfly|search/;
 
 export interface Survey extends DeployedChoice, Pick<NextBackup, 'payloads'> {
   readonly ctx: OperationContext;
@@ -142,17 +141,17 @@ async function findDatabases(
   };
   await search(mixed, 1);
   const lacksMainDatabase = (access: Access): boolean =>
-    listUses(access).every(({ provider, server }) => isCacheOrIndex(survey, provider, server)) &&
+    listUses(access).every(({ provider, server }) => runsCacheOrIndex(survey, provider, server)) &&
     access.parts
       .filter((part) => databases.has(part))
-      .every(({ writers }) => writers.some((writer) => isCacheOrIndex(survey, survey.applied.stack, writer)));
+      .every(({ writers }) => writers.some((writer) => runsCacheOrIndex(survey, survey.applied.stack, writer)));
   await search(mixed.filter(lacksMainDatabase), DEEP_SEARCH);
   return databases;
 }
 
-function isCacheOrIndex({ ctx }: Survey, stack: string, service: string): boolean {
+function runsCacheOrIndex({ ctx }: Survey, stack: string, service: string): boolean {
   const deployed = ctx.deps.store.applied(stack)?.desired.services.find(({ name }) => name === service);
-  return CACHE_OR_INDEX.test(getImageName(deployed?.image ?? ''));
+  return isCacheOrIndex(deployed?.image ?? '');
 }
 
 /** A failed search throws, because the action would otherwise run although its signers read that it is skipped. */
