@@ -1,8 +1,9 @@
 // Tests the choices of `backups open` that need no engine: ports, times and client commands.
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
+import { guessClientKind } from '../../src/core/databases/products.ts';
 import { findBackupBefore, findClosestBackup, parseBackupTime } from '../../src/core/opened-backup/archive-times.ts';
-import { guessClientKind, listClientCommands } from '../../src/core/opened-backup/client-commands.ts';
+import { listClientCommands } from '../../src/core/opened-backup/client-commands.ts';
 import {
   assignService,
   listOtherPorts,

@@ -1,10 +1,80 @@
-// Says what the name of an image tells about the database product in it.
-import { getImageName } from '../protect/classify.ts';
+// Says what each database product is, and recognises it in an image. Each question has its own way of matching, because
+// a wrong answer has a different cost: one stops a service, and another only adds a name to a warning.
+import { getImageName } from '../images/image-name.ts';
 import type { DesiredService } from '../state/desired.ts';
+import type { DatabaseKind } from './recipe.ts';
 
-/** An application often uses one of these servers beside its SQLite file. */
+/**
+ * - `server`: an image of this name is certainly a database server.
+ * - `dumped`: an image of exactly this name, without an ending, can be dumped.
+ * - `storage`: the data folder of an image or service with this word in its name holds a database.
+ * - `cache`: it is a cache or a search index, and so may not be the application's main database.
+ */
+type Trait = 'server' | 'dumped' | 'storage' | 'cache';
+
+interface Product {
+  readonly names: readonly string[];
+  /** A pattern for what may follow the name in a server's image. */
+  readonly ending?: string;
+  /** The client program that can talk to it. */
+  readonly client?: DatabaseKind;
+  readonly traits: readonly Trait[];
+}
+
+const SERVER = '(?:-server)?';
+
+const PRODUCTS: readonly Product[] = [
+  {
+    names: ['postgres', 'postgis', 'pgvector', 'pgvecto-rs', 'pgautoupgrade'],
+    client: 'postgres',
+    traits: ['server', 'dumped', 'storage'],
+  },
+  { names: ['postgresql'], client: 'postgres', traits: ['server', 'storage'] },
+  { names: ['timescaledb'], ending: '(?:-ha)?', client: 'postgres', traits: ['server', 'storage'] },
+  { names: ['mariadb'], ending: '(?:-aria)?', client: 'mariadb', traits: ['server', 'dumped', 'storage'] },
+  { names: ['mysql'], ending: SERVER, client: 'mysql', traits: ['server', 'dumped', 'storage'] },
+  { names: ['percona'], ending: SERVER, client: 'mysql', traits: ['server', 'storage'] },
+  { names: ['mongodb'], ending: `(?:-community|-enterprise)?${SERVER}`, traits: ['server', 'storage'] },
+  {
+    names: ['mongo', 'influxdb', 'couchdb', 'clickhouse', 'cassandra', 'neo4j', 'mssql'],
+    ending: SERVER,
+    traits: ['server', 'storage'],
+  },
+  { names: ['redis'], ending: `(?:-stack)?${SERVER}`, traits: ['server', 'storage', 'cache'] },
+  { names: ['valkey', 'keydb', 'elasticsearch', 'opensearch'], ending: SERVER, traits: ['server', 'storage', 'cache'] },
+  { names: ['dragonfly'], ending: SERVER, traits: ['server', 'cache'] },
+  { names: ['cockroach'], ending: SERVER, traits: ['server'] },
+  { names: ['meilisearch'], traits: ['storage', 'cache'] },
+];
+
+export const listProductNames = (trait: Trait): readonly string[] =>
+  PRODUCTS.flatMap(({ names, traits }) => (traits.includes(trait) ? names : []));
+
+const SERVER_IMAGES = PRODUCTS.filter(({ traits }) => traits.includes('server')).map(
+  ({ names, ending = '', client }) => ({
+    pattern: new RegExp(`^(?:${names.join('|')})${ending}$`),
+    client,
+  }),
+);
+
+function findServer(image: string) {
+  const name = getImageName(image);
+  return SERVER_IMAGES.find(({ pattern }) => pattern.test(name));
+}
+
+/** The match is exact, because a restore stops the clients of a server. Microsoft's image is named just `server`. */
+export const isServerImage = (image: string): boolean =>
+  findServer(image) !== undefined || /\bmssql\/server\b/.test(image);
+
+/** It accepts more images than `findDumpedKind`, since a client needs less than a dump. */
+export const guessClientKind = (image: string): DatabaseKind | undefined => findServer(image)?.client;
+
+export const findDumpedKind = (image: string): DatabaseKind | undefined =>
+  listProductNames('dumped').includes(getImageName(image)) ? guessClientKind(image) : undefined;
+
+/** An application often uses such a server beside its SQLite file. Any name with `search` in it counts too. */
 export const isCacheOrIndex = (image: string): boolean =>
-  /redis|valkey|keydb|dragonfly|search/.test(getImageName(image));
+  [...listProductNames('cache'), 'search'].some((name) => getImageName(image).includes(name));
 
 type NamedService = Pick<DesiredService, 'name' | 'image'>;
 

@@ -1,7 +1,6 @@
 // Proposes commands that start a database's own client in its container. A password is never part of one: the
 // container's shell reads it from the variable or file that the image was given.
 import type { DatabaseKind } from '../databases/recipe.ts';
-import { getImageName } from '../protect/classify.ts';
 
 export interface ClientCommand {
   /** Further arguments go to the client. */
@@ -28,19 +27,6 @@ interface Setting {
   /** The value itself, if it may be printed. */
   readonly literal?: string;
 }
-
-const IMAGES: Readonly<Record<DatabaseKind, RegExp>> = {
-  postgres: /^(?:postgres(?:ql)?|postgis|pgvector|pgvecto-rs|pgautoupgrade|timescaledb(?:-ha)?)$/,
-  mariadb: /^mariadb(?:-aria)?$/,
-  mysql: /^(?:mysql|percona)(?:-server)?$/,
-};
-
-/**
- * Guesses the kind of database from the image. It accepts more images than `protect` does, since a client needs less
- * than a dump.
- */
-export const guessClientKind = (image: string): DatabaseKind | undefined =>
-  (Object.keys(IMAGES) as DatabaseKind[]).find((kind) => IMAGES[kind].test(getImageName(image)));
 
 /** The arguments with which a client only logs in and exits. */
 export const toLoginTest = (kind: DatabaseKind): readonly string[] =>

@@ -1,6 +1,8 @@
 // Guesses what a volume or folder (a "place") holds, from its names, the services that mount it and some of its files.
 // When in doubt, it answers `data`, which is backed up.
 import { basename } from 'node:path';
+import { listProductNames } from '../databases/products.ts';
+import { getImageName } from '../images/image-name.ts';
 import { isHostResource } from '../storage/location.ts';
 import { belongsToHost } from './system-folders.ts';
 
@@ -46,9 +48,7 @@ const anyWord = (words: string): RegExp => new RegExp(`(?<![a-z])(?:${words.spli
 const lastWord = (words: string): RegExp =>
   new RegExp(`${anyWord(words).source}(?:[-_ ]?(?:4k|uhd|\\d+|dir|folder|nfs|share))?$`, 'i');
 
-const DATABASE_SERVERS =
-  anyWord(`postgres(?:ql)? postgis pgvecto(?:r|-rs) pgautoupgrade timescaledb mysql mariadb percona
-  mongo(?:db)? redis valkey keydb influxdb couchdb clickhouse elasticsearch opensearch meilisearch cassandra neo4j mssql`);
+const DATABASE_SERVERS = anyWord(listProductNames('storage').join(' '));
 /** Programs that play, sort or download files that came from elsewhere. */
 const MEDIA_PROGRAMS =
   anyWord(`plex\\w* pms jellyfin emby\\w* kodi minidlna dlna navidrome [a-z]*sonic gonic ampache mopidy mpd
@@ -146,8 +146,6 @@ export function findNamedKind(name: string): DataKind | 'folders' | null {
 
 /** Whether only programs that browse or copy the files of others use the place. */
 export const isOnlyManaged = ({ uses }: PlaceSigns): boolean => uses.every((use) => runs(FILE_PROGRAMS, use));
-
-export const getImageName = (image: string): string => basename(image.replace(/@.*/, '')).replace(/:.*/, '');
 
 const runs = (programs: RegExp, { image, service }: PlaceUse): boolean =>
   programs.test(`${getImageName(image)} ${service}`);

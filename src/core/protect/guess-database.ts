@@ -1,7 +1,8 @@
 // Guesses which kind of database server a service runs. Only the running server can confirm it.
 import type { ComposeService } from '../compose/project.ts';
 import type { DeclaredDatabase } from '../databases/declared.ts';
-import { getImageName } from './classify.ts';
+import { findDumpedKind } from '../databases/products.ts';
+import { getImageName } from '../images/image-name.ts';
 
 /** Images that initialize their servers in their own ways. Replaying a dump has not been tried with them. */
 const UNOFFICIAL = /bitnami|linuxserver|supabase|yobasystems|jc21|spilo|sclorg/;
@@ -13,13 +14,11 @@ export function guessDatabase(
   targets: readonly string[],
 ): DeclaredDatabase | null {
   if (targets.length === 0 || UNOFFICIAL.test(image)) return null;
-  const name = getImageName(image);
+  const kind = findDumpedKind(image);
+  if (kind) return getImageName(image) === 'pgautoupgrade' ? { service, kind, upgrade: 'image' } : { service, kind };
   const mounts = (folder: RegExp): boolean => targets.some((target) => folder.test(target));
-  if (name === 'pgautoupgrade') return { service, kind: 'postgres', upgrade: 'image' };
-  if (name === 'mariadb' || name === 'mysql') return { service, kind: name };
   // An application with a built-in server mounts the same folders, but has none of the official image's variables.
   const sets = (variable: RegExp): boolean => Object.keys(environment).some((key) => variable.test(key));
-  if (/^(?:postgres|postgis|pgvector|pgvecto-rs)$/.test(name)) return { service, kind: 'postgres' };
   if (mounts(/^\/var\/lib\/postgresql/) && sets(/^POSTGRES_(?:PASSWORD|HOST_AUTH)/))
     return { service, kind: 'postgres' };
   if (!mounts(/^\/var\/lib\/mysql$/)) return null;

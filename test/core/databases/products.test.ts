@@ -1,8 +1,12 @@
 // Pins what each question about database products answers for an image. The questions differ on purpose.
 import { expect, it } from 'vitest';
-import { isCacheOrIndex, mayBeDatabase, mayStoreForOthers } from '../../../src/core/databases/products.ts';
+import {
+  guessClientKind,
+  isCacheOrIndex,
+  mayBeDatabase,
+  mayStoreForOthers,
+} from '../../../src/core/databases/products.ts';
 import { listDatabaseServers } from '../../../src/core/databases/servers.ts';
-import { guessClientKind } from '../../../src/core/opened-backup/client-commands.ts';
 import { classifyPlace } from '../../../src/core/protect/classify.ts';
 import { guessDatabase } from '../../../src/core/protect/guess-database.ts';
 import { desired, service } from '../diff/builders.ts';
