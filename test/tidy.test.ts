@@ -43,6 +43,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['runtime'],
   ['databases', 'ask'],
   ['hooks'],
+  ['links'],
   ['jobs'],
   ['takeover'],
   ['reconcile'],

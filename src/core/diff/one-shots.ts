@@ -13,6 +13,9 @@ import { listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { findImageChange } from './images.ts';
 
+export const isOneShot = (applied: Applied | null, service: string): boolean =>
+  applied?.desired.services.find(({ name }) => name === service)?.oneShot ?? applied?.roles[service] === 'completed';
+
 interface States {
   readonly applied: Applied | null;
   readonly desired: Desired;

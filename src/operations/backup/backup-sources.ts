@@ -1,6 +1,7 @@
 // Selects where a backup stores each source, and the services that it must quiesce.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { isOneShot } from '../../core/diff/one-shots.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isForRestic } from '../../core/spec/backup-selection.ts';
@@ -15,7 +16,6 @@ import type { Desired } from '../../core/state/desired.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
-import { isOneShot } from '../lifecycle/restart-watch.ts';
 import type { BackupSource } from './capture/data-location.ts';
 import { listWriters } from './capture/live-mounts.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';

@@ -16,7 +16,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { isCancelledBy, withActivity } from '../guards/with-activity.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasBackups, optsOut } from '../hooks/stack-safeguards.ts';
-import { findDatabaseClients, findUsedDatabases } from '../lifecycle/database-uses.ts';
+import { findDatabaseClients, findUsedDatabases } from '../links/database-uses.ts';
 import { isFixOfOutage } from '../reconcile/outages.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack, ignoreUnresolved } from '../resolve/invalid-stack.ts';

@@ -1,6 +1,7 @@
 // Waits for containers that were stopped or paused to become healthy again. All waits share the stack's deploy timeout.
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
+import { isOneShot } from '../../core/diff/one-shots.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
@@ -17,9 +18,6 @@ const STABLE_MS = 1_000;
  * until the database accepts connections.
  */
 const MAX_RESTARTS = 7;
-
-export const isOneShot = (applied: Applied | null, service: string): boolean =>
-  applied?.desired.services.find(({ name }) => name === service)?.oneShot ?? applied?.roles[service] === 'completed';
 
 export class RestartWatch {
   readonly #ctx: OperationContext;

@@ -4,6 +4,7 @@
 import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isLater } from '../../core/diff/namespaces.ts';
+import { isOneShot } from '../../core/diff/one-shots.ts';
 import { catchRefusal, createStartFault } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
@@ -24,7 +25,7 @@ import { isRunning, selectService } from '../runtime/compose/select-restart.ts';
 import { startInOrder, stopInOrder } from '../runtime/compose/service-order.ts';
 import { finishIfCancelled, stopService } from '../runtime/compose/stop-service.ts';
 import { endUnreachedServers, type StopOptions } from './end-servers.ts';
-import { isOneShot, RestartWatch } from './restart-watch.ts';
+import { RestartWatch } from './restart-watch.ts';
 
 export interface RestartOptions extends StopOptions {
   /** Called when every container has started, before the wait for their health. */

@@ -14,9 +14,9 @@ import { ArchiveCatalog } from '../archive/catalog.ts';
 import { listReplicaStatuses } from '../archive/replica-status.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listSharedServers } from '../links/database-clients.ts';
 import { MAX_REQUESTS, selectRequests } from '../requests/select-requests.ts';
 import { summariseRequest } from '../requests/summarise-request.ts';
-import { listSharedServers } from '../restore/database-clients.ts';
 import { listFleetMounts } from '../storage/fleet-mounts.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 

@@ -2,7 +2,7 @@
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { findComplaint } from '../../core/status/missed-hosts.ts';
 import type { OperationContext } from '../context.ts';
-import { listHostNames, loadSettingNames, type Version } from '../lifecycle/host-names.ts';
+import { listHostNames, loadSettingNames, type Version } from '../links/host-names.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const MAX_LOOKUPS = 20;

@@ -7,8 +7,8 @@ import { findJobEscape } from '../../core/hook/confine-job.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import type { Neighbour } from '../links/neighbours.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import type { Neighbour } from '../restore/drill/neighbours.ts';
 import type { Revision } from './copy-commit.ts';
 
 const MAX_NAMED = 8;

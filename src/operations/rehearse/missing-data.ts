@@ -19,8 +19,8 @@ import type { OperationContext } from '../context.ts';
 import { findServer } from '../databases/find-server.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import type { Member } from '../restore/drill/copies.ts';
-import { ignoreUnresolved } from '../restore/drill/neighbours.ts';
 
 export interface MissingData {
   /** The name of the volume, or the path. */

@@ -6,8 +6,9 @@ import { planNextBackup } from '../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../context.ts';
 import { findDueSafeguards, type HookPreview, previewHooks } from '../hooks/due-phases.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
+import { findNeighbours } from '../links/neighbours.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { findNeighbours, ignoreUnresolved } from '../restore/drill/neighbours.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { listNeededStacks } from './gate.ts';
 
 export async function previewHooksWithStops(

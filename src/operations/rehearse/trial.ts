@@ -21,8 +21,9 @@ import type { RunRecorder } from '../guards/run-recorder.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
+import { findNeighbours, type Neighbour } from '../links/neighbours.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { InvalidStack, ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { describeLeftOutFiles, withBulkData } from '../restore/drill/bulk-data.ts';
 import { recordAnonymousVolumes } from '../restore/drill/clean-up.ts';
 import {
@@ -36,7 +37,6 @@ import {
   testCopy,
   toCopyName,
 } from '../restore/drill/copies.ts';
-import { findNeighbours, ignoreUnresolved, type Neighbour } from '../restore/drill/neighbours.ts';
 import { acceptBrokenCopy, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
 import { askNewVersion, askOldVersion } from './answer-watch.ts';
 import type { CopyContexts } from './copy-commit.ts';

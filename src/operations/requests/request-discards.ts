@@ -6,7 +6,8 @@ import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spe
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { describeClients, type RestoredServices } from '../restore/database-clients.ts';
+import type { RestoredServices } from '../links/database-clients.ts';
+import { describeClients } from '../restore/describe-clients.ts';
 import { listChosenData, reviewParts, toReplacingManifest } from '../restore/partial/review-parts.ts';
 import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
 import { isKeptWhole, type RestoredArchive, reviewSharing } from '../restore/plan/other-owners.ts';

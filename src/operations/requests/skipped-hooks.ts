@@ -11,7 +11,7 @@ import { PackReader } from '../archive/packed-files.ts';
 import { readArchive, readArchiveBlob, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
-import { ignoreUnresolved } from '../restore/drill/neighbours.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { collectStackFiles } from '../restore/plan/synthetic-stack.ts';
 import { RESTORE_PHASES } from '../restore/skip-hooks.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';

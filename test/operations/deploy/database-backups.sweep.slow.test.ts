@@ -11,7 +11,7 @@ import { backup } from '../../../src/operations/backup/backup.ts';
 import { makeWay } from '../../../src/operations/guards/make-way.ts';
 import { cancelRunningWork } from '../../../src/operations/jobs/running-work.ts';
 import { runHooksOfClients } from '../../../src/operations/lifecycle/client-hooks.ts';
-import { findDatabaseClients } from '../../../src/operations/lifecycle/database-uses.ts';
+import { findDatabaseClients } from '../../../src/operations/links/database-uses.ts';
 import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';

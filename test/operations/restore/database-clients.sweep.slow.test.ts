@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { listInterruptedStacks, resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
+import { listSharedServers } from '../../../src/operations/links/database-clients.ts';
 import { executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { checkRequestStorage } from '../../../src/operations/requests/request-storage.ts';
-import { listSharedServers } from '../../../src/operations/restore/database-clients.ts';
 import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { countTo, everyNth, sweep } from '../../sweep.ts';

@@ -1,5 +1,6 @@
 // The deploy steps that run pre and post hooks and finish interrupted hook runs.
 
+import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { describeAction, omitAddressed } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
@@ -19,7 +20,6 @@ import { restoreStoppedServices, stopFailedDependencies } from '../../hooks/stop
 import { isSuspended, type Supervision } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
-import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { awaitMigrations } from '../await-migrations.ts';
 import { backUpProviders, listDueProviders } from '../database-backups.ts';

@@ -3,6 +3,7 @@
 
 import { awaitAll } from '../../../core/async/concurrency.ts';
 import { listDatabaseServers } from '../../../core/databases/servers.ts';
+import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { type Fault, ignoreFault } from '../../../core/fault.ts';
 import { omitAddressed } from '../../../core/hook/action.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
@@ -11,9 +12,8 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import type { StoppedClients } from '../../deploy/deploy-run.ts';
 import { awaitsRecovery } from '../../guards/client-stops.ts';
 import { findDuePhases, renderRestoreActions } from '../../hooks/due-phases.ts';
-import { findDatabaseClients } from '../../lifecycle/database-uses.ts';
 import { restartListed } from '../../lifecycle/quiesce.ts';
-import { isOneShot } from '../../lifecycle/restart-watch.ts';
+import { findDatabaseClients } from '../../links/database-uses.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { isDeployedVersion } from '../partial/compare-versions.ts';
 import type { RestoreJournal } from '../restore-journal.ts';

@@ -3,9 +3,9 @@
 
 import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
-import { findOwnDatabaseClients } from '../../lifecycle/database-uses.ts';
 import { quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import { findOwnDatabaseClients } from '../../links/database-uses.ts';
 import { listActiveServiceKeys } from '../../runtime/swarm/data/quiesce-services.ts';
 import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
 import type { RestoreJournal } from '../restore-journal.ts';

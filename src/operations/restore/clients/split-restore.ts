@@ -10,7 +10,7 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isHalfDeployed } from '../../guards/unsettled-states.ts';
-import { findUsedDatabases } from '../../lifecycle/database-uses.ts';
+import { findUsedDatabases } from '../../links/database-uses.ts';
 import { listDeployedImages } from '../partial/compare-versions.ts';
 
 export interface RestoredMember {

@@ -15,7 +15,7 @@ import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
-import { ignoreUnresolved } from '../drill/neighbours.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { restartOwnClients } from './own-clients.ts';
 import { reportClient } from './stop-clients.ts';

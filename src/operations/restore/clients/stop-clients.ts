@@ -2,6 +2,7 @@
 // go on serving the rows that it has cached, or migrate the restored ones. No trouble with a client fails the restore.
 
 import { awaitAll } from '../../../core/async/concurrency.ts';
+import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
 import type { Quiesce } from '../../../core/spec/kinds/backup.ts';
 import type { Applied } from '../../../core/state/applied.ts';
@@ -17,13 +18,12 @@ import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { observeStack } from '../../lifecycle/replaced-copies.ts';
-import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import { listRunningContainers } from '../../lifecycle/running-containers.ts';
 import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import { findCertainClients, findPossibleClients, type RestoredServices } from '../../links/database-clients.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { planServiceQuiesce, quiesceServices } from '../../runtime/swarm/data/quiesce-services.ts';
-import { findCertainClients, findPossibleClients, type RestoredServices } from '../database-clients.ts';
-import { ignoreUnresolved } from '../drill/neighbours.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 
 /** The work of a client may hang on the very database that the restore repairs. */

@@ -18,7 +18,9 @@ import { renderPhaseActions } from '../../hooks/due-phases.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
+import type { Neighbour } from '../../links/neighbours.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { TransferListeners } from '../../transfer-meter.ts';
 import { findNameConflict } from '../clone/clone-obstacles.ts';
@@ -26,12 +28,12 @@ import { deployForRestore, evaluateForRestore } from '../deploy-restored.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
+import { backUpForCopy } from './back-up-for-copy.ts';
 import type { BulkData } from './bulk-data.ts';
 import { cleanUpDrills, recordAnonymousVolumes } from './clean-up.ts';
 import { FIRST_LANE, getCurrentLane } from './drill-lease.ts';
 import { createDrillVault } from './drill-vault.ts';
 import { findIsolationFailure } from './isolation-failure.ts';
-import { backUpForCopy, ignoreUnresolved, type Neighbour } from './neighbours.ts';
 import { acceptBrokenCopy, type CopyPurpose, type StartedCopy, startCopy } from './sidecars.ts';
 
 /** A provider's copy runs on the node of the drilled stack, because a drill's networks do not leave their engine. */

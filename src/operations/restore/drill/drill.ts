@@ -24,6 +24,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withActivity } from '../../guards/with-activity.ts';
 import { withStackRun } from '../../guards/with-stack-run.ts';
+import { findNeighbours } from '../../links/neighbours.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { describeLostMetadata } from '../lost-metadata.ts';
@@ -43,7 +44,6 @@ import {
 } from './copies.ts';
 import { type TurnOptions, withDrillLease } from './drill-lease.ts';
 import type { IsolationFailure } from './isolation-failure.ts';
-import { findNeighbours } from './neighbours.ts';
 import { listLeftOut } from './sidecars.ts';
 
 export interface DrillOptions extends CopyOptions, TurnOptions {

@@ -4,10 +4,11 @@ import { getRestoredBytes } from '../../../core/archive/payload.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { DEFAULT_REHEARSAL_LIMITS } from '../../../core/status/rehearsal.ts';
 import type { OperationContext } from '../../context.ts';
+import { findNeighbours } from '../../links/neighbours.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { isPathPayload } from '../plan/archived-paths.ts';
 import { listMembers } from './copies.ts';
-import { findNeighbours, ignoreUnresolved } from './neighbours.ts';
 
 /** A migration may need more memory than the running application, and may write its data a second time. */
 const GROWTH_FACTOR = 2;

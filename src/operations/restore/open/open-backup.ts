@@ -14,6 +14,7 @@ import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
+import { findNeighbours } from '../../links/neighbours.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import {
   archiveStatelessNeighbours,
@@ -27,7 +28,6 @@ import {
 } from '../drill/copies.ts';
 import { findRecoveryArchive } from '../drill/drill.ts';
 import { toOpenLease } from '../drill/drill-lease.ts';
-import { findNeighbours } from '../drill/neighbours.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { type ArchiveChoice, chooseArchives } from './choose-archives.ts';
 import { type DatabaseClient, listDatabaseClients } from './database-clients.ts';

@@ -2,6 +2,7 @@
 
 import type { ComposeProject } from '../../../core/compose/project.ts';
 import { listDatabases } from '../../../core/databases/declared.ts';
+import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { flattenActions, type HookAction, isHttpAction } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import { parseJobMount } from '../../../core/hook/mount.ts';
@@ -13,7 +14,6 @@ import type { Applied } from '../../../core/state/applied.ts';
 import { locateBindSource } from '../../../core/state/relative-bind.ts';
 import { renderRestoreActions } from '../../hooks/due-phases.ts';
 import type { HookSubject } from '../../hooks/load-revision.ts';
-import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { Choice } from './narrow-archive.ts';
 import type { StackPart } from './stack-parts.ts';
 

@@ -12,7 +12,7 @@ import { withDependencies } from '../../../core/render/only-services.ts';
 import { readSettingNames } from '../../../core/status/missed-hosts.ts';
 import type { NextBackup } from '../../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../context.ts';
-import { type DatabaseUse, findUsedDatabases } from '../../lifecycle/database-uses.ts';
+import { type DatabaseUse, findUsedDatabases } from '../../links/database-uses.ts';
 import { type DeployedChoice, type DueHook, listMountedParts } from './due-work.ts';
 import type { StackPart } from './stack-parts.ts';
 

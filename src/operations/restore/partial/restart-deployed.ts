@@ -1,5 +1,6 @@
 // Starts the deployed version again after the switch of a partial restore.
 
+import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { listOwnPhases } from '../../../core/hook/select-phases.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { getServiceKey, listStackServices } from '../../../core/swarm/stack-objects.ts';
@@ -8,7 +9,6 @@ import type { PartialRestore } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { followsFailedRelease } from '../../archive/unfinished-deploy.ts';
 import { openPostPhase } from '../../hooks/open-phases.ts';
-import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { createEarlyStart } from '../clients/early-start.ts';

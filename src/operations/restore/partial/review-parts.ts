@@ -2,6 +2,7 @@
 
 import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import type { ComposeProject } from '../../../core/compose/project.ts';
+import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { Fault } from '../../../core/fault.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
 import type { ReplacedData } from '../../../core/request/discard.ts';
@@ -14,7 +15,6 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import { listServices } from '../../backup/capture/live-mounts.ts';
 import { type NextBackup, planNextBackup } from '../../backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../context.ts';
-import { isOneShot } from '../../lifecycle/restart-watch.ts';
 import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import { assertMatchingArchive } from '../plan/check-archive.ts';
 import { chooseHooks } from './choose-hooks.ts';

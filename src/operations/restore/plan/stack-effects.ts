@@ -14,8 +14,8 @@ import type { RestoreOverrides, RestorePlan, RestoreRequest } from '../../../sta
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
-import { findDatabasesOfCopy } from '../../lifecycle/database-uses.ts';
-import type { Version } from '../../lifecycle/host-names.ts';
+import { findDatabasesOfCopy } from '../../links/database-uses.ts';
+import type { Version } from '../../links/host-names.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { getStacksDir } from '../../stack-paths.ts';

@@ -24,7 +24,7 @@ import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../../archive/read-archive.ts';
 import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
-import { findUsedDatabases } from '../../lifecycle/database-uses.ts';
+import { findUsedDatabases } from '../../links/database-uses.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { findNameConflict } from '../clone/clone-obstacles.ts';

@@ -3,6 +3,7 @@
 
 import { type Addresses, readAddresses } from '../../core/databases/addresses.ts';
 import { listDatabaseServers } from '../../core/databases/servers.ts';
+import { isOneShot } from '../../core/diff/one-shots.ts';
 import { listDependencies } from '../../core/diff/stages.ts';
 import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -16,7 +17,6 @@ import { loadDeployedSubject, loadStackAtRevision } from '../hooks/load-revision
 import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { type JobAccess, listHostNames, loadJobAccess, loadSettingTexts, type Version } from './host-names.ts';
-import { isOneShot } from './restart-watch.ts';
 
 export interface DatabaseUse {
   readonly client: string;

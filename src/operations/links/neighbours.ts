@@ -1,18 +1,16 @@
 // Finds the other stacks that a stack uses without a plug: those in its `dependsOn`, the databases that it names, and
 // those that an update names for the first time.
-import { readAddresses } from '../../../core/databases/addresses.ts';
-import { mayBeDatabase } from '../../../core/databases/products.ts';
-import { listDatabaseServers } from '../../../core/databases/servers.ts';
-import type { LoadedStack } from '../../../core/spec/loaded.ts';
-import type { DesiredService } from '../../../core/state/desired.ts';
-import { listCurrentLeases } from '../../../state/lease-scope.ts';
-import { backup } from '../../backup/backup.ts';
-import type { OperationContext } from '../../context.ts';
-import { loadDeployedSubject } from '../../hooks/load-revision.ts';
-import { hasBackups } from '../../hooks/stack-safeguards.ts';
-import { listHostNames, loadSettingTexts, type Version } from '../../lifecycle/host-names.ts';
-import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
-import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { readAddresses } from '../../core/databases/addresses.ts';
+import { mayBeDatabase } from '../../core/databases/products.ts';
+import { listDatabaseServers } from '../../core/databases/servers.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
+import type { OperationContext } from '../context.ts';
+import { loadDeployedSubject } from '../hooks/load-revision.ts';
+import { hasBackups } from '../hooks/stack-safeguards.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
+import { listHostNames, loadSettingTexts, type Version } from './host-names.ts';
 
 export interface Neighbour {
   readonly stack: string;
@@ -82,8 +80,6 @@ async function listAddedStacks(
   });
 }
 
-export { ignoreUnresolved };
-
 async function loadVersion(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<Version | null> {
   const applied = ctx.deps.store.applied(stack);
   return applied && loadDeployedSubject(ctx, applied, signal).catch(ignoreUnresolved);
@@ -130,20 +126,4 @@ async function listDirectNeighbours(
     const isDatabase = (service: DesiredService): boolean => servers.includes(service) || mayBeDatabase(service);
     return { ...neighbour, use: !named.some(isDatabase) ? 'apart' : hasBackups(state, other) ? 'needed' : 'reachable' };
   });
-}
-
-/**
- * Backs up a neighbour for a drill or rehearsal. One `apply` holds the leases of all its stacks, and the backup may
- * share such a lease only if the neighbour was deployed first (`isEarlier`). Any other could be deployed during the
- * backup, so this throws LOCK_HELD.
- */
-export async function backUpForCopy(
-  ctx: OperationContext,
-  stack: string,
-  isEarlier: boolean,
-  signal: AbortSignal,
-  isNeighbour = true,
-) {
-  const isLeased = listCurrentLeases().some(({ stacks }) => stacks?.includes(stack));
-  return backup(ctx, stack, { signal, trigger: 'hook', isNested: isLeased && isEarlier, isNeighbour });
 }
