@@ -105,8 +105,8 @@ export class DependencyWaits {
   }
 
   /**
-   * A stack that waits for its own deploy on an earlier node is requeued even if that deploy failed, so that its status
-   * gives the reason.
+   * In a rollout across nodes, each copy of a stack waits for the one before it. The waiting copy is requeued even if
+   * that deploy failed, so that its status can say why it waits.
    */
   #requeue(stack: string, { provider, earlierCopy }: AwaitedStack): void {
     this.setAwaited(stack, null);

@@ -19,7 +19,8 @@ export const getAttemptLimit = (fault: FaultFacts, oneShotAttempts: number): num
 
 /**
  * Whether a failure is retried only `oneShotAttempts` times. A failed post hook is retried without a limit, because it
- * may be all that ends a maintenance mode. So is a rehearsal that a passing failure, its `cause`, has ended.
+ * may be all that ends a maintenance mode. A rehearsal that was ended by a temporary failure is also retried without a
+ * limit. Its fault then has `data.cause`.
  */
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
   (isGateCode(code) && data['cause'] === undefined) ||

@@ -63,7 +63,8 @@ async function takeTurn<T>(ctx: OperationContext, stack: string, options: TurnOp
   // A scheduled backup does not wait for jobs, since that would hold up the other backups of its node. It stays due.
   const endTurn =
     isNested || options.isForClient || trigger === 'schedule' ? null : await waitForJobs(ctx, [stack], options);
-  // A failed move archives its target, whose first deploy has not succeeded.
+  // After a failed move, the target is backed up to save what it has written. It may have no applied record yet, so use
+  // the record of its unfinished install.
   const isRescue = isNested && move !== undefined;
   const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);

@@ -340,7 +340,8 @@ class SourceReader {
   }
 
   /**
-   * The engine kills a service that outlasts its `stop_grace_period`. Swarm keeps no record of a task that it stopped.
+   * Lists the services that were killed, as Docker does with one that does not stop within `stop_grace_period`. On
+   * Swarm the list is empty, because Swarm keeps no record of a task that it stopped.
    */
   async #findKilledServices(): Promise<ReadonlySet<string>> {
     const { stack, project, sources } = this.#input;

@@ -166,7 +166,7 @@ function listSuspectArchives(gate: Gate, result: Rehearsal, old: readonly string
   return hasUpdateFailed(result) && logsRefusedLogin(result.log) ? old : [];
 }
 
-/** Returns the gate's verdict. Throws REHEARSAL_INCONCLUSIVE with a `cause` if a passing failure has prevented one. */
+/** Returns the gate's verdict. Throws REHEARSAL_INCONCLUSIVE with a `cause` if a temporary failure prevented one. */
 function judge(gate: Gate, result: Rehearsal, backups: readonly Backup[]): Rehearsal {
   const { stack } = result;
   const problems = backups.flatMap(({ stack, fault }) =>

@@ -119,7 +119,7 @@ async function observeUpdate(trial: Trial): Promise<Seen> {
   await removeCopies(ctx, note);
   const second = await runTrial({ ...trial, crash, readiness: new ReadinessWatch(ctx, false) });
   const { fault, update } = second;
-  // A repeat that could not run to its end does not clear the update, but the gate retries a passing failure.
+  // A repeat that could not run to its end does not clear the update, but the gate retries a temporary failure.
   if (fault && isPassingFailure(fault)) return second;
   if (fault && isCircumstance(fault.code)) return first;
   return !crash || update || isSameCrash(crash, fault) ? second : first;

@@ -74,7 +74,7 @@ export interface Seen {
   readonly isOwnFailure?: boolean;
   /** The memory limit, if a container was killed for reaching it. */
   readonly exceededBytes?: number;
-  /** The hosts that the update has missed and the live stack would find, or the passing failure of that check. */
+  /** The hosts that the update has missed and the live stack would find, or the temporary failure of that check. */
   readonly missedHosts?: readonly string[] | Fault | null;
 }
 

@@ -27,7 +27,8 @@ export async function indexLeftoverPacks(
 async function indexPacks(options: SessionOptions, ids: readonly string[], signal: AbortSignal): Promise<void> {
   const { files } = options;
   const packs: { name: string; sizeBytes: number }[] = [];
-  // restic would read only a pack's header. A prune could then keep a damaged blob, and delete its intact duplicate.
+  // Read each pack in full, and index only the intact ones. restic checks only the header, so it would index a damaged
+  // pack, and a later prune could keep that copy of a blob and delete the good one.
   for (const name of ids) {
     signal.throwIfAborted();
     const bytes = await readStoredFile(files, toFilePath('data/', name));

@@ -184,7 +184,8 @@ function planNetworks({ deps }: OperationContext, members: readonly Member[]): P
       const isCreator = ({ plan, desired }: Member): boolean =>
         (kind === 'volume' && plan.volumes.some(({ live }) => live === name)) || createsExternal(desired, external);
       if (members.some((other) => getNodeName(other.target) === getNodeName(target) && isCreator(other))) continue;
-      // On the stack's own node, the bootstrap has tried already, and a second failure would use up the approvals.
+      // Create a missing network only if the stack moves to another node. On its own node, `windlass bootstrap` has
+      // already tried to create it, and failing again after the claim would spend the request's approvals.
       const mayCreate = kind === 'network' && getNodeName(stack) !== getNodeName(target);
       const network = deps.state.stack.externalNetworks.get(stack)?.find(({ spec }) => spec.Name === name);
       if (!mayCreate || !network) return `${target}: ${external.message}`;
