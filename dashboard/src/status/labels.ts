@@ -41,6 +41,7 @@ const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^pull-request$/, 'for a pull request'],
   [/^(?:request|restore)\b.*/, 'for a signed request'],
   [/^host file changed$/, 'after a host file changed'],
+  [/^secret changed$/, 'after a secret changed'],
   [/^provider (.+) is ready$/, 'once $1 was ready'],
   [/^(?:hook|deploy)$/, 'as part of a deploy'],
   [/^job ended$/, 'once a job had ended'],

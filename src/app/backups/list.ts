@@ -4,10 +4,12 @@ import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts'
 import { markPartial } from '../../core/archive/partial.ts';
 import { isNodePayload, type PayloadRecord, STREAM_FILE } from '../../core/archive/payload.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
+import type { RestoredVersion } from '../../core/state/revision.ts';
 import { type LocatedArchive, listInAllStores } from '../../operations/archive/all-stores.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { TREE_ROOT } from '../../ports/trees.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { Detailed } from '../call.ts';
 
 export interface StoreInput {
@@ -53,6 +55,8 @@ export interface ArchiveDescription {
   readonly partial?: true;
   /** The payloads that were found in the restic repository of a node. Absent if there are none. */
   readonly snapshots?: readonly SnapshotDescription[];
+  /** Set if the stack ran the version of a restore. The manifest's commit is then none of the repository. */
+  readonly restored?: RestoredVersion;
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }
 
@@ -86,7 +90,8 @@ export async function showArchive(
   const manifest = allFiles && read.kind === 'archive' ? await catalog.listPackedFiles(read.manifest) : read.manifest;
   const snapshots = read.kind === 'archive' ? await locateSnapshots(catalog, read.manifest.payloads) : [];
   const result = { id: read.id, signedBy, ...(partial ? { partial } : {}), ...(snapshots.length > 0 && { snapshots }) };
-  return { result: { ...result, manifest }, details: read };
+  const restored = read.kind === 'archive' && findRestoredVersion(ctx.deps.state, read.manifest.revision?.commit);
+  return { result: { ...result, ...(restored && { restored }), manifest }, details: read };
 }
 
 /**

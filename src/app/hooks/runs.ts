@@ -7,10 +7,12 @@ import { type ActionOutline, flattenOutline } from '../../core/hook/outline.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { toHookRunId } from '../../core/hook/run-id.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
+import type { RestoredVersion } from '../../core/state/revision.ts';
 import { type HookRecord, runsHooksOnCopy } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readHookLogs, toHookRecord } from '../../operations/hooks/run-history.ts';
 import { isLocked } from '../../state/leases.ts';
+import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 
@@ -20,6 +22,8 @@ export interface HookRunSummary {
   readonly phase: string;
   readonly operation: string;
   readonly revision: string;
+  /** Set if `revision` is that of a restore, and so no commit of the repository. */
+  readonly restored?: RestoredVersion;
   /** A `HookOutcome`, `running`, or `interrupted` if the run's process has crashed and the run is yet to be resumed. */
   readonly outcome: string;
   readonly message: string;
@@ -75,7 +79,16 @@ function findRuns({ deps }: OperationContext, stack: string): readonly FoundRun[
     const { phase, message, startedAtMs, endedAtMs } = record;
     const id = toHookRunId(record);
     const outcome = record.outcome === 'running' && !isLocked(deps, stack) ? 'interrupted' : record.outcome;
-    const summary = { id, phase, operation, revision, outcome, message, startedAtMs, endedAtMs };
+    const summary = withRestoredVersion(deps.state, {
+      id,
+      phase,
+      operation,
+      revision,
+      outcome,
+      message,
+      startedAtMs,
+      endedAtMs,
+    });
     if (!found.has(id)) found.set(id, { summary, record, journal });
   };
   for (const state of deps.state.hookJournal.all())

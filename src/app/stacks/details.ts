@@ -6,7 +6,9 @@ import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { FLEET, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
-import type { Rehearsal } from '../../core/status/rehearsal.ts';
+import type { StackProblem } from '../../core/status/next-step.ts';
+import { findGateFailure, isClear, type Rehearsal } from '../../core/status/rehearsal.ts';
+import { formatCauses, listOutsideCauses } from '../../core/status/run-cause.ts';
 import { listServices, reportService, type ServiceReport } from '../../core/swarm/service-report.ts';
 import { readBlindSpot } from '../../operations/ask/known-answers.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
@@ -25,6 +27,7 @@ import { getRequester } from '../../state/records/rollback.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
+import { describeProblem } from './problem.ts';
 import {
   identifyStack,
   listStackIds,
@@ -51,6 +54,10 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly lastRun: RunRecord | null;
   /** Absent if no update was rehearsed. Its commit need not be deployed, or even merged. */
   readonly lastRehearsal?: Rehearsal;
+  /** Present if the last rehearsal has not passed and yet holds no update. It names any change outside git. */
+  readonly rehearsalNote?: string;
+  /** What to do about the stack's problem. Absent if it has none. */
+  readonly nextStep?: Pick<StackProblem, 'reason' | 'help'>;
   /** Present if the stack's copies gave no working answer, or never opened a port that the live stack has. */
   readonly blindSpot?: BlindSpot;
   /** What a failing health check printed when the outage began or the unfinished deploy failed, redacted. */
@@ -115,6 +122,7 @@ export async function getStack(
   const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck ?? attempted?.healthCheck;
   const [rehearsed] = listRehearsals(ctx.deps, name);
   const applied = store.applied(name);
+  const problem = describeProblem(ctx.deps, name, summary);
   const { restoredFrom, restoredVersions } = summary;
   // A slow fetch or a full queue delays every stack.
   const steps = [...(summary.steps ?? []), ...((name !== FLEET && listCurrentSteps(ctx.deps).get(FLEET)) || [])];
@@ -140,10 +148,25 @@ export async function getStack(
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
     ...describeFailure(ctx, summary),
-    ...(rehearsed && { lastRehearsal: rehearsed.result }),
+    ...(rehearsed && describeRehearsal(ctx, summary, rehearsed.result)),
+    ...(problem && { nextStep: { reason: problem.reason, help: problem.help } }),
     ...(await describeBlindSpot(ctx, name)),
     ...live,
   };
+}
+
+function describeRehearsal(
+  { deps }: OperationContext,
+  { name, conditions }: StackSummary,
+  lastRehearsal: Rehearsal,
+): Pick<StackStatus, 'lastRehearsal' | 'rehearsalNote'> {
+  if (isClear(lastRehearsal) || findGateFailure(conditions)) return { lastRehearsal };
+  const { revision, atMs } = lastRehearsal;
+  const deploy = deps.store
+    .runs({ stack: name, operations: ['deploy'] })
+    .find((run) => run.revision === revision && run.startedAtMs <= atMs && atMs <= run.endedAtMs);
+  const tried = formatCauses(listOutsideCauses(deploy?.causes));
+  return { lastRehearsal, rehearsalNote: `it ${tried && `tried a change of the ${tried}, and `}holds no update now` };
 }
 
 async function describeBlindSpot(ctx: OperationContext, name: string): Promise<Pick<StackStatus, 'blindSpot'>> {

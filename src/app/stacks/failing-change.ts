@@ -6,6 +6,7 @@ import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { RestoredVersion } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isServiceFailure } from '../../core/status/next-step.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -13,6 +14,7 @@ import type { Dependencies } from '../../operations/dependencies.ts';
 import { listDeployedVersions } from '../../operations/deploy/version-history.ts';
 import { isRolledBack, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { formatImageChanges } from '../../operations/source/last-change.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 
@@ -30,6 +32,8 @@ export interface FailingChange {
   /** The commits of the two versions. They are the same if a host file, a secret or an image made the difference. */
   readonly good: string;
   readonly failing: string;
+  /** Set if the good version is that of a restore. `good` is then no commit of the repository. */
+  readonly restored?: RestoredVersion;
   /** The first run that deployed the failing version, or tried to. */
   readonly run: RunRecord | null;
   /** Null if a version cannot be resolved now. A version that is not deployed gets today's host files and secrets. */
@@ -47,10 +51,7 @@ interface Version {
 }
 
 /** Returns the good version and then the failing one, from the stored state alone. */
-export function selectFailingVersions(
-  deps: Dependencies,
-  stack: string,
-): [FailingChange['state'], Version, Version] | null {
+function selectFailingVersions(deps: Dependencies, stack: string): [FailingChange['state'], Version, Version] | null {
   const applied = deps.store.applied(stack);
   const attempt = deps.store.attempt(stack);
   if (!applied || attempt?.operation === 'restore') return null;
@@ -70,7 +71,9 @@ export function selectFailingVersions(
     return ['rolled-back', good, { revision: from, digest, images: attempt?.imageUpdates ?? left?.images }];
   }
   const isFailing = deps.store.conditions(stack).some(({ reason }) => isServiceFailure(reason));
-  return isFailing && older ? ['deployed', older, deployed] : null;
+  return isFailing && older && !findRestoredVersion(deps.state, applied.revision)
+    ? ['deployed', older, deployed]
+    : null;
 }
 
 function diffServices(before: Desired, after: Desired): readonly ServiceDifference[] {
@@ -103,6 +106,12 @@ function findFirstRun({ store }: Dependencies, stack: string, { digest }: Versio
   return deploys.at(earlier < 0 ? -1 : earlier - 1) ?? null;
 }
 
+/** Returns what started the deploy of the failing version, or null if there are no two versions to compare. */
+export function findFailingDeploy(deps: Dependencies, stack: string): Pick<RunRecord, 'causes'> | null {
+  const [, , failing] = selectFailingVersions(deps, stack) ?? [];
+  return failing ? (findFirstRun(deps, stack, failing) ?? {}) : null;
+}
+
 /** Returns null if the stack does not fail, or has no earlier version. */
 export async function findFailingChange(
   parent: OperationContext,
@@ -114,7 +123,9 @@ export async function findFailingChange(
   const selected = selectFailingVersions(deps, stack);
   if (!selected) return null;
   const [state, good, failing] = selected;
+  const restored = findRestoredVersion(deps.state, good.revision);
   const known = {
+    ...(restored && { restored }),
     state,
     good: good.revision,
     failing: failing.revision,

@@ -5,17 +5,18 @@ import { listDeclaredDependencies } from '../../core/plan/dependencies.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Condition } from '../../core/status/condition.ts';
-import { findProblem, type StackProblem } from '../../core/status/next-step.ts';
+import type { StackProblem } from '../../core/status/next-step.ts';
+import type { RunCause } from '../../core/status/run-cause.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { describeStackWait } from '../../operations/guards/blocking-states.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange, listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
 import type { StackInput } from '../call.ts';
 import { listStackRequests } from '../requests/activity.ts';
-import { selectFailingVersions } from './failing-change.ts';
+import { findFailingDeploy } from './failing-change.ts';
 import { requireStack } from './lookup.ts';
-import { findHoldHelp, withRequest } from './request-wait.ts';
+import { describeProblem } from './problem.ts';
+import { withRequest } from './request-wait.ts';
 import { withLiveState } from './status.ts';
 
 export interface RelatedStack {
@@ -39,6 +40,8 @@ export interface StackOverview extends StackInput {
   readonly imageChanges: readonly string[];
   /** Whether `diff/failure` has two versions to compare. */
   readonly hasFailingChange: boolean;
+  /** What started the deploy of the failing version, if that is known. */
+  readonly causes?: readonly RunCause[];
   readonly problem: StackProblem | null;
   /** Null if the stack's declaration is invalid, absent or cannot be read. */
   readonly dependencies: readonly RelatedStack[] | null;
@@ -81,18 +84,16 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
     { conditions: readConditions(stack), holds: store.holds(stack), revision: applied?.revision ?? null },
     listStackRequests(deps).get(stack),
   );
-  const problem = findProblem(stack, status.conditions, store.attempt(stack)?.lastFault?.code);
-  const isHeldBack = problem?.reason === 'RolledBack' && deps.state.stack.rollbacks.get(stack)?.isHeld;
-  const holdHelp = describeStackWait(deps, stack) ?? (problem?.reason === 'Held' ? findHoldHelp(status) : null);
-  const help = isHeldBack ? `fix the stack in git, then run \`windlass resume ${stack}\`` : holdHelp;
+  const failing = findFailingDeploy(deps, stack);
   return {
     stack,
     commit,
     change,
     pendingChange: newest?.id === change?.id ? null : newest,
     imageChanges: listImageChanges(deps, stack),
-    hasFailingChange: selectFailingVersions(deps, stack) !== null,
-    problem: problem && { ...problem, help: help ?? problem.help },
+    hasFailingChange: failing !== null,
+    ...(failing?.causes && { causes: failing.causes }),
+    problem: describeProblem(deps, stack, status),
     dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
     dependents: stacks
       ? [...stacks.values()].flatMap((other) => {

@@ -13,7 +13,7 @@ import { findCondition } from '../../core/status/condition.ts';
 import { formatStep } from '../../core/status/current-step.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import { groupWarnings } from '../../core/status/group-warnings.ts';
-import { findProblem } from '../../core/status/next-step.ts';
+import { findProblem, isServiceFailure } from '../../core/status/next-step.ts';
 import { findGateFailure, findGateLog, listObservations } from '../../core/status/rehearsal.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
@@ -145,11 +145,13 @@ function formatUpdates(
 }
 
 /** Says what broke on the copy, what it logged, and what to do next. */
-function formatGateFailure({ name, conditions, lastRehearsal }: StackStatus, message: string): string[] {
+function formatGateFailure({ name, conditions, lastRehearsal, nextStep }: StackStatus, message: string): string[] {
   return [
     oneLine(message),
     ...findGateLog(conditions, lastRehearsal).map((line) => `| ${oneLine(line)}`),
-    ...formatGateHelp({ name, conditions }),
+    ...(nextStep && !isServiceFailure(nextStep.reason)
+      ? [oneLine(nextStep.help)]
+      : formatGateHelp({ name, conditions })),
   ];
 }
 
@@ -161,7 +163,7 @@ function formatGateHelp({ name, conditions }: Pick<StackSummary, 'name' | 'condi
 type Row = [key: string, text: string];
 
 export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
-  const { lastRun } = status;
+  const { lastRun, nextStep } = status;
   // The gate's failure is shown once, at the end.
   const held = findGateFailure(status.conditions)?.message;
   const quote = (message: string): string => (message === held ? '(see below)' : message);
@@ -185,11 +187,8 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       'last run',
       `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(quote(lastRun.message))}` : ''}`,
     ]);
-  if (isFailingUnchanged(status))
-    rows.push([
-      'next',
-      `push a fix, or if the data is damaged, restore it from \`windlass backups list ${status.name}\``,
-    ]);
+  // The messages of the other problems have their own advice.
+  if (nextStep && isServiceFailure(nextStep.reason)) rows.push(['next', oneLine(nextStep.help)]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
@@ -252,21 +251,13 @@ function formatUpkeep(io: Painter, status: StackStatus, nowMs: number): Row[] {
   for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
   if (status.lastRehearsal) {
     const { revision, outcome, step, atMs } = status.lastRehearsal;
-    const result = outcome === 'failed' ? `failed at ${step}` : outcome;
+    const note = status.rehearsalNote ? `; ${oneLine(status.rehearsalNote)}` : '';
+    const result = `${outcome === 'failed' ? `failed at ${step}` : outcome}${note}`;
     rows.push(['rehearsal', `${revision.slice(0, 12)} on a copy, ${formatAge(nowMs - atMs)} ago: ${result}`]);
     for (const line of listObservations(status.lastRehearsal)) rows.push(['warning', io.paint('yellow', line)]);
   }
   return rows;
 }
-
-/** Whether a service fails although no update is under way. A failed update has its own advice. */
-const isFailingUnchanged = ({ conditions, attempt, request }: StackStatus): boolean =>
-  (attempt?.operation ?? 'heal') === 'heal' &&
-  !request &&
-  conditions.some(
-    ({ type, status, reason }) =>
-      type === 'Healthy' && status === 'False' && (reason === 'CrashLoop' || reason === 'Unhealthy'),
-  );
 
 function formatSwarm(io: Painter, { services, error }: SwarmStatus): Row[] {
   if (error) return [['tasks', io.paint('yellow', `unknown: ${oneLine(error.message)}`)]];

@@ -1,8 +1,10 @@
 // Finds what is wrong with a stack, and what the operator can do about it.
 
 import { FAULTS, type FaultCode } from '../fault.ts';
+import type { Attempt } from '../state/applied.ts';
 import type { Condition, ConditionType, Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
+import { describeFix, mayBeByCommit, type RunCause } from './run-cause.ts';
 import { WAITING_REASONS } from './status-events.ts';
 
 export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'sinceMs'> {
@@ -22,7 +24,10 @@ const SERVICE_FAILURES: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotF
 export const isServiceFailure = (reason: Reason | undefined): boolean =>
   reason !== undefined && SERVICE_FAILURES.includes(reason);
 
-/** The help for reasons that no error code explains. `STACK` stands for the stack's ID. */
+/**
+ * The help for reasons that no error code explains. In all help, `STACK` stands for the stack's ID, and `push a fix`
+ * for the repair that fits the causes of the failure.
+ */
 const NEXT_STEPS: Partial<Record<Reason, string>> = {
   InvalidSpec: 'correct the stack in git; `windlass validate` shows the position of the error',
   RenderFailed: 'supply the missing value or correct the template; `windlass render STACK` shows the error',
@@ -36,16 +41,35 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
   PruneGuarded: 'review and confirm the removals with `windlass prune`',
   UninstallFailed: 'fix the cause and run `windlass prune STACK`, or declare the stack in git again',
-  RolledBack: 'push a commit that fixes the stack, or run `windlass resume STACK` to try the same one again',
+  RolledBack: 'push a fix, or run `windlass resume STACK` to try the same one again',
   RollbackFailed:
     'push a fix, go further back with `windlass rollback STACK`, or return to git with `windlass resume STACK`',
   DriftDetected: 'review the differences with `windlass diff STACK`; `windlass apply STACK` repairs them',
   PersistentDrift: 'look for another tool that changes the containers, or set `drift: warn`',
 };
 
-function findHelp(reason: Reason, lastFaultCode: string | undefined): string {
+export interface ProblemFacts {
+  readonly attempt?: Attempt | null;
+  /** What started the deploy of the version that fails. */
+  readonly causes?: readonly RunCause[] | undefined;
+}
+
+/** The status shows what a failing service has printed, so this says what to do after reading that. */
+function findServiceHelp({ attempt, causes }: ProblemFacts): string | null {
+  const operation = attempt?.operation ?? 'heal';
+  if (operation === 'heal')
+    return 'push a fix, or if the data is damaged, restore it from `windlass backups list STACK`';
+  if (operation === 'restore' || attempt?.lastFault?.code === 'ANSWER_FAILED') return null;
+  // A rollback does not bring back the earlier value of a host file or a secret.
+  const canGoBack = operation !== 'install' && (mayBeByCommit(causes) || causes?.some(({ kind }) => kind === 'image'));
+  return canGoBack ? 'push a fix, or go back with `windlass rollback STACK`' : 'push a fix';
+}
+
+function findHelp(reason: Reason, facts: ProblemFacts): string {
+  const serviceHelp = isServiceFailure(reason) && findServiceHelp(facts);
+  if (serviceHelp) return serviceHelp;
   const codes = (Object.keys(FAULT_REASONS) as FaultCode[]).filter((code) => FAULT_REASONS[code] === reason);
-  const lastFault = codes.find((code) => code === lastFaultCode);
+  const lastFault = codes.find((code) => code === facts.attempt?.lastFault?.code);
   if (lastFault) return FAULTS[lastFault].help;
   // The help of one code would mislead if the reason has many causes.
   const [first] = reason === 'Failed' || reason === 'Conflict' ? [] : codes;
@@ -58,7 +82,7 @@ function findHelp(reason: Reason, lastFaultCode: string | undefined): string {
 export function findProblem(
   stack: string,
   conditions: readonly Condition[],
-  lastFaultCode?: string,
+  facts: ProblemFacts = {},
 ): StackProblem | null {
   const find = (type: ConditionType, status?: Condition['status']) =>
     conditions.find((condition) => condition.type === type && (status ?? condition.status) === condition.status);
@@ -82,7 +106,9 @@ export function findProblem(
     reason,
     message,
     sinceMs,
-    help: findHelp(reason, lastFaultCode).replace(/\bSTACK\b/g, () => stack),
+    help: findHelp(reason, facts)
+      .replace(/\bSTACK\b/g, () => stack)
+      .replace('push a fix', () => describeFix(facts.causes)),
     isRetrying: find('Reconciling', 'True')?.reason === 'Retrying',
   };
 }

@@ -49,7 +49,10 @@ it.each([
     expect(body.services[0].fields).toContainEqual({ path: 'environment.PORT', before: '80', after: '81' });
     expect(body.files.files[0].lines).toEqual(expect.arrayContaining(['-listen 80', '+listen 81']));
     expect(JSON.stringify(body)).not.toMatch(/hunter|swordfish/);
-    expect((await sim.run(get('/stacks/shop/overview'))).body.hasFailingChange).toBe(true);
+    const { body: overview } = await sim.run(get('/stacks/shop/overview'));
+    expect(overview.hasFailingChange).toBe(true);
+    expect((await sim.run(get('/stacks/shop'))).body.nextStep).toEqual({ reason, help: overview.problem.help });
+    if (state !== 'rolled-back') expect((await windlass(sim, ['get', 'shop'])).out).toContain(overview.problem.help);
   },
 );
 

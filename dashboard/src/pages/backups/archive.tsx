@@ -4,6 +4,7 @@ import { useState } from 'react';
 import type { ArchiveDescription, ArchiveSummary } from '../../../../src/app/backups/list.ts';
 import { formatRestoreCommand, type RestoreCommand } from '../../../../src/core/request/commands.ts';
 import { formatSize } from '../../../../src/core/size.ts';
+import { formatRestored } from '../../../../src/core/state/revision.ts';
 import { formatAge } from '../../../../src/core/status/format-condition.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
@@ -50,7 +51,7 @@ interface DetailsProps {
   readonly summary: ArchiveSummary | undefined;
 }
 
-function Details({ archive: { id, signedBy, partial, manifest }, summary }: DetailsProps) {
+function Details({ archive: { id, signedBy, partial, restored, manifest }, summary }: DetailsProps) {
   const isOfStack = 'stack' in manifest;
   const target = isOfStack ? { stack: manifest.stack } : { stacks: manifest.members.map(({ stack }) => stack) };
   const mono = (text: string | undefined) => text && <span className="mono">{text}</span>;
@@ -65,7 +66,9 @@ function Details({ archive: { id, signedBy, partial, manifest }, summary }: Deta
     ],
     ['Group', manifest.group],
     ['Created', <Moment key="created" ms={manifest.madeAtMs} />],
-    ['Commit', isOfStack && mono(manifest.revision?.commit.slice(0, 12))],
+    restored
+      ? ['Version', `Restored from ${formatRestored(restored)}`]
+      : ['Commit', isOfStack && mono(manifest.revision?.commit.slice(0, 12))],
     ...(summary ? listChecks(summary) : []),
     ['ID', mono(id)],
     ['Signed by', mono(signedBy)],

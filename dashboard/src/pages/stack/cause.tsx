@@ -5,10 +5,11 @@ import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
 import type { ServiceInstance } from '../../../../src/app/stacks/services.ts';
 import { plural } from '../../../../src/core/plural.ts';
-import type { CommitSummary } from '../../../../src/core/state/revision.ts';
+import { type CommitSummary, formatRestored } from '../../../../src/core/state/revision.ts';
 import type { RunRecord } from '../../../../src/core/status/event.ts';
 import { isServiceFailure } from '../../../../src/core/status/next-step.ts';
 import { findGateLog } from '../../../../src/core/status/rehearsal.ts';
+import { formatCauses, listOutsideCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId } from './parts.tsx';
@@ -35,6 +36,7 @@ export function CommitTitle({ commit: { id, subject, url } }: { readonly commit:
 }
 
 export function Commit({ commit }: { readonly commit: CommitSummary }) {
+  if (commit.restored) return formatRestored(commit.restored);
   return (
     <>
       commit <CommitTitle commit={commit} />{' '}
@@ -76,7 +78,11 @@ function listSymptoms({ state, health, exitCode, error }: ServiceInstance): read
 }
 
 export function Cause({ status, overview }: { readonly status: StackStatus; readonly overview: StackOverview }) {
-  const { change, pendingChange, imageChanges, problem } = overview;
+  const { imageChanges, problem, causes } = overview;
+  const isByCommit = mayBeByCommit(causes);
+  const pendingChange = isByCommit ? overview.pendingChange : null;
+  const change = isByCommit || imageChanges.length > 0 ? overview.change : null;
+  const outside = formatCauses(listOutsideCauses(causes).filter(({ kind }) => kind !== 'image' || !change));
   const instances = useServices(status.name).data?.services.flatMap((service) => service.instances) ?? [];
   const healthy = findCondition({ conditions: status.conditions }, 'Healthy');
   const isFailing = [problem, healthy].some((found) => isServiceFailure(found?.reason));
@@ -88,7 +94,7 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
   const healthCheck =
     failing.find((instance) => instance.healthCheck)?.healthCheck ?? (isFailing && status.lastRun?.healthCheck);
   const gateLog = findGateLog(status.conditions, status.lastRehearsal).join('\n');
-  if (!pendingChange && !deployed && !gateLog && failing.length === 0 && !status.keptLog) return null;
+  if (!pendingChange && !deployed && !outside && !gateLog && failing.length === 0 && !status.keptLog) return null;
   return (
     <div className="cause">
       <dl className="field-list">
@@ -104,6 +110,12 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
           <div>
             <dt>{imageChanges.length > 0 ? 'New image' : 'Deployed change'}</dt>
             <dd>{imageChanges.length > 0 ? imageChanges.join('\n') : <Commit commit={deployed} />}</dd>
+          </div>
+        )}
+        {outside && (
+          <div>
+            <dt>Changed outside git</dt>
+            <dd>{outside}</dd>
           </div>
         )}
         {failing.map((instance) => (

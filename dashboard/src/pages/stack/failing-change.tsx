@@ -1,11 +1,12 @@
 // The change from a stack's last good version to the one that fails, is held by its rehearsal or was rolled back.
 import { Stack, Text } from '@mantine/core';
 import type { FailingChange } from '../../../../src/app/stacks/failing-change.ts';
+import { formatCauses, listOutsideCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { FieldChanges, FileChanges } from './changes.tsx';
-import { CommitId } from './parts.tsx';
+import { CommitId, Version } from './parts.tsx';
 
 const TITLES: Readonly<Record<FailingChange['state'], string>> = {
   undeployed: 'The change that failed',
@@ -17,17 +18,17 @@ export function FailingChangePanel({ change }: { readonly change: FailingChange 
   const { state, good, failing, run, services, settings, images, files } = change;
   // The earlier values of host files and secrets are gone once a deploy has succeeded, but its run lists the changes.
   const recorded = services?.length || images.length > 0 ? [] : [...new Set(run?.changes)];
+  const outside = formatCauses(listOutsideCauses(run?.causes));
   return (
     <Panel title={TITLES[state]}>
       <Stack gap="sm">
-        <Text size="sm" c="dimmed">
-          {good === failing ? (
-            <>
-              Both versions have <CommitId id={good} />, so the change came from outside git.
-            </>
+        <Text size="sm" c="dimmed" className="wrap-anywhere">
+          {good === failing || !mayBeByCommit(run?.causes) ? (
+            `No commit made this change.${outside && ` It came from the ${outside}.`}`
           ) : (
             <>
-              From <CommitId id={good} />, which deployed successfully, to <CommitId id={failing} />.
+              From <Version id={good} restored={change.restored} />, which deployed successfully, to{' '}
+              <CommitId id={failing} />.{outside && ` The ${outside} changed too.`}
             </>
           )}
           {run && (

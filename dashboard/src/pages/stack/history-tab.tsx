@@ -6,6 +6,7 @@ import { useState } from 'react';
 import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
 import { BACKUP_OPERATIONS, runsHooksOnCopy } from '../../../../src/core/status/event.ts';
+import { formatCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useMayAct } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
@@ -18,7 +19,7 @@ import { ActionButton } from './action-button.tsx';
 import { Commit, HealthCheckOutput, KeptLog } from './cause.tsx';
 import { type Attempts, foldRuns } from './fold-runs.ts';
 import { cleanLogLine } from './log-text.ts';
-import { CommitId, describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
+import { describeOutcome, formatDuration, OutcomeBadge, Version } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
 import { RehearsalDetails } from './rehearsal.tsx';
 
@@ -36,8 +37,12 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
     live: stack,
     pollMs: POLL_MS,
   });
-  const canReturnTo = ({ operation, outcome, revision }: RunSummary): boolean =>
-    isOperator && operation === 'deploy' && outcome === 'succeeded' && revision !== status.applied?.revision;
+  const canReturnTo = ({ operation, outcome, revision, restored }: RunSummary): boolean =>
+    isOperator &&
+    !restored &&
+    operation === 'deploy' &&
+    outcome === 'succeeded' &&
+    revision !== status.applied?.revision;
   return (
     <QueryView query={query}>
       {(runs) =>
@@ -90,7 +95,9 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
   const [run] = attempts;
   const { stack, operation, revision, startedAtMs, endedAtMs, outcome, message, hooks = [] } = run;
   // The changes come from the first attempt, because a retry lists only those that were still left to make.
-  const { trigger, changes } = attempts.at(-1) ?? run;
+  const { trigger, changes, causes } = attempts.at(-1) ?? run;
+  const commit = mayBeByCommit(causes) ? run.commit : undefined;
+  const otherCauses = formatCauses(causes?.filter(({ kind }) => kind !== 'commit') ?? []);
   const log = attempts.find((attempt) => attempt.log)?.log;
   return (
     <li>
@@ -100,9 +107,9 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
       <div className="history-run">
         <div className="history-title">
           <b>{run.job === undefined ? operation : `job ${run.job}`}</b>
-          {revision && revision !== run.commit?.id && (
+          {revision && revision !== commit?.id && (
             <span>
-              at <CommitId id={revision} />
+              at <Version id={revision} restored={run.restored} />
             </span>
           )}
           <span className="dimmed grow" title={trigger}>
@@ -114,10 +121,15 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
             {endedAtMs > 0 && `, took ${formatDuration(endedAtMs - startedAtMs)}`}
           </span>
         </div>
-        {run.commit && (
+        {otherCauses && (
+          <div className="wrap-anywhere">
+            <span className="dimmed">Cause:</span> {otherCauses}
+          </div>
+        )}
+        {commit && (
           <div>
-            {run.commit.id !== revision && <span className="dimmed">Last changed by </span>}
-            <Commit commit={run.commit} />
+            {commit.id !== revision && <span className="dimmed">Last changed by </span>}
+            <Commit commit={commit} />
           </div>
         )}
         {message && (

@@ -1,4 +1,5 @@
 // Small pieces that the tabs of the stack page share.
+import { formatRestored, type RestoredVersion } from '../../../../src/core/state/revision.ts';
 import { formatAge } from '../../../../src/core/status/format-condition.ts';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import type { Appearance } from '../../status/stack-status.ts';
@@ -30,6 +31,10 @@ export function OutcomeBadge({ outcome }: { readonly outcome: string }) {
 }
 
 export const formatDuration = (ms: number): string => (ms < 10_000 ? `${(ms / 1_000).toFixed(1)}s` : formatAge(ms));
+
+/** Shows a revision. That of a restore is no commit of the repository, so its archive is shown instead. */
+export const Version = ({ id, restored }: { readonly id: string; readonly restored: RestoredVersion | undefined }) =>
+  restored ? formatRestored(restored) : <CommitId id={id} />;
 
 /** The word tells the ID from those of archives, images and containers. `isBare` is for an ID whose label has it. */
 export const CommitId = ({ id, isBare = false }: { readonly id: string; readonly isBare?: boolean }) => (

@@ -9,7 +9,7 @@ import { ErrorState, LoadingState } from '../../components/states.tsx';
 import { Commit } from './cause.tsx';
 import { Changes, DueHooks } from './changes.tsx';
 import { Dialog } from './dialog.tsx';
-import { CommitId } from './parts.tsx';
+import { Version } from './parts.tsx';
 import type { Actions } from './use-actions.ts';
 
 interface Props {
@@ -58,7 +58,7 @@ function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, h
           <Commit commit={toChange} />{' '}
           {toChange.id !== to.id && (
             <span className="dimmed">
-              · as of <CommitId id={to.id} />
+              · as of <Version id={to.id} restored={to.restored} />
             </span>
           )}
         </dd>

@@ -4,6 +4,7 @@ import { Anchor, Button, Group, Paper } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { nameChecks } from '../../../../src/core/ask/summary.ts';
+import { formatRestored } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
 import { useMayAct } from '../../api/queries.ts';
@@ -20,7 +21,7 @@ import { PROTECTION } from '../../status/protection.ts';
 import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
 import { requestHref } from '../requests/describe.tsx';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
-import { CommitId, describeOutcome } from './parts.tsx';
+import { CommitId, describeOutcome, Version } from './parts.tsx';
 import { useHookRuns, useOverview, useRefusals } from './queries.ts';
 import type { Actions } from './use-actions.ts';
 
@@ -45,8 +46,11 @@ const DETAIL_TABS: Partial<Record<Reason, string>> = {
   RehearsalInconclusive: 'history',
 };
 
+/** Long banners push the tabs below the window, where a change of the tab would go unnoticed. */
+const showTabs = (): void => document.querySelector('.stack-tabs')?.scrollIntoView({ block: 'center' });
+
 const BannerLink = ({ href, children }: { readonly href: string; readonly children: ReactNode }) => (
-  <Button component="a" href={href} size="xs" variant="default">
+  <Button component="a" href={href} size="xs" variant="default" onClick={showTabs}>
     {children}
   </Button>
 );
@@ -147,8 +151,9 @@ function ResumeRefusal({ stack }: { readonly stack: string }) {
   );
 }
 
-function DeployedVersion({ status: { applied, restoredFrom } }: { readonly status: StackStatus }) {
-  if (restoredFrom) return `The version in archive ${restoredFrom.slice(0, 12)}`;
+function DeployedVersion({ status: { applied, restoredVersions } }: { readonly status: StackStatus }) {
+  const restored = applied && restoredVersions?.[applied.revision];
+  if (restored) return `The version in ${formatRestored(restored)}`;
   return applied ? <CommitId id={applied.revision} isBare /> : 'Never deployed';
 }
 
@@ -157,7 +162,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
   const [unprotected] = status.protection?.warnings ?? [];
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
-  const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.change : null;
+  const commit = !status.restoredFrom && overview.data?.commit?.id === applied?.revision ? overview.data?.change : null;
   const runningHook = useHookRuns(stack).data?.find(({ outcome }) => outcome === 'running');
   const state = describeStack({ conditions, revision: applied?.revision ?? null });
   const target = findCondition({ conditions }, 'Ready')?.revision;
@@ -228,7 +233,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
                 <Anchor inherit href={stackHref(stack, 'diff')} underline="always">
                   {target && target !== applied?.revision ? (
                     <>
-                      Compare with <CommitId id={target} />
+                      Compare with <Version id={target} restored={status.restoredVersions?.[target]} />
                     </>
                   ) : (
                     'Compare with git'
@@ -280,10 +285,11 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
                 {lastRehearsal.outcome === 'passed' &&
                   lastRehearsal.evidence &&
                   `, ${nameChecks(lastRehearsal.evidence)}`}
+                {status.rehearsalNote && `; ${status.rehearsalNote}`}
               </>
             }
           >
-            <StatusBadge plain tone={describeOutcome(lastRehearsal.outcome).tone}>
+            <StatusBadge plain tone={status.rehearsalNote ? 'neutral' : describeOutcome(lastRehearsal.outcome).tone}>
               {describeOutcome(lastRehearsal.outcome).label}
             </StatusBadge>
           </Fact>
@@ -304,7 +310,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             )
           }
         >
-          {commit && !status.restoredFrom ? <CommitTitle commit={commit} /> : <DeployedVersion status={status} />}
+          {commit ? <CommitTitle commit={commit} /> : <DeployedVersion status={status} />}
         </Fact>
       </Paper>
     </>
