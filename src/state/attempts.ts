@@ -25,10 +25,7 @@ class AttemptTransitions {
   }
 
   // The life cycle
-
-  begin(start: AttemptStart): void {
-    this.#store.putAttempt(nextAttempt(this.#store.attempt(this.#stack), start));
-  }
+  begin = (start: AttemptStart): void => this.#store.putAttempt(nextAttempt(this.#store.attempt(this.#stack), start));
 
   /** Prepares a restore's deploy. It continues an attempt of the same version and operation, and replaces any other. */
   beginRestore(target: AttemptTarget, operation: 'restore' | 'heal', nowMs: number, steps: RestoreSteps): Attempt {
@@ -51,31 +48,21 @@ class AttemptTransitions {
   }
 
   /** Puts back the attempt that the stack had before a failed restore. */
-  reinstate(attempt: Attempt): void {
-    this.#store.putAttempt(attempt);
-  }
+  reinstate = (attempt: Attempt): void => this.#store.putAttempt(attempt);
 
   /** Keeps the attempt's progress although its desired state has changed, as it does when secrets are generated. */
-  retarget(digest: string, operation?: Attempt['operation']): void {
+  retarget = (digest: string, operation?: Attempt['operation']): void =>
     this.#update((attempt) => ({ ...attempt, ...(operation && { operation }), digest }));
-  }
 
   /** Call this only after the applied record is stored. */
-  finish(): void {
-    this.#store.deleteAttempt(this.#stack);
-  }
+  finish = (): void => this.#store.deleteAttempt(this.#stack);
 
   /** Forgets an attempt that no deploy is to continue. */
-  abandon(): void {
-    this.#store.deleteAttempt(this.#stack);
-  }
+  abandon = (): void => this.#store.deleteAttempt(this.#stack);
 
   // Progress
-
   /** Call this before a pre hook runs. */
-  owePostPhases(): void {
-    this.#update(withOwedPhases);
-  }
+  owePostPhases = (): void => this.#update(withOwedPhases);
 
   /**
    * `digest` is that of the phase's hooks. The failures of a pre phase no longer count once it has succeeded. If the
@@ -93,61 +80,47 @@ class AttemptTransitions {
   }
 
   /** Call this before any container is changed. */
-  markChanged(): void {
-    this.#update(withChangedContainers);
-  }
+  markChanged = (): void => this.#update(withChangedContainers);
 
-  markConverged(): void {
-    this.#update((attempt) => ({ ...attempt, converged: true }));
-  }
+  markConverged = (): void => this.#update((attempt) => ({ ...attempt, converged: true }));
 
   // Stopped services
-
   /** Call this before the stop. An existing replica count stays, because it is the one from before the first stop. */
   keepStopped(counts: Readonly<Record<string, number>>): void {
     if (Object.keys(counts).length > 0)
       this.#update((attempt) => ({ ...attempt, stopped: { ...counts, ...attempt.stopped } }));
   }
 
-  releaseStopped(service: string): void {
+  releaseStopped = (service: string): void =>
     this.#update((attempt) => {
       const { [service]: _released, ...rest } = attempt.stopped ?? {};
       return { ...attempt, stopped: Object.keys(rest).length > 0 ? rest : undefined };
     });
-  }
 
   // Safeguards
-
   /** Only the first backup of an update counts, and only if neither `pre_update` has ended nor the update failed. */
-  recordBackup(archive: string, backupGaps: Attempt['backupGaps']): void {
+  recordBackup = (archive: string, backupGaps: Attempt['backupGaps']): void =>
     this.#update((attempt) => {
       const { operation, lastFault, completedPhases, backup } = attempt;
       const isBeforeUpdate = operation === 'update' && !lastFault && !completedPhases.includes('pre_update');
       return isBeforeUpdate && !backup ? { ...attempt, backup: archive, backupGaps } : null;
     });
-  }
 
-  dropBackup(): void {
-    this.#update(({ backup: _outdated, ...attempt }) => attempt);
-  }
+  dropBackup = (): void => this.#update(({ backup: _outdated, ...attempt }) => attempt);
 
   /** `archive` is null if the update goes on without a backup of the provider's database. */
-  recordDatabaseBackup(provider: string, archive: string | null): void {
+  recordDatabaseBackup = (provider: string, archive: string | null): void =>
     this.#update((attempt) => ({ ...attempt, databaseBackups: { ...attempt.databaseBackups, [provider]: archive } }));
-  }
 
-  recordAnswers(answers: Omit<NonNullable<Attempt['answers']>, 'failure'>): void {
+  recordAnswers = (answers: Omit<NonNullable<Attempt['answers']>, 'failure'>): void =>
     this.#update((attempt) => ({ ...attempt, answers: { ...attempt.answers, ...answers } }));
-  }
 
-  recordBadAnswers(failure: string): void {
+  recordBadAnswers = (failure: string): void =>
     this.#update((attempt) => (attempt.answers ? { ...attempt, answers: { ...attempt.answers, failure } } : null));
-  }
 
   // Failures
-
   /** Only this transition counts a failure towards the limit of retries. `message` must be redacted. */
-  fail(fault: Fault, message: string): void {
+  fail = (fault: Fault, message: string): void =>
     this.#update((attempt) => ({
       ...attempt,
       ...(hasLimitedAttempts(fault) && {
@@ -157,37 +130,29 @@ class AttemptTransitions {
       }),
       lastFault: { code: fault.code, message },
     }));
-  }
 
-  failResumedPhase({ code, message }: Fault): void {
+  failResumedPhase = ({ code, message }: Fault): void =>
     this.#update((attempt) => ({ ...attempt, lastFault: { code, message } }));
-  }
 
-  excuseOneShot(service: string): void {
+  excuseOneShot = (service: string): void =>
     this.#update((attempt) => ({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] }));
-  }
 
-  resetFailureCount(): void {
-    this.#update((attempt) => ({ ...attempt, oneShotFailures: 0 }));
-  }
+  resetFailureCount = (): void => this.#update((attempt) => ({ ...attempt, oneShotFailures: 0 }));
 
   // Swarm
-
   /** Call this before the update is sent. An attempt at another target is left alone, because the update is not its own. */
-  recordSentUpdate({ digest, imageUpdates = {} }: AttemptTarget, service: string, sent: SentUpdate): void {
+  recordSentUpdate = ({ digest, imageUpdates = {} }: AttemptTarget, service: string, sent: SentUpdate): void =>
     this.#update((attempt) =>
       hasSameTarget(attempt, digest, imageUpdates)
         ? { ...attempt, sentUpdates: { ...attempt.sentUpdates, [service]: sent } }
         : null,
     );
-  }
 
-  countContinuation(service: string): void {
+  countContinuation = (service: string): void =>
     this.#update((attempt) => {
       const count = (attempt.continuations?.[service] ?? 0) + 1;
       return { ...attempt, continuations: { ...attempt.continuations, [service]: count } };
     });
-  }
 
   /** Writes nothing if `change` returns null. */
   #update(change: (attempt: Attempt) => Attempt | null): void {
