@@ -1,7 +1,7 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
 
 import { ENGINE_UNAVAILABLE_CODES, isEngineUnavailable } from '../../core/engine-availability.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, Fault, type FaultCode } from '../../core/fault.ts';
 import { isClaimed, type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
@@ -84,30 +84,18 @@ export async function claimAndExecute(
   // The next fetch evaluates and plans the request again.
   if (!authorised) return null;
   const { trust, evaluated } = authorised;
+  const wait = (why: string, code?: FaultCode): null => {
+    recordWaiting(ctx, trust, snapshot, report, why, code);
+    return null;
+  };
   if (planned.kind === 'wait') {
     recordMissedTurn(deps, evaluated.evaluation.subject ?? '');
-    recordWaiting(ctx, trust, snapshot, report, planned.why, planned.code);
-    return null;
+    return wait(planned.why, planned.code);
   }
   const { work } = planned;
   const digest = computeOperationDigest(work);
-  const approved = request.plan?.replace(/^sha256:/, '');
-  if (approved !== undefined && approved !== digest) {
-    const message = `the plan changed since it was approved: its digest was ${approved.slice(0, 12)} and is now ${digest.slice(0, 12)}`;
-    recordWaiting(ctx, trust, snapshot, report, message);
-    return null;
-  }
-  const conflictingId = findConflictingRecord(ctx, evaluated.id, work);
-  if (conflictingId !== null) {
-    recordWaiting(
-      ctx,
-      trust,
-      snapshot,
-      report,
-      `a restore with ID ${conflictingId} already exists; create a new request with a different ID`,
-    );
-    return null;
-  }
+  const reason = findReasonToWait(ctx, evaluated.id, work, request.plan);
+  if (reason !== null) return wait(reason);
   let hasStarted = false;
   try {
     return await withLeases(deps, listOperationLeases(work), { signal, outermost: true }, async (signal) => {
@@ -135,35 +123,50 @@ export async function claimAndExecute(
         const receipt = buildReceipt(trust, evaluated, digest, nowMs);
         return trust.ledger.claim({ ...claim, claimedAtMs: nowMs }, claimed, receipt);
       });
-      if (typeof claimResult === 'string') {
-        recordWaiting(ctx, trust, snapshot, report, claimResult);
-        return null;
-      }
+      if (typeof claimResult === 'string') return wait(claimResult);
       if (claimResult.kind === 'refused') return null;
       return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log, host });
     });
   } catch (error) {
-    if (!hasStarted) {
-      recordWaiting(ctx, trust, snapshot, report, asFault(error, 'LOCK_HELD').message);
-      return null;
-    }
-    // The request stays claimed, and resumes when the stack's lease is released.
-    if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
-    // The outage of one node must not keep the requests for the others from running.
-    if (error instanceof Fault && isEngineUnavailable(error.code) && ctx.nodeNames.length > 1) return null;
-    try {
-      publishEvent(deps, {
-        stack: getRequestStack(evaluated.evaluation),
-        level: 'error',
-        reason: 'Request',
-        message: `${evaluated.id}: ${asFault(error, 'ENGINE_REFUSED').message}`,
-        revision: trust.tip,
-      });
-    } catch {
-      // On a full disk the event cannot be written either. Report the original error.
-    }
-    throw error;
+    if (!hasStarted) return wait(asFault(error, 'LOCK_HELD').message);
+    return handleExecutionError(ctx, trust, evaluated, error);
   }
+}
+
+/** `signed` is the plan digest that the request names, if it names one. */
+function findReasonToWait(
+  ctx: OperationContext,
+  id: string,
+  work: RequestOperation,
+  signed: string | undefined,
+): string | null {
+  const [approved, digest] = [signed?.replace(/^sha256:/, ''), computeOperationDigest(work)];
+  if (approved !== undefined && approved !== digest)
+    return `the plan changed since it was approved: its digest was ${approved.slice(0, 12)} and is now ${digest.slice(0, 12)}`;
+  const conflictingId = findConflictingRecord(ctx, id, work);
+  if (conflictingId === null) return null;
+  return `a restore with ID ${conflictingId} already exists; create a new request with a different ID`;
+}
+
+/** Returns if the other requests can go on. Otherwise it reports the error and throws it. */
+function handleExecutionError(
+  ctx: OperationContext,
+  trust: TrustSnapshot,
+  { id, evaluation }: EvaluatedRequest,
+  error: unknown,
+): null {
+  // The request stays claimed, and resumes when the stack's lease is released.
+  if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
+  // The outage of one node must not keep the requests for the others from running.
+  if (error instanceof Fault && isEngineUnavailable(error.code) && ctx.nodeNames.length > 1) return null;
+  try {
+    const message = `${id}: ${asFault(error, 'ENGINE_REFUSED').message}`;
+    const stack = getRequestStack(evaluation);
+    publishEvent(ctx.deps, { stack, level: 'error', reason: 'Request', message, revision: trust.tip });
+  } catch {
+    // On a full disk the event cannot be written either. Report the original error.
+  }
+  throw error;
 }
 
 /** Runs a `claimed` request or resumes an `executing` one. The caller holds the leases. */
