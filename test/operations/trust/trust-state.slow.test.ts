@@ -48,6 +48,23 @@ describe('after a crash', () => {
     expect(receipt?.statements).toHaveLength(3);
   });
 
+  it('a claim follows its stored plan, and nothing is awaited between the idle check and the claim', async () => {
+    const { ctx, sim } = await approved();
+    const ledger = ctx.deps.trust!.ledger!;
+    let isJustChecked = false;
+    const isBusy = (): boolean => {
+      isJustChecked = true;
+      queueMicrotask(() => (isJustChecked = false));
+      return false;
+    };
+    const claim = vi.spyOn(ledger, 'claim').mockImplementation(() => {
+      throw new Fault('CANCELLED', 'killed', { data: { isJustChecked, plans: ctx.deps.state.request.intents.ids() } });
+    });
+    const running = runRequests(ctx, await ctx.deps.source.fetch(), new AbortController().signal, isBusy);
+    await expect(sim.run(running)).rejects.toMatchObject({ data: { isJustChecked: true, plans: ['one'] } });
+    claim.mockRestore();
+  });
+
   it('a claimed request without a stored plan becomes indeterminate and changes nothing', async () => {
     const fleet = await approved();
     const ledger = fleet.ctx.deps.trust!.ledger!;
