@@ -69,8 +69,7 @@ export class FleetStatus {
     const { status, reason, message: text } = this.#judge();
     const message = redact(text);
     // Each newly rejected commit gets an event. A source error whose text changes does not.
-    const hasNewMessage =
-      (reason === 'NotVerified' || reason === 'InvalidSpec' || status === 'Unknown') && before?.message !== message;
+    const hasNewMessage = reason !== 'SourceUnreachable' && before?.message !== message;
     if (before?.status === status && before.reason === reason && !hasNewMessage) return;
     const condition: Condition = {
       type: 'Ready',

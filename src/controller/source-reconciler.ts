@@ -1,6 +1,7 @@
 // Fetches the git repository, accepts or rejects its newest commit (the tip), and starts the work that follows. That
 // includes a resync, which compares the stacks with git and queues those that need work.
 
+import { isDeepStrictEqual } from 'node:util';
 import { Semaphore } from '../core/async/concurrency.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { FLEET } from '../core/state/stack-id.ts';
@@ -154,7 +155,7 @@ export class SourceReconciler {
       fleetStatus.setSourceError(null);
       return false;
     }
-    const before = revision.snapshot;
+    const { snapshot: before, verified } = revision;
     let rejection: Fault | null;
     try {
       rejection = await this.#acceptOrReject(tip);
@@ -163,7 +164,8 @@ export class SourceReconciler {
       return false;
     }
     // The resync updates the Verified condition of each stack.
-    if (rejection && before) return rejection.code === 'NOT_VERIFIED';
+    if (rejection && before)
+      return rejection.code === 'NOT_VERIFIED' || !isDeepStrictEqual(verified, revision.verified);
     if (!revision.snapshot) return false;
     this.#isSourceCurrent = this.#isReachable && rejection === null;
     // Accepting the mirror's old tip does not end an outage of the source.

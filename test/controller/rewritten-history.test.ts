@@ -53,6 +53,16 @@ it('reports the acceptance of a second rewritten tip', async () => {
   expect(event).toMatch(/^SourceRecovered: .*rewritten history/);
 });
 
+it('names the newest tip of a rewritten branch, for the fleet and for its stacks', async () => {
+  await readEventAfter(async (sim, rejected) => {
+    const tip = sim.source.push(web('busybox:3'), [rejected]);
+    await sim.run(sim.clock.sleep(3_000));
+    expect(sim.deps.store.conditions(FLEET)[0]?.message).toContain(tip.slice(0, 12));
+    expect(sim.deps.store.conditions('shop').find(({ type }) => type === 'Verified')?.revision).toBe(tip);
+    await sim.run(acceptRevision(sim.deps, tip, { rewritten: true }));
+  });
+});
+
 it('does not mistake an unreadable object for a rewritten history', async () => {
   const sim = new SimEnvironment();
   try {
