@@ -10,6 +10,7 @@ import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
 import type { Hold } from '../core/state/applied.ts';
 import type { Outcome } from '../core/status/outcome.ts';
+import { dropEngineTriggers } from '../core/status/run-cause.ts';
 import { findContinuationTime } from '../core/swarm/paused-updates.ts';
 import { multiplex, type Observer } from '../engine/observer.ts';
 import { concludeDeploy } from '../operations/deploy/conclude-deploy.ts';
@@ -413,7 +414,8 @@ export class StackReconciler {
     // the stack, for minutes after a long wait.
     if (isLockedExclusively(deps, name)) return { kind: 'after', ms: getLeaseRetryMs(deps, name) };
     const version = nameRestoredVersions(deps.state, evaluated.snapshot.revision.commit.slice(0, 7));
-    reporter.log(`${kind} ${version} (${trigger})`, { stack: name });
+    const reason = kind === 'heal' ? trigger : dropEngineTriggers(trigger);
+    reporter.log(`${kind} ${version}${reason && ` (${reason})`}`, { stack: name });
     // Check the holds again just before the lease is taken, because a restore may have started.
     const hold = this.#findHold(run, evaluated);
     if (hold) return this.#record(run, evaluated, getHoldOutcome(hold));

@@ -15,6 +15,7 @@ import { formatAge, formatConditions } from '../../core/status/format-condition.
 import { groupWarnings } from '../../core/status/group-warnings.ts';
 import { findProblem, isServiceFailure } from '../../core/status/next-step.ts';
 import { findGateFailure, findGateLog, listObservations } from '../../core/status/rehearsal.ts';
+import { formatCauses, listOutsideCauses } from '../../core/status/run-cause.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
@@ -187,6 +188,8 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
       'last run',
       `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(quote(lastRun.message))}` : ''}`,
     ]);
+  if (lastRun?.causes && listOutsideCauses(lastRun.causes).length > 0)
+    rows.push(['changed', oneLine(formatCauses(lastRun.causes))]);
   // The messages of the other problems have their own advice.
   if (nextStep && isServiceFailure(nextStep.reason)) rows.push(['next', oneLine(nextStep.help)]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);

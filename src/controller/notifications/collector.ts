@@ -89,7 +89,7 @@ export class Collector {
       watchedSinceMs: this.#watchedSinceMs,
     });
     if (events.length + changed.size + dispatches.length + finishedRequests.length === 0 && !isSummary) return;
-    const messages = (await addCauses(this.#scope, dispatches)).map(({ draft, to, ...problem }) => ({
+    const messages = (await addCauses(this.#scope, dispatches, this.#problems)).map(({ draft, to, ...problem }) => ({
       to,
       entry: { ...problem, notification: createNotification(deps, draft) },
     }));

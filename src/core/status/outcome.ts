@@ -5,6 +5,7 @@ import type { Diagnostic } from '../spec/diagnostic.ts';
 import type { Activity } from './activity.ts';
 import type { Condition, Reason } from './condition.ts';
 import type { RejectionReason } from './rejection.ts';
+import type { RunCause } from './run-cause.ts';
 
 export type Outcome =
   /** The running stack matches the desired state. */
@@ -27,6 +28,8 @@ export type Outcome =
       readonly healAtMs?: number;
       /** The deliberately stopped services, if their grace period is what delays the heal. */
       readonly stopped?: readonly string[];
+      /** Set if someone's `docker compose up` is still replacing those services. */
+      readonly awaitsUp?: true | undefined;
     }
   /** A deploy or heal is starting. */
   | { readonly kind: 'progressing' }
@@ -101,6 +104,8 @@ export interface StatusInput {
   /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
   readonly isManualRollback?: boolean | undefined;
+  /** What started the deploy that has been given up. */
+  readonly causes?: readonly RunCause[] | undefined;
   /** The commit that a rollback has yet to deploy. */
   readonly rollbackTarget?: string | undefined;
   /** Describes the data that a service lacks although no commit asked for that. */

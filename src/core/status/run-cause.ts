@@ -36,6 +36,9 @@ export function listCauses({ before, after, images, isChangedInGit }: CauseFacts
 export const mayBeByCommit = (causes: readonly RunCause[] | undefined): boolean =>
   causes?.some(({ kind }) => kind === 'commit') ?? true;
 
+export const hasOutsideInputs = (inputs: OutsideInputs): boolean =>
+  Object.values(inputs).some((byName) => Object.keys(byName).length > 0);
+
 export const listOutsideCauses = (causes: readonly RunCause[] = []): readonly RunCause[] =>
   causes.filter(({ kind }) => kind === 'host-file' || kind === 'secret' || kind === 'image');
 
@@ -60,10 +63,14 @@ export const CAUSE_TRIGGERS: Partial<Record<RunCause['kind'], string>> = {
   image: 'new image',
 };
 
+export const dropEngineTriggers = (trigger: string): string =>
+  trigger
+    .split(', ')
+    .filter((part) => !ENGINE_TRIGGER.test(part))
+    .join(', ');
+
 /** An engine event can wake the controller first, but it explains no run whose causes are changed inputs. */
 export function correctTrigger(trigger: string, causes: readonly RunCause[] = []): string {
   const derived = new Set(causes.flatMap(({ kind }) => CAUSE_TRIGGERS[kind] ?? []));
-  if (derived.size === 0) return trigger;
-  const others = trigger.split(', ').filter((part) => !ENGINE_TRIGGER.test(part));
-  return (others.length > 0 ? others : [...derived]).join(', ');
+  return derived.size === 0 ? trigger : dropEngineTriggers(trigger) || [...derived].join(', ');
 }

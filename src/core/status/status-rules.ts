@@ -11,6 +11,7 @@ import { FAULT_REASONS } from './fault-reason.ts';
 import { shortenRevision } from './format-condition.ts';
 import { isCancelledRehearsal, isGateCode } from './limited-attempts.ts';
 import type { FaultFacts, HoldOutcome, Outcome, Requeue, StatusFacts } from './outcome.ts';
+import { describeFix, mayBeByCommit } from './run-cause.ts';
 
 interface StatusRule {
   readonly description: string;
@@ -199,10 +200,10 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description:
       'a one-shot or pre phase that has used its attempts stalls the stack until a commit or a manual reconcile',
     when: ({ gaveUpAfter }) => gaveUpAfter !== undefined,
-    result: ({ fault, gaveUpAfter }, { stack }) =>
+    result: ({ fault, gaveUpAfter }, { stack, causes }) =>
       stall(
         getReason(fault),
-        `gave up after attempt ${gaveUpAfter}; ${fault.code === 'HOOK_FAILED' ? HOOK_REMEDY : 'push a fix'} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
+        `gave up after attempt ${gaveUpAfter}; ${fault.code === 'HOOK_FAILED' && mayBeByCommit(causes) ? HOOK_REMEDY : describeFix(causes)} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
         'interval',
       ),
   }),
@@ -224,12 +225,9 @@ export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['drift-found'], {
     description: 'recurring drift is healed after a backoff, and a deliberate stop after its grace period',
     when: ({ policy }) => policy === 'heal',
-    result: ({ healAtMs, stopped }, { nowMs }) => {
-      const atMs = healAtMs ?? nowMs;
-      const message = stopped
-        ? `stopped outside Windlass: ${stopped.join(', ')}; the heal waits until ${new Date(atMs).toISOString()}`
-        : 'drift recurred; the next heal is delayed';
-      return wait('DriftDetected', message, { afterMs: Math.max(0, atMs - nowMs) });
+    result: (outcome, { nowMs }) => {
+      const atMs = outcome.healAtMs ?? nowMs;
+      return wait('DriftDetected', describeDelayedHeal(outcome, atMs), { afterMs: Math.max(0, atMs - nowMs) });
     },
   }),
   ruleFor(CONVERGED, {
@@ -275,6 +273,14 @@ export const STATUS_RULES: readonly StatusRule[] = [
     }),
   }),
 ];
+
+function describeDelayedHeal({ stopped, awaitsUp }: OutcomeOf<'drift-found'>, atMs: number): string {
+  if (!stopped) return 'drift recurred; the next heal is delayed';
+  const [services, time] = [stopped.join(', '), new Date(atMs).toISOString()];
+  return awaitsUp
+    ? `Docker Compose was run from another folder, and has not finished; the heal of ${services} waits until ${time} at most`
+    : `stopped or paused: ${services}; because of \`healStoppedAfter\`, the heal waits until ${time}`;
+}
 
 function stall(reason: Reason, message: string, requeue: Requeue): RuleResult {
   return { ready: { status: 'False', reason, message }, reconciling: null, stalled: true, requeue };

@@ -5,6 +5,7 @@ import { formatChange } from '../../core/plan/format.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { HookRecord, KeptLog, RunRecord } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
+import type { RunCause } from '../../core/status/run-cause.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { DeclinedError } from '../../engine/pipeline.ts';
 import { attempts } from '../../state/attempts.ts';
@@ -23,6 +24,7 @@ export class DeployHistory {
   readonly id: string;
   readonly #options: DeployOptions;
   readonly #replacedLogs: ReadonlyMap<string, KeptLog | null>;
+  readonly #causes: ReadonlyMap<string, readonly RunCause[]>;
   /** A stack has a recorder only if one of its steps has started. */
   readonly #recorders = new Map<string, RunRecorder>();
   readonly #failures = new Map<string, Fault>();
@@ -30,10 +32,15 @@ export class DeployHistory {
   #wasCancelled = false;
 
   /** `replacedLogs` has the log of each release that a rollback replaces. */
-  constructor(options: DeployOptions, replacedLogs: ReadonlyMap<string, KeptLog | null>) {
+  constructor(
+    options: DeployOptions,
+    replacedLogs: ReadonlyMap<string, KeptLog | null>,
+    causes: ReadonlyMap<string, readonly RunCause[]>,
+  ) {
     this.id = options.ctx.deps.clock.id();
     this.#options = options;
     this.#replacedLogs = replacedLogs;
+    this.#causes = causes;
   }
 
   get failures(): ReadonlyMap<string, Fault> {
@@ -49,6 +56,7 @@ export class DeployHistory {
       id: `${this.id.slice(0, 12)}-${stack}`,
       operation: this.#options.operation ?? nameRun(operation, evaluated),
       trigger: this.#options.trigger,
+      causes: this.#causes.get(stack),
       revision: evaluated.snapshot.revision.commit,
       ...describeChanges(run, evaluated),
     });

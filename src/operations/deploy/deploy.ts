@@ -3,6 +3,7 @@
 import type { Fault } from '../../core/fault.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { KeptLog } from '../../core/status/event.ts';
+import type { RunCause } from '../../core/status/run-cause.ts';
 import { Plan } from '../../engine/plan.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
@@ -11,6 +12,7 @@ import { determineDeployOperation } from '../hooks/due-phases.ts';
 import { restoreStoppedServices } from '../hooks/stopped-services.ts';
 import { isSuspended } from '../hooks/supersede.ts';
 import { overtakesJobs } from '../jobs/wait-for-jobs.ts';
+import { findDeployCauses } from '../reconcile/deploy-causes.ts';
 import { canDoWithDeployed } from '../reconcile/outages.ts';
 import { getGuardedOperation } from '../reconcile/remedies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -49,7 +51,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { deps } = ctx;
   // A failure quotes the log of a container, which may still have an earlier value.
   if (!options.dryRun) for (const { name } of stacks) await hideKeptSecrets(deps, name);
-  const history = new DeployHistory(options, await readReplacedLogs(options));
+  const history = new DeployHistory(options, await readReplacedLogs(options), await findCauses(options));
   const plan = planDeploy(stacks, layers, deps.settings.concurrency);
   const predecessors = trackPredecessors(options);
   const reports = reportDeploySteps(deps, options.controller?.worker);
@@ -97,6 +99,15 @@ async function readReplacedLogs({ ctx, stacks, dryRun }: DeployOptions): Promise
     if (determineDeployOperation(evaluated, evaluated.attempt) === 'rollback' && !evaluated.attempt?.lastFault)
       logs.set(evaluated.name, await readProblemLog(ctx, evaluated));
   return logs;
+}
+
+/** A deploy that is nested is a step of a restore or an upgrade. Nobody asks why a temporary copy was deployed. */
+async function findCauses(options: DeployOptions): Promise<ReadonlyMap<string, readonly RunCause[]>> {
+  const { ctx, stacks, dryRun, isNested, operation } = options;
+  const causes = new Map<string, readonly RunCause[]>();
+  for (const evaluated of dryRun || ctx.deps.isCopy ? [] : stacks)
+    causes.set(evaluated.name, isNested || operation ? [{ kind: 'request' }] : await findDeployCauses(ctx, evaluated));
+  return causes;
 }
 
 /** The logs are read first, because returning to the old version may remove the containers that have them. */

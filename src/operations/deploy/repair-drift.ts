@@ -27,6 +27,7 @@ export function repairDrift(
     run.start({
       operation: 'heal',
       trigger,
+      causes: [{ kind: 'drift' }],
       revision: evaluated.snapshot.revision.commit,
       digest: evaluated.resolved.desired.digest,
       changes: evaluated.diff.changes.map((change) => redact(formatChange(change))),

@@ -1,9 +1,11 @@
 // Writes the history record of one run, from its start to its result.
+
 import type { HookRecord, KeptLog, RunRecord } from '../../core/status/event.ts';
+import { correctTrigger } from '../../core/status/run-cause.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export type RunStart = Pick<RunRecord, 'operation' | 'trigger' | 'revision' | 'digest'> &
-  Partial<Pick<RunRecord, 'id' | 'changes' | 'hooks'>>;
+  Partial<Pick<RunRecord, 'id' | 'changes' | 'hooks'>> & { readonly causes?: RunRecord['causes'] | undefined };
 
 export class RunRecorder {
   readonly #deps: Dependencies;
@@ -25,12 +27,13 @@ export class RunRecorder {
   }
 
   /** Stores the run as `running`. Call this before the operation changes anything. */
-  start({ id, changes = [], hooks, ...subject }: RunStart): RunRecord {
+  start({ id, changes = [], hooks, causes, ...subject }: RunStart): RunRecord {
     const { store, clock, isCopy } = this.#deps;
     this.#record = {
       id: id ?? clock.id(),
       stack: this.#stack,
       ...subject,
+      ...(causes && { causes, trigger: correctTrigger(subject.trigger, causes) }),
       startedAtMs: clock.nowMs(),
       endedAtMs: 0,
       outcome: 'running',

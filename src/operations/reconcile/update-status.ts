@@ -18,6 +18,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
+import { findLastDeploy, recordAppliedInputs } from './deploy-causes.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { withoutStall } from './reset-one-shot-attempts.ts';
 import { assessRunningStack } from './update-health.ts';
@@ -62,6 +63,7 @@ export function updateStackStatus(
   // The stack now follows git again, which ends what `stack scale` had set.
   if (isConverged) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);
+  if (evaluated) recordAppliedInputs(deps, evaluated, applied);
   const previous = store.conditions(stack);
   const health = evaluated && readHealth(deps, evaluated, applied, result.newest);
   const wasFailing = hasUnresolvedFailure(previous);
@@ -75,6 +77,7 @@ export function updateStackStatus(
     appliedRevision: applied?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
     isManualRollback: evaluated?.rolledBackFrom?.isManual,
+    causes: outcome.kind === 'failed' && outcome.gaveUpAfter ? findLastDeploy(deps, stack)?.causes : undefined,
     rollbackTarget: evaluated && isRollback(evaluated) ? evaluated.snapshot.revision.commit : undefined,
     lostData: describeUnplanned(stack, listDataNotices(deps, stack)),
     verified: result.verified,

@@ -201,6 +201,7 @@ async function executeClaimed(
   run.start({
     operation: work.operation,
     trigger: formatRequestTrigger(id),
+    causes: [{ kind: 'request', name: id }],
     revision: trust.tip,
     digest: trust.ledger.findClaim(id)?.plan ?? '',
     changes: describeOperationChanges(work),

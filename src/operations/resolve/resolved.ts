@@ -3,7 +3,7 @@ import type { ComposeProject } from '../../core/compose/project.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
-import type { HostFile } from '../../state/records/resolve.ts';
+import type { HostFile, SecretFingerprints } from '../../state/records/resolve.ts';
 
 export interface Resolved {
   readonly desired: Desired;
@@ -19,6 +19,9 @@ export interface Resolved {
   readonly hostFiles: readonly HostFile[];
   /** The secrets and configs that are mounted by an absolute path on the node. Only a backup reads them. */
   readonly absoluteFiles?: readonly HostFile[] | undefined;
+  /** The fingerprints of the secrets by reference, and of the host paths that the result depends on. */
+  readonly marks?: SecretFingerprints;
+  readonly fingerprints?: Readonly<Record<string, string | null>>;
   /** Warnings, and with `allowBlocked` also the errors that prevent a deploy. */
   readonly diagnostics: readonly Diagnostic[];
   /** Stores the secret values for later redaction, before containers get them. Returns whether that worked. */

@@ -121,6 +121,8 @@ export class Resolver {
       secrets,
       hostFiles,
       absoluteFiles: result.absoluteFiles,
+      marks: result.marks,
+      fingerprints: result.fingerprints,
       diagnostics,
       keepSecrets: async (signal) => keep(await loadModel(signal)),
       async model(signal) {

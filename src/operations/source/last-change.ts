@@ -45,12 +45,19 @@ export async function findLastChange(
   onCandidate?: (commit: CommitSummary | null) => void,
 ): Promise<CommitSummary | null> {
   const { deps } = ctx;
-  const applied = deps.store.applied(stack);
-  const start = applied?.revision === revision ? (applied.firstRevision ?? revision) : revision;
+  const start = findSearchStart(deps, stack, revision);
   const paths = fleet && revision !== '' ? listPaths(fleet, stack) : [];
   const found =
     paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start, onCandidate).catch(ignoreFault);
   return summarizeCommit(deps, found ?? start);
+}
+
+/** Skips the commits since the deployed version first ran, unless a revert in git has brought that version back. */
+function findSearchStart({ store }: Dependencies, stack: string, revision: string): string {
+  const applied = store.applied(stack);
+  if (applied?.revision !== revision || !applied.firstRevision) return revision;
+  const [last] = store.runs({ stack, operations: ['deploy', 'rollback'], outcome: 'succeeded', limit: 1 });
+  return last?.causes?.some(({ kind }) => kind === 'commit') ? last.revision : applied.firstRevision;
 }
 
 /** Describes the images that the stack's last deploy replaced, if it changed nothing else. */

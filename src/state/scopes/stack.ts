@@ -16,6 +16,7 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { CurrentStep } from '../../core/status/current-step.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
+import type { OutsideInputs } from '../../core/status/run-cause.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { LeftBehind, StorageRecord } from '../../core/storage/record.ts';
 import type { WatchedData } from '../../core/storage/watched-data.ts';
@@ -120,6 +121,10 @@ export function defineStackScope(store: StateStore) {
     stopTimes: define<StopTimes>('stopped-at/'),
     /** The secret values that the containers got, for redaction. They survive an uninstall, because containers can. */
     keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
+    /** The fingerprints of the host files and secrets that last resolved to the version with this digest. */
+    appliedInputs: define<{ readonly digest: string; readonly inputs: OutsideInputs }>('applied-inputs/', {
+      clearOn: ['uninstall', 'purge', 'drill-end'],
+    }),
     /** The encrypted secrets and host files that the version with this digest was deployed with, for its archives. */
     runningInputs: define<{ readonly digest: string; readonly sealed: string }>('running-inputs/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],

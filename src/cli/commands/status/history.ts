@@ -8,6 +8,7 @@ import { formatCommit } from '../../../core/state/revision.ts';
 import { BACKUP_OPERATIONS, type RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
+import { CAUSE_TRIGGERS, formatCauses, listOutsideCauses } from '../../../core/status/run-cause.ts';
 import { type Command, countFlag } from '../../command.ts';
 import { formatKeptLog } from '../../views/fault.ts';
 import { formatFailedHooks, formatHook } from '../../views/hooks.ts';
@@ -41,7 +42,7 @@ export const command: Command = {
             formatVersion(run),
             run.rehearsal?.outcome ?? run.outcome,
             run.endedAtMs > 0 ? formatAge(run.endedAtMs - run.startedAtMs) : '-',
-            run.trigger,
+            formatTrigger(run),
             formatChanges(run),
           ]),
           io.width,
@@ -60,6 +61,13 @@ export const command: Command = {
 
 const formatVersion = ({ revision, restored }: Pick<RunSummary, 'revision' | 'restored'>): string =>
   restored ? `archive:${restored.archive.slice(0, 12)}` : revision.slice(0, 7);
+
+/** The revision does not explain a change outside git, so such a change is named. */
+function formatTrigger({ trigger, causes = [] }: RunRecord): string {
+  if (listOutsideCauses(causes).length === 0) return trigger;
+  const isRepeated = causes.some(({ kind }) => CAUSE_TRIGGERS[kind] === trigger);
+  return oneLine(`${formatCauses(causes)}${isRepeated ? '' : ` (${trigger})`}`);
+}
 
 function formatChanges({ operation, job, message, changes, hooks = [] }: RunRecord): string {
   if (job !== undefined) return message === '' ? job : `${job}: ${message}`;
