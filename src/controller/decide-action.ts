@@ -14,7 +14,7 @@ export interface ActionFacts {
   readonly isBackingUp: boolean;
   /** The other work on the stack that keeps its deploy or heal from starting. */
   readonly blocker: Blocker | null;
-  /** The period during which containers that someone has stopped on purpose are left alone. */
+  /** The period during which containers that someone has stopped on purpose, or is replacing, are left alone. */
   readonly grace: Grace | null;
   /** Whether an earlier deploy or heal ended without a result. */
   readonly wasInterrupted: boolean;
@@ -53,6 +53,6 @@ function toWaitAction(blocker: Blocker): Action {
   return { kind: 'wait-for-request', outcome: { kind: 'held', reason: blocker.reason } };
 }
 
-function getGraceOutcome({ changes }: StackFacts, { untilMs, services }: Grace): Outcome {
-  return { kind: 'drift-found', policy: 'heal', changes, healAtMs: untilMs, stopped: [...services] };
+function getGraceOutcome({ changes }: StackFacts, { untilMs, services, awaitsUp }: Grace): Outcome {
+  return { kind: 'drift-found', policy: 'heal', changes, healAtMs: untilMs, stopped: [...services], awaitsUp };
 }

@@ -1,10 +1,12 @@
 // Heals what can be healed while a stack's deploy has failed, a new secret waits, or some of its containers are
 // deliberately stopped.
 
+import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs } from '../core/status/heal-backoff.ts';
+import { findOutsideUp } from '../core/status/outside-up.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
 import { runPartialHeal } from '../operations/deploy/conclude-deploy.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
@@ -34,12 +36,18 @@ export class PartialHealer {
 
   /**
    * Records which of the stack's containers someone has stopped on purpose. Returns the grace period during which they
-   * are not healed, if one is running.
+   * are not healed, if one is running. Someone's `docker compose up` gets such a period too.
    */
   trackStops({ name, stack, index }: Pick<EvaluatedStack, 'name' | 'stack' | 'index'>): Grace | null {
     const { deps } = this.#scope;
     const applied = deps.store.applied(name);
-    return applied && trackStops(deps, applied, index, (this.#findSettings(name) ?? stack).healStoppedAfterMs);
+    if (!applied) return null;
+    const grace = trackStops(deps, applied, index, (this.#findSettings(name) ?? stack).healStoppedAfterMs);
+    const containers = listProjectContainers(index, applied.project);
+    const up = findOutsideUp(containers, applied.desired.projectDir, deps.clock.nowMs());
+    if (!up) return grace;
+    const services = new Set([...up.services, ...(grace?.services ?? [])]);
+    return { services, untilMs: Math.min(up.untilMs, grace?.untilMs ?? up.untilMs), awaitsUp: true };
   }
 
   /** Heals the services that are neither `excluded` nor in their grace period. */

@@ -16,7 +16,7 @@ export const CAUSES = {
   'service-removed': 'the service is no longer declared',
   'not-by-compose':
     'the container has the label of this project but was not created by Compose (only in runs of version 0.1.0)',
-  leftover: 'left behind by an interrupted recreate',
+  leftover: 'left over from a recreate that has not finished',
   'definition-changed': 'its definition changed',
   'definition-foreign': 'it was created from a different definition',
   'build-changed': 'an input of its build changed',

@@ -120,8 +120,10 @@ export function computeDrifted(facts: DriftFacts): ConditionValue {
   }
 
   function reportPersistentDrift(): ConditionValue {
-    const message = `drift recurred ${PERSISTENT_HEALS} times within an hour: something other than Windlass is changing the stack`;
-    const keptMessage = before?.reason === 'PersistentDrift' ? before.message : message;
+    // A service that keeps exiting is healed as often as one that another tool changes, so the message blames nobody.
+    const last = outcome.kind === 'healed' && outcome.undone ? `; the last heal: ${outcome.undone}` : '';
+    const message = `drift recurred ${PERSISTENT_HEALS} times within an hour${last}`;
+    const keptMessage = before?.reason === 'PersistentDrift' && last === '' ? before.message : message;
     return { status: 'True', reason: 'PersistentDrift', message: keptMessage };
   }
 

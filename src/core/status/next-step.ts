@@ -45,7 +45,8 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   RollbackFailed:
     'push a fix, go further back with `windlass rollback STACK`, or return to git with `windlass resume STACK`',
   DriftDetected: 'review the differences with `windlass diff STACK`; `windlass apply STACK` repairs them',
-  PersistentDrift: 'look for another tool that changes the containers, or set `drift: warn`',
+  PersistentDrift:
+    'look for a service that keeps exiting or for another tool that changes the containers, or set `drift: warn`',
 };
 
 export interface ProblemFacts {

@@ -9,7 +9,7 @@ import { conclude } from '../reconcile/conclude.ts';
 import { describeHeal } from '../reconcile/describe-heal.ts';
 import { observeAgain } from '../reconcile/observe-again.ts';
 import { CONTROLLER_POLICY, type Policy } from '../reconcile/policy.ts';
-import { collectStackFacts, type StackFacts } from '../reconcile/stack-facts.ts';
+import { collectStackFacts, isLeftByDeploy, type StackFacts } from '../reconcile/stack-facts.ts';
 import { readHealTimes, updateDriftStatus } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordAutomaticRollback } from './rollback.ts';
@@ -49,7 +49,7 @@ export async function concludeDeploy(
   const concluded: ConcludedDeploy = {
     outcome:
       outcome.kind === 'healed'
-        ? { ...outcome, undone: await describeHeal(ctx.forStack(evaluated.stack).deps, evaluated) }
+        ? { ...outcome, undone: await describeHeal(ctx.forStack(evaluated.stack).deps, evaluated, facts.isOwnDrift) }
         : outcome,
     ...observed,
     next: healApplied && observed.current ? 'heal-applied' : null,
@@ -78,6 +78,7 @@ export async function runPartialHeal(
     isPartialHeal: true,
     isDrift: true,
     isRevert: false,
+    isOwnDrift: isLeftByDeploy(ctx.deps, heal),
     healTimes: readHealTimes(ctx.deps, heal.name),
   };
   const fault = await repair().then(

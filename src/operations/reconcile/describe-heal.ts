@@ -1,6 +1,8 @@
 // Words the event of a heal. Drift is often a person's work, so the event says what was undone and how to keep it.
+
 import { join } from 'node:path';
 import type { Cause, Change } from '../../core/diff/change.ts';
+import { replacesContainer } from '../../core/diff/safe-repairs.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
@@ -36,7 +38,7 @@ const listFirst = (items: readonly string[], separator: string): string =>
   [...items.slice(0, MAX_SHOWN), ...(items.length > MAX_SHOWN ? ['and more'] : [])].join(separator);
 
 /** `heal` is the evaluation from before the repair, and `deps` are those of its node. The result is redacted. */
-export async function describeHeal(deps: Dependencies, heal: EvaluatedStack): Promise<string> {
+export async function describeHeal(deps: Dependencies, heal: EvaluatedStack, isOwnDrift = false): Promise<string> {
   const { name, diff, index, resolved } = heal;
   const { changes } = diff;
   const containers = index.containers.get(resolved.desired.project) ?? [];
@@ -47,7 +49,7 @@ export async function describeHeal(deps: Dependencies, heal: EvaluatedStack): Pr
       ? stoppedByHand || STOP_EXIT_CODES.includes(exitCode)
       : TAKEN_DOWN.has(change.cause);
   };
-  const replaced = changes.flatMap((change) => (change.repair === 'recreate' && findContainer(change)) || []);
+  const replaced = changes.flatMap((change) => (replacesContainer(change) && findContainer(change)) || []);
   // The heal has succeeded, so a checkout that cannot be read only makes its event shorter.
   const edited = (await listCheckoutEdits(deps, heal, replaced).catch(ignoreFault)) ?? [];
   const parts = [listFirst(changes.map(formatChange), '; ')];
@@ -57,7 +59,8 @@ export async function describeHeal(deps: Dependencies, heal: EvaluatedStack): Pr
     parts.push(
       `to keep the edit, commit and push the file, which is saved in ${getSavedDir(deps.settings.stateDir, name)}`,
     );
-  if (changes.some(wasTakenDown)) {
+  if (isOwnDrift) parts.push('this stopped during the last deploy, which did not succeed');
+  else if (changes.some(wasTakenDown)) {
     // A name without a node would also stop the stack on the other nodes.
     const isAmbiguous = matchStackAddress(name, heal.snapshot.fleet.stacks.keys()).length > 1;
     const address = isAmbiguous ? formatStackAddress(name) : name;

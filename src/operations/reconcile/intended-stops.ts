@@ -59,10 +59,12 @@ export function isStoppedByOperation(
   return !isOnlyDeploying && container !== undefined && isStoppedDeliberately(container);
 }
 
-/** The services whose containers are within `healStoppedAfter`, and when the first of those periods ends. */
+/** The services that a heal leaves alone for now, and when the first of those periods ends. */
 export interface Grace {
   readonly services: ReadonlySet<string>;
   readonly untilMs: number;
+  /** Set if the heal waits for someone's `docker compose up`, and not only for `healStoppedAfter`. */
+  readonly awaitsUp?: true;
 }
 
 /** Records the stack's deliberate stops, and returns the grace period that is running, if any. */

@@ -10,6 +10,7 @@ import { getLimitedFault } from '../../core/status/limited-attempts.ts';
 import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import { findContinuationTime } from '../../core/swarm/paused-updates.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { determineDeployOperation, hasChangedPrePhase } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
@@ -30,6 +31,8 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly isRollback?: boolean;
   /** Whether only some of the drift is repaired, without the steps and the stored attempt of a deploy. */
   readonly isPartialHeal?: boolean;
+  /** Whether the drift is what Windlass's own unsuccessful deploy has left. */
+  readonly isOwnDrift?: boolean;
   readonly changes: number;
   /** Whether an earlier deploy or heal failed or was interrupted. */
   readonly hasAttempt: boolean;
@@ -69,6 +72,7 @@ export function collectStackFacts(
     isDrift,
     isRevert: isDrift && attempt !== null && determineDeployOperation(evaluated, attempt) !== 'heal',
     isRollback: isRollback(evaluated),
+    isOwnDrift: isDrift && isLeftByDeploy(deps, evaluated),
     changes: diff.changes.length,
     hasAttempt: evaluated.attempt !== null,
     keepsServicesStopped: isUnfixed && attempt.stopped !== undefined && attempt.lastFault === null,
@@ -93,6 +97,22 @@ export function listDeployWindows({ settings }: Dependencies, evaluated: Evaluat
   const { stack, rolledBackFrom } = evaluated;
   if (isRollback(evaluated)) return [];
   return selectWindows(rolledBackFrom?.windows ?? stack.windows, settings.windows);
+}
+
+/**
+ * Whether the stack's last run is a deploy that did not succeed, and each container to repair stopped during it,
+ * and not by hand. Once a heal has followed that deploy, further drift counts as usual.
+ */
+export function isLeftByDeploy({ store }: Dependencies, { name, diff, index, resolved }: EvaluatedStack): boolean {
+  const [run] = listChangingRuns(store, { stack: name, limit: 1 });
+  if (run?.operation !== 'deploy' && run?.operation !== 'rollback') return false;
+  if (run.outcome === 'succeeded' || run.outcome === 'running' || run.hasChangedNothing) return false;
+  const containers = index.containers.get(resolved.desired.project) ?? [];
+  return diff.changes.every(({ id }) => {
+    const container = containers.find((other) => other.id === id);
+    const finishedMs = Date.parse(container?.detail?.finishedAt ?? '');
+    return !container?.stoppedByHand && finishedMs >= run.startedAtMs && finishedMs <= run.endedAtMs;
+  });
 }
 
 const REJOIN_CAUSES: ReadonlySet<Cause> = new Set(['stranger-replaced', 'shared-mounts-changed', 'namespace-lost']);

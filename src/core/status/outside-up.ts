@@ -1,0 +1,23 @@
+// Notices a `docker compose up` that someone is running for the stack's project from another folder. Compose creates
+// all new containers before it starts the first, so one of them is in the state `created` until the command ends.
+import type { ObservedContainer } from '../state/observed.ts';
+
+export const OUTSIDE_UP_WAIT_MS = 60_000;
+/** How far the clock of a node may be ahead. */
+const CLOCK_SKEW_MS = 5_000;
+
+/** Returns the services that the command has begun to replace and the time until which it may go on, or null. */
+export function findOutsideUp(
+  containers: readonly ObservedContainer[],
+  projectDir: string,
+  nowMs: number,
+): { readonly services: readonly string[]; readonly untilMs: number } | null {
+  const outside = containers.filter(({ workingDir, configHash }) => configHash !== '' && workingDir !== projectDir);
+  const unstarted = outside.filter(({ state }) => state === 'created');
+  const sinceMs = Math.min(...unstarted.map(({ createdAtMs }) => createdAtMs));
+  const untilMs = sinceMs + OUTSIDE_UP_WAIT_MS;
+  if (sinceMs > nowMs + CLOCK_SKEW_MS || untilMs <= nowMs) return null;
+  // A project that was taken over keeps its old containers, which come from another folder too.
+  const replaced = outside.filter(({ createdAtMs }) => createdAtMs > sinceMs - OUTSIDE_UP_WAIT_MS);
+  return { services: [...new Set(replaced.map(({ service }) => service))], untilMs };
+}
