@@ -12,6 +12,7 @@ import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operatio
 import type { SourceSpec } from '../ports/source.ts';
 import type { OpenDependencies } from './dependencies.ts';
 import { assertBootstrapFinished } from './new-host/unfinished.ts';
+import { withOwnOverlay } from './own-checkout.ts';
 import { type LoadedSettings, loadSettings } from './settings/load.ts';
 import { findNamedSource, locateSettings } from './settings/locate.ts';
 import { findEnclosingClone, isInRepository } from './settings/source.ts';
@@ -28,7 +29,8 @@ export async function openApp(
   isBootstrap = false,
 ): Promise<OpenedApp> {
   const detached = isDetached(needs);
-  const settings = await loadSettingsFor(flags, needs);
+  const loaded = await loadSettingsFor(flags, needs);
+  const settings = needs === 'snapshot' ? await withOwnOverlay(flags, loaded) : loaded;
   const { source, unsupported, pollMs, intervalMs, schedule, api, warning, rootsFolder, ...configured } = settings;
   // This decides whether the user should have used sudo. Any command that root runs leaves a state directory behind, so
   // that alone proves no installation. Unless root has settings too, `doctor` may still check a new installation of

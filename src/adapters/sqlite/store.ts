@@ -1,5 +1,7 @@
 // The Store port on SQLite. The controller and concurrent CLI commands share one file, `windlass.db`.
 
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import type { Applied, Attempt, Hold } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
@@ -58,6 +60,17 @@ export interface StoreInput {
   readonly directory: string;
   readonly limits?: Partial<StoreLimits>;
   readonly busyTimeoutMs?: number;
+}
+
+/** Reads one named value without creating, migrating or locking the store. Throws if the store cannot be read. */
+export function peekValue(directory: string, key: string): unknown {
+  const sqlite = new DatabaseSync(join(directory, 'windlass.db'), { readOnly: true });
+  try {
+    const row = sqlite.prepare('SELECT body FROM named_values WHERE key = ?').get(key);
+    return row && JSON.parse(String(row['body']));
+  } finally {
+    sqlite.close();
+  }
 }
 
 /** Throws STATE_TOO_NEW, STATE_CORRUPT, FILES_FAILED or LOCK_HELD, leaving the file unchanged. */

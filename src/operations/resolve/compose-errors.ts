@@ -25,7 +25,7 @@ function suggestFix(resolution: Resolution, composeMessage: string): string | nu
   const key = suggestComposeKey(composeMessage);
   if (key !== null) return `did you mean \`${key}\`?`;
   if (/env file .* not found|find env file/.test(composeMessage))
-    return 'commit the file, or put it into the overlay (`overlay` in windlass.yaml)';
+    return 'put the file into the overlay (`overlay` in windlass.yaml, or --overlay), or commit it, encrypted with SOPS if it is secret';
   if (resolution.unset.size === 0) return null;
   return `the cause may be an unset variable (${describeUnset(resolution, resolution.unset).join(', ')}): ${SET_VARIABLE_HELP}`;
 }

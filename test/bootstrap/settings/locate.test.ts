@@ -10,6 +10,7 @@ import type { CheckResult } from '../../../src/app/system/doctor/check-result.ts
 import { OWNER } from '../../../src/bootstrap/lease-owner.ts';
 import { withState } from '../../../src/bootstrap/new-host/place-backup.ts';
 import { openApp } from '../../../src/bootstrap/open-app.ts';
+import { withOwnOverlay } from '../../../src/bootstrap/own-checkout.ts';
 import { loadSettings } from '../../../src/bootstrap/settings/load.ts';
 import { runInProcess } from '../../e2e/in-process.ts';
 
@@ -79,6 +80,24 @@ it('validates the clone in which it runs', async () => {
   expect((await run('validate', '--worktree')).out).toContain('misspelt');
   expect((await run('validate')).err).not.toContain('work/fleet');
 });
+
+it.each(['settings', 'state'])(
+  'reads untracked files only in the clone that the %s name as the overlay',
+  async (origin) => {
+    const checkout = join(folder, 'work/fleet');
+    for (const clone of [checkout, join(folder, 'elsewhere')]) execFileSync('git', ['init', '-q', clone]);
+    if (origin === 'settings') writeSettings('overlay: ./fleet');
+    await startController();
+    if (origin === 'state')
+      withState(state, ({ state }) => state.controller.overlay.put({ location: checkout, inode: '1' }));
+    const findOverlay = async (flags = {}) =>
+      (await withOwnOverlay({ state }, await loadSettings({ source: '.', ...flags }, { user: 'clone' }))).overlay;
+    expect(await findOverlay()).toBeUndefined();
+    process.chdir(checkout);
+    expect(await findOverlay()).toBe(checkout);
+    expect(await findOverlay({ overlay: 'none' })).toBeNull();
+  },
+);
 
 it('gives a copy of the state directory no settings', async () => {
   await startController();
