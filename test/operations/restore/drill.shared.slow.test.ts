@@ -40,6 +40,18 @@ describe('a drill', () => {
     expect(getDrillStatus(world.ctx, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
   });
 
+  it('says first that the archive holds no data', async () => {
+    const { world } = await deployShop({
+      ...FILES,
+      'proxy/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }',
+    });
+    await world.archive('proxy', { volumes: {} });
+    expect(await world.sim.run(drill(world.ctx, 'proxy', { signal: never }))).toMatchObject({
+      outcome: 'verified',
+      message: expect.stringMatching(/^the archive holds no data/),
+    });
+  });
+
   it('removes no live data if the engine lists no containers during the cleanup', async () => {
     const { world } = await deployShop();
     const before = captureState(world);

@@ -3,8 +3,8 @@
 
 import { rankArchives } from '../../../core/archive/last-state.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
-import { describeUncoveredData } from '../../../core/archive/partial.ts';
-import type { Evidence } from '../../../core/ask/evidence.ts';
+import { describeUncoveredData, holdsData } from '../../../core/archive/partial.ts';
+import { type Evidence, isGoodAnswer } from '../../../core/ask/evidence.ts';
 import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { isOptionalOneShot } from '../../../core/compose/optional-dependencies.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
@@ -145,11 +145,15 @@ async function runDrill(
     evidence = { hasTests, healthchecks, answers: asked.answers };
     if (asked.fault) throw asked.fault;
     const oneShots = await reviewFailedOneShots(deps, evaluated, manifest);
+    // Without data, a page that could not be checked leaves nothing about the archive unproven.
+    const hasData = holdsData(manifest);
     const summary = [
-      `restored, and ${summarizeEvidence(evidence)}`,
+      hasData
+        ? `restored, and ${summarizeEvidence(evidence)}`
+        : `the archive holds no data; restored, and ${summarizeEvidence({ ...evidence, answers: asked.answers.filter(isGoodAnswer) })}`,
       ...oneShots.explained,
       ...counts,
-      ...asked.gaps,
+      ...(hasData ? asked.gaps : []),
       ...leftOut.map((name) => `service ${name} cannot run in isolation`),
     ].join('; ');
     const unread = leftOut.filter(
