@@ -17,6 +17,9 @@ import { pinTo, SwarmDataWorld } from '../sim/swarm-data-world.ts';
 
 const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
 const LARGE_BYTES = 2 * 1024 ** 3;
+const ONLY_ROLLBACK = {
+  settings: expect.toSatisfy((settings: object) => Object.keys(settings).join() === 'onFailure'),
+};
 const call = { signal: never, stop: never, trigger: 'cli', note() {} };
 let world: RestoreWorld;
 let host: string;
@@ -221,8 +224,8 @@ describe('a shared folder', () => {
       { stack: 'shop', stops: ['web'] },
     ]);
     expect(readStack().backup.hostPaths).toEqual([`${host}/uploads`]);
-    expect(readStack('cdn')).toBeNull();
-    expect(readStack('monitor')).toBeNull();
+    expect(readStack('cdn').backup).toBeUndefined();
+    expect(readStack('monitor').backup).toBeUndefined();
   });
 
   it.each(['ro', 'rw'])('goes to only one of two stacks that mount it %s', async (mode) => {
@@ -256,13 +259,19 @@ describe('a shared folder', () => {
   it('is uncovered if only its reader is selected', async () => {
     await mount('shop', 'uploads');
     await mount('cdn', 'uploads', 'ro');
-    expect(await protect(openApp(), ['cdn'])).toMatchObject({ changes: [], actions: { uploads: 'uncovered' } });
+    expect(await protect(openApp(), ['cdn'])).toMatchObject({
+      changes: [ONLY_ROLLBACK],
+      actions: { uploads: 'uncovered' },
+    });
   });
 
   it('is left out by a selected reader if its writer excludes it', async () => {
     await mount('shop', 'uploads', 'rw', `backup: { volumes: { exclude: [${host}/uploads] } }`);
     await mount('cdn', 'uploads', 'ro');
-    expect(await protect(openApp(), ['cdn'])).toMatchObject({ changes: [], actions: { uploads: 'leave-out' } });
+    expect(await protect(openApp(), ['cdn'])).toMatchObject({
+      changes: [ONLY_ROLLBACK],
+      actions: { uploads: 'leave-out' },
+    });
   });
 
   it('stays in the backups of a reader that already lists it', async () => {
@@ -530,5 +539,54 @@ describe('the stacks that have no page to ask for', () => {
     const answer = { port: 80, status: 502, path: '/' };
     world.sim.deps.state.stack.answers.put('shop', [{ service: 'web', path: '/', answer }]);
     expect((await protect()).unasked).toMatchObject([{ stack: 'shop' }]);
+  });
+});
+
+describe('the guard against bad updates', () => {
+  const service = (fields: string): string => `services: { web: { image: "windlass-test/busybox:1", ${fields} } }\n`;
+  const FLEET = 'apiVersion: windlass/v1\nkind: Fleet\n';
+
+  it('rolls back the stacks without data, and lists those that nothing guards', async () => {
+    files = {
+      'proxy/compose.yaml': service(
+        'volumes: ["./conf:/conf:ro", "./main.conf:/main.conf", "/var/run/docker.sock:/s"]',
+      ),
+      'proxy/conf/site.conf': 'proxy_pass http://pgadmin:80;',
+      'proxy/main.conf': '',
+      'never/compose.yaml': service(''),
+      'never/stack.yaml': `${STACK}backup: { schedule: never }\n`,
+      'held/compose.yaml': service(''),
+      'held/stack.yaml': `${STACK}onFailure: hold\n`,
+      'client/compose.yaml': service('environment: { STORE: "postgres://app:secret@elsewhere/app" }'),
+      'filed/compose.yaml': service('volumes: ["./app.ini:/app.ini:ro"]'),
+      'filed/app.ini': '[database]\nHOST = elsewhere\n',
+      'hooked/compose.yaml': service(''),
+      'hooked/stack.yaml': `${STACK}hooks: { post_update: [{ exec: { service: web, command: up } }] }\n`,
+      'gated/compose.yaml': service('environment: { DB_HOST: elsewhere }'),
+      'gated/stack.yaml': `${STACK}safeUpdates: true\n`,
+    };
+    await deploy(['data:/data']);
+    const first = await protect();
+    const rolledBack = first.changes.filter(({ settings }) => settings['onFailure'] === 'rollback');
+    expect(rolledBack.map(({ path }) => path)).toEqual(['never/stack.yaml', 'proxy/stack.yaml']);
+    expect(first.unguarded).toMatchObject([
+      { stack: 'client', hazards: ['database'] },
+      { stack: 'filed', hazards: ['database'] },
+      { stack: 'held', hazards: [] },
+      { stack: 'hooked', hazards: ['migration'] },
+    ]);
+    await commit();
+    expect(await protect()).toMatchObject({ changes: [], unguarded: first.unguarded, unsafeRollbacks: [] });
+  });
+
+  it("keeps the fleet's choice, and warns of a rollback on data", async () => {
+    files['fleet.yaml'] = `${FLEET}defaults: { onFailure: hold }\n`;
+    files['proxy/compose.yaml'] = service('');
+    await deploy(['data:/data'], 'onFailure: rollback');
+    const report = await protect();
+    expect(report.unguarded).toMatchObject([{ stack: 'proxy' }]);
+    expect(report.unsafeRollbacks).toMatchObject([{ stack: 'shop', hazards: ['mount'] }]);
+    expect(files).not.toHaveProperty(['proxy/stack.yaml']);
+    expect(readStack().onFailure).toBe('rollback');
   });
 });

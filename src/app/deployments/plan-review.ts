@@ -4,11 +4,14 @@ import { Fault } from '../../core/fault.ts';
 import { listBackupRisks } from '../../core/plan/backup-risks.ts';
 import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts';
 import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
+import { listRollbackRisks } from '../../core/protect/rollback-hazards.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findRollbackEnd } from '../../operations/deploy/rollback-end.ts';
 import { computeHooksDigest } from '../../operations/hooks/hooks-digest.ts';
 import { digestJobInputs } from '../../operations/jobs/deployed-jobs.ts';
+import type { Version } from '../../operations/links/host-names.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '../../operations/preview/stack-risks.ts';
+import { findRollbackHazards } from '../../operations/protection/rollback-hazards.ts';
 import { describeHoldEnd, findEndedHold } from '../../operations/reconcile/bound-holds.ts';
 import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
@@ -85,6 +88,10 @@ async function reviewStack(
     ...toRisks('hold', endedHold ? [describeHoldEnd(endedHold)] : []),
     ...toRisks('rollback', rollbackEnd ? [rollbackEnd] : []),
     ...listDataRisks(evaluated.leftBehind ?? []),
+    ...toRisks(
+      'unsafe-rollback',
+      isChanged || hasPendingHooks ? ((await findRollbackRisks(ctx, evaluated).catch(ignoreUnresolvable)) ?? []) : [],
+    ),
     ...toRisks('backup', backupRisks),
     ...(isChanged || hasPendingHooks ? ((await findNewAccess(ctx, evaluated).catch(ignoreUnresolvable)) ?? []) : []),
   ];
@@ -96,19 +103,37 @@ async function reviewStack(
  * more, all of its access counts as new.
  */
 async function findNewAccess(ctx: OperationContext, evaluated: EvaluatedStack): Promise<readonly Risk[]> {
-  const { name, applied, resolved } = evaluated;
+  const { resolved } = evaluated;
   const { deps } = ctx.forStack(evaluated.stack);
   const modelText = await resolved.modelText();
   const access = listAccess(deps.settings, { ...evaluated, desired: resolved.desired, modelText });
-  const snapshot = access.length > 0 ? await readRevision(ctx, applied?.revision) : null;
-  const stack = snapshot?.fleet.stacks.get(name);
-  if (!snapshot || !stack) return listAccessRisks([], access);
-  const listDeployedAccess = async (): Promise<readonly string[]> => {
-    // The deployed revision is resolved on a scratch copy of the state, so that it does not overwrite the stored result
-    // of the planned revision.
-    const resolver = new Resolver({ ...deps, ...deps.state.openScratchCopy() });
-    const old = await resolver.resolve(stack, snapshot, undefined, { allowBlocked: true });
-    return listAccess(deps.settings, { stack, snapshot, desired: old.desired, modelText: await old.modelText() });
-  };
-  return listAccessRisks((await listDeployedAccess().catch(ignoreUnresolvable)) ?? [], access);
+  const deployed = access.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolvable) : null;
+  const deployedText = await deployed?.resolved.modelText().catch(ignoreUnresolvable);
+  if (!deployed || !deployedText) return listAccessRisks([], access);
+  const before = listAccess(deps.settings, {
+    ...deployed,
+    desired: deployed.resolved.desired,
+    modelText: deployedText,
+  });
+  return listAccessRisks(before, access);
+}
+
+/** If the deployed revision cannot be resolved any more, all that makes a rollback unsafe counts as new. */
+async function findRollbackRisks(ctx: OperationContext, evaluated: EvaluatedStack): Promise<readonly string[]> {
+  const { applied, stack } = evaluated;
+  if (!applied || stack.onFailure !== 'rollback') return [];
+  const { signal } = new AbortController();
+  const hazards = await findRollbackHazards(ctx, applied, evaluated, signal);
+  const deployed = hazards.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolvable) : null;
+  return listRollbackRisks(deployed ? await findRollbackHazards(ctx, applied, deployed, signal) : [], hazards);
+}
+
+/** Uses a scratch copy of the state, so that the stored result of the planned revision is not overwritten. */
+async function resolveDeployed(ctx: OperationContext, evaluated: EvaluatedStack): Promise<Version | null> {
+  const snapshot = await readRevision(ctx, evaluated.applied?.revision);
+  const stack = snapshot?.fleet.stacks.get(evaluated.name);
+  if (!snapshot || !stack) return null;
+  const { deps } = ctx.forStack(evaluated.stack);
+  const resolver = new Resolver({ ...deps, ...deps.state.openScratchCopy() });
+  return { stack, snapshot, resolved: await resolver.resolve(stack, snapshot, undefined, { allowBlocked: true }) };
 }

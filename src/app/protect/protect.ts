@@ -4,7 +4,7 @@ import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Checkout } from '../../core/init/checkout.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { plural } from '../../core/plural.ts';
-import { judgeRoom } from '../../core/protect/judge-room.ts';
+import { isBackedUp, judgeRoom } from '../../core/protect/judge-room.ts';
 import type { FileChange, FileEdit, ProtectReport, StackReport } from '../../core/protect/report.ts';
 import { editYaml, type YamlEdit } from '../../core/spec/edit-yaml.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
@@ -19,10 +19,11 @@ import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { Call, Detailed } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { type FleetProposal, proposeFleetDefaults } from './fleet-defaults.ts';
+import { type GuardProposal, proposeGuard } from './guard-updates.ts';
 import { extendList, type FileSurvey, type Proposal, proposeSettings } from './propose-settings.ts';
 import { reportStack } from './report-stack.ts';
 import { sharePlaces } from './share-places.ts';
-import { EMPTY_STACK, locateStackFile, requireValid } from './stack-file.ts';
+import { EMPTY_STACK, locateStackFile, readFleet, requireValid } from './stack-file.ts';
 import { listUnaskedStacks } from './survey-answers.ts';
 import { listResticObstacles } from './survey-restic.ts';
 import {
@@ -32,6 +33,7 @@ import {
   listBystanders,
   type Run,
   readDeployed,
+  requireDeployed,
   surveyFile,
   toFault,
 } from './survey-stacks.ts';
@@ -94,7 +96,7 @@ export async function proposeProtection(
   const listCopies = ({ stacks }: FileSurvey): readonly string[] => stacks.map(({ declared }) => declared.name);
   const isWanted = (copies: readonly string[]): boolean => !copies.some((name) => isOptedOut(run, name));
   for (const name of groups.filter((copies) => !isWanted(copies)).flat())
-    note(`skipping ${name}, which has \`backup.schedule: never\``);
+    note(`skipping the backups of ${name}, which has \`backup.schedule: never\``);
   const surveyed = await forEachFile(
     groups.filter(isWanted),
     (copies) => copies,
@@ -112,13 +114,19 @@ export async function proposeProtection(
   // stacks, and so stop their services.
   const fleet = selected.length > 0 ? { files: [], suggestions: [] } : proposeDefaults(run, declared, proposed);
   const stacks = proposed.flatMap(({ reports }) => reports).filter(({ places }) => places.length > 0);
+  const guarded = await forEachFile(
+    groups.filter((copies) => !skipped.some(({ stack }) => copies.includes(stack))),
+    (copies) => copies,
+    (copies) => guardFile(run, copies, proposed, fleet.files[0]?.after),
+  );
   const files = [
     ...(await allowRoots(
       ctx,
       proposed.flatMap(({ roots }) => roots),
     )),
     ...fleet.files,
-    ...proposed,
+    ...guarded,
+    ...proposed.filter(({ path }) => !guarded.some((file) => file.path === path)),
   ].filter(({ edits }) => edits.length > 0);
   const complete = archives.filter((entry) => !('partial' in entry));
   return {
@@ -129,6 +137,8 @@ export async function proposeProtection(
         run,
         stacks.map(({ stack }) => stack),
       ),
+      unguarded: guarded.flatMap(({ unguarded }) => unguarded),
+      unsafeRollbacks: guarded.flatMap(({ unsafeRollbacks }) => unsafeRollbacks),
       store: judgeRoom(stacks, (stack) => countArchives(complete, stack), await store.freeBytes().catch(ignoreFault)),
       resticProblem: resticProblem ?? null,
       resticObstacles,
@@ -151,6 +161,36 @@ async function proposeFile(run: Run, survey: FileSurvey): Promise<ProposedFile> 
   for (const stack of survey.stacks)
     reports.push(await reportStack(run, stack, proposal, { document, backupDefaults }));
   return { ...proposal, path: file.path, before: file.text, after, document, reports };
+}
+
+/** Adds the guard against bad updates to a stack's proposed file. `fleetText` is the proposed fleet.yaml, if any. */
+async function guardFile(
+  run: Run,
+  names: readonly string[],
+  proposed: readonly ProposedFile[],
+  fleetText: string | undefined,
+): Promise<EditedFile & GuardProposal> {
+  const copies = requireDeployed(run, names);
+  const { file } = copies[0]!;
+  const {
+    edits: earlier = [],
+    reports = [],
+    document = file.document,
+  } = proposed.find(({ path }) => path === file.path) ?? {};
+  const guard = await proposeGuard(run, {
+    copies,
+    document,
+    fleet: readFleet(run.checkout, fleetText),
+    backedUp: reports.flatMap(({ stack, places }) => (places.some(isBackedUp) ? stack : [])),
+  });
+  const edits = [...earlier, ...guard.edits];
+  return {
+    ...guard,
+    edits,
+    path: file.path,
+    before: file.text,
+    after: editYaml(file.path, file.text ?? EMPTY_STACK, edits),
+  };
 }
 
 function proposeDefaults(

@@ -60,12 +60,15 @@ export function requireValid<Kind extends 'Stack' | 'Fleet' | 'Controller'>(
 export const readFleetDefault = (checkout: Checkout, key: string): unknown =>
   readKey(checkout, 'fleet.yaml', ['defaults', key]) ?? readKey(checkout, 'fleet.yml', ['defaults', key]);
 
-/** An invalid fleet.yaml gives no stack any defaults. */
-export function readBackupDefaults(checkout: Checkout): BackupConfig | undefined {
+/** Returns null if fleet.yaml is missing or invalid. It then gives no stack any defaults. */
+export function readFleet(checkout: Checkout, proposedText?: string): DocumentByKind['Fleet'] | null {
   const path = checkout.exists('fleet.yaml') ? 'fleet.yaml' : 'fleet.yml';
-  const text = checkout.read(path);
-  return typeof text === 'string' ? checkText('Fleet', path, text).value?.defaults?.backup : undefined;
+  const text = proposedText ?? checkout.read(path);
+  return typeof text === 'string' ? checkText('Fleet', path, text).value : null;
 }
+
+export const readBackupDefaults = (checkout: Checkout): BackupConfig | undefined =>
+  readFleet(checkout)?.defaults?.backup;
 
 function readKey(checkout: Checkout, path: string, keys: readonly string[]): unknown {
   const text = checkout.read(path);

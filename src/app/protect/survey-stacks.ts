@@ -26,7 +26,7 @@ import { surveyServers } from './survey-servers.ts';
 
 export const CONCURRENCY = 4;
 
-interface Deployed {
+export interface Deployed {
   readonly declared: LoadedStack;
   readonly file: StackFile;
   readonly next: NextBackup;
@@ -95,7 +95,7 @@ export async function readDeployed(
 }
 
 /**
- * Whether the stack has `backup.schedule: never`. `protect` proposes no settings for such a stack, and does not choose
+ * Whether the stack has `backup.schedule: never`. `protect` proposes no backups for such a stack, and does not choose
  * it to back up shared data.
  */
 export function isOptedOut({ deployed }: Run, name: string): boolean {
@@ -109,12 +109,16 @@ const hasArchives = ({ ctx, archives }: Run, stack: string): boolean =>
   countArchives(archives, stack) > 0 ||
   ctx.deps.state.stack.lastBackups.get(stack) !== null;
 
-export async function surveyFile(run: Run, names: readonly string[]): Promise<FileSurvey> {
-  const copies = names.map((name) => {
+/** Throws the error of the first stack that could not be read. */
+export const requireDeployed = (run: Run, names: readonly string[]): readonly Deployed[] =>
+  names.map((name) => {
     const copy = run.deployed.get(name)!;
     if (copy instanceof Fault) throw copy;
     return copy;
   });
+
+export async function surveyFile(run: Run, names: readonly string[]): Promise<FileSurvey> {
+  const copies = requireDeployed(run, names);
   const stacks: Survey[] = [];
   for (const copy of copies) stacks.push(await surveyStack(run, copy));
   return {

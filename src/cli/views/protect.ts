@@ -2,7 +2,7 @@
 import { isAbsolute } from 'node:path';
 import { oneLine } from '../../core/escape-text.ts';
 import { isMap } from '../../core/json.ts';
-import type { FileChange, PlaceReport, ProtectReport, UnaskedStack } from '../../core/protect/report.ts';
+import type { FileChange, PlaceReport, ProtectReport, UnaskedStack, UpdateGap } from '../../core/protect/report.ts';
 import { formatSize } from '../../core/size.ts';
 import { formatNameList } from '../../core/spec/suggest.ts';
 import { formatSpace, listStops } from './protect-costs.ts';
@@ -24,6 +24,9 @@ const EXIT_SAVERS =
 const UNASKED =
   'These stacks have no page to ask for, so a rehearsal or drill checks little. Add healthchecks or a `test` hook:';
 
+const UNGUARDED =
+  'These stacks are unguarded: their updates are neither rehearsed nor rolled back. To rehearse them, set `safeUpdates: when-possible` in stack.yaml:';
+
 export function formatProposal(report: ProtectReport): string {
   const { stacks, skipped, changes, suggestions } = report;
   const places = stacks.flatMap(({ stack, places }) => places.map((place) => ({ stack, ...place })));
@@ -43,14 +46,15 @@ export function formatProposal(report: ProtectReport): string {
           formatSpace(report),
         ]
       : []),
-    formatSection(
-      'Warnings:',
-      stacks.flatMap(({ stack, stopWarnings, unsealedFiles }) =>
+    formatSection('Warnings:', [
+      ...stacks.flatMap(({ stack, stopWarnings, unsealedFiles }) =>
         [...stopWarnings, ...unsealedFiles].map((warning) => `${stack}: ${warning}`),
       ),
-    ),
+      ...report.unsafeRollbacks.map(formatGap),
+    ]),
     formatSection('Rehearsals leave out these large folders, and drills check a sample of them:', bulk),
     formatSection(UNASKED, report.unasked.map(formatUnasked)),
+    formatSection(UNGUARDED, report.unguarded.map(formatGap)),
     formatSection('Changes:', changes.flatMap(formatChange)),
     formatSection(
       'Left to you, because it reduces what is kept:',
@@ -88,6 +92,8 @@ const formatAction = ({ action, isNew, reason, owner }: PlaceReport): string =>
 
 const formatSection = (title: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : [title, ...lines.map(oneLine)].join('\n  ');
+
+const formatGap = ({ stack, message }: UpdateGap): string => `${stack}: ${message}`;
 
 const formatUnasked = ({ stack, healthchecks }: UnaskedStack): string =>
   healthchecks.length > 0

@@ -5,6 +5,7 @@ export const RISK_LABELS = {
   data: 'data left behind',
   hold: 'ends a hold',
   rollback: 'ends a rollback',
+  'unsafe-rollback': 'unsafe rollback',
   backup: 'less backup coverage',
   access: 'new access to the host',
 } as const;

@@ -1,6 +1,7 @@
 // What `windlass protect` found and proposes, as `-o json` prints it.
 import type { MountCoverage } from '../archive/coverage.ts';
 import type { DataKind } from './classify.ts';
+import type { Hazard } from './rollback-hazards.ts';
 
 export interface PlaceReport {
   /**
@@ -97,11 +98,22 @@ export interface UnaskedStack {
   readonly healthchecks: readonly string[];
 }
 
+export interface UpdateGap {
+  readonly stack: string;
+  /** What makes an automatic rollback of the stack unsafe. */
+  readonly hazards: readonly Hazard[];
+  readonly message: string;
+}
+
 export interface ProtectReport {
   readonly stacks: readonly StackReport[];
   /** The stacks that could not be examined, and whose settings stay as they are. */
   readonly skipped: readonly { readonly stack: string; readonly code: string; readonly message: string }[];
   readonly unasked: readonly UnaskedStack[];
+  /** The stacks whose updates are neither rehearsed nor rolled back, even once the proposal is committed. */
+  readonly unguarded: readonly UpdateGap[];
+  /** The stacks that have `onFailure: rollback` although an update may change their data. */
+  readonly unsafeRollbacks: readonly UpdateGap[];
   readonly store: StoreRoom;
   /** Why restic cannot be used on this host, or null. */
   readonly resticProblem: string | null;

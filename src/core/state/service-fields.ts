@@ -67,6 +67,10 @@ export function listBridgeLinks(service: DesiredService): readonly string[] {
 
 export const listFieldPaths = ({ fields }: Definition): readonly string[] => Object.keys(fields);
 
+/** Whether the value of a field whose path matches is known to match `value`. A masked value never does. */
+export const showsValue = ({ fields }: Definition, path: RegExp, value: RegExp): boolean =>
+  Object.entries(fields).some(([other, text]) => path.test(other) && !text.startsWith('~') && value.test(text));
+
 export const readPlatform = (service: Definition): string | undefined => readSetting(service, 'platform') ?? undefined;
 
 export const hasUnknownSettings = (service: Definition): boolean =>

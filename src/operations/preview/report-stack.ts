@@ -10,6 +10,7 @@ import { plural } from '../../core/plural.ts';
 import { findNotPreviewed } from '../../core/preview/not-previewed.ts';
 import type { Placeholders } from '../../core/preview/placeholders.ts';
 import { publishFields } from '../../core/preview/publish-fields.ts';
+import { listRollbackHazards, listRollbackRisks, type StackRevision } from '../../core/protect/rollback-hazards.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -127,6 +128,10 @@ function reportChanges({ deps }: ReportContext, evaluated: EvaluatedStack, predi
     ...prediction.assumptions,
   ];
   const leftBehind = publishLeftBehind(deps, evaluated, prediction);
+  const listHazards = (revision: StackRevision) =>
+    listRollbackHazards(revision, getTreeDir(deps.settings.stateDir, name));
+  const rollbackRisks =
+    baseline && stack.onFailure === 'rollback' ? listRollbackRisks(listHazards(baseline), listHazards(proposed)) : [];
   // Vanished data is no work of the pull request, and its message may name a private path.
   const vanished = listNewlyVanished(evaluated.watchUpdate).map(({ message }) => message);
   const untrue = [...(diff.leaves ?? []), ...vanished, prediction.isGuessed && formatUnset(resolved.desired)];
@@ -136,6 +141,7 @@ function reportChanges({ deps }: ReportContext, evaluated: EvaluatedStack, predi
     diff: { situation: diff.situation, changes: diff.changes.map((change) => publishFields(change, prediction)) },
     risks: [
       ...listDataRisks(leftBehind),
+      ...toRisks('unsafe-rollback', rollbackRisks),
       ...listAccessRisks(baseline ? listAccess(deps.settings, baseline) : [], listAccess(deps.settings, proposed)),
     ],
     diagnostics: [...stack.warnings, ...resolved.diagnostics].filter(({ code }) => code !== 'COMPOSE_VARIABLE_UNSET'),

@@ -60,6 +60,26 @@ it.each<[string, Files, readonly string[], readonly string[]]>([
   expect(preview?.outcome).not.toBe('unchanged');
 });
 
+it.each<[string, Files, boolean]>([
+  ['a volume', { [SHOP]: compose('volumes: ["data:/data"]', 'volumes: { data: {} }') }, true],
+  ['a database', { [SHOP]: compose('environment: { DB_HOST: elsewhere }') }, true],
+  ['a migration', { [SHOP]: compose('command: app migrate') }, true],
+  [
+    'a hook',
+    { [STACK]: stackFile('onFailure: rollback\nhooks: { pre_update: [{ exec: { service: web, command: up } }] }') },
+    true,
+  ],
+  ['a read-only volume', { [SHOP]: compose('volumes: ["data:/data:ro"]', 'volumes: { data: {} }') }, false],
+  ['another variable', { [SHOP]: compose('environment: { PGID: 1000, SENTRY_DSN: none }') }, false],
+  ['a volume and no rollback', { [SHOP]: compose('volumes: ["/data"]'), [STACK]: stackFile('onFailure: hold') }, false],
+])('judges the rollback of a stack that gains %s', async (_, files, isUnsafe) => {
+  const { sim, open, push } = await deployFleet({ [SHOP]: compose(), [STACK]: stackFile('onFailure: rollback') });
+  const [preview] = (await previewMerge(await open(files)()))?.stacks ?? [];
+  push(files);
+  const planned = JSON.parse((await windlass(sim, ['plan', '-o', 'json'])).out).reviews?.shop;
+  for (const review of [preview, planned]) expect(summarize(review)[1]).toEqual(isUnsafe ? ['unsafe-rollback'] : []);
+});
+
 it('puts the risks first, and shows a change of settings until it is applied', async () => {
   const { sim, open, push } = await deployFleet(FLEET);
   const exec = { service: 'web', command: 'login hunter2' };
