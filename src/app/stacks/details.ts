@@ -37,6 +37,7 @@ import {
   withActivities,
   withJobs,
   withLeftBehind,
+  withUnsetVariables,
   withUpdates,
 } from './status.ts';
 
@@ -135,6 +136,7 @@ export async function getStack(
     attempt: store.attempt(name),
     holds: summary.holds,
     ...withLeftBehind(summary.leftBehind),
+    ...withUnsetVariables(summary.unsetVariables),
     ...withUpdates(summary.availableUpdates),
     ...(summary.droppedIncludes && { droppedIncludes: summary.droppedIncludes }),
     ...withJobs(summary.jobs),

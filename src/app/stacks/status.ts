@@ -26,6 +26,7 @@ import { listRunningWork } from '../../operations/jobs/running-work.ts';
 import { getProtection, hasWritableMounts, type Protection } from '../../operations/protection/protection.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
+import { listUnsetVariables } from '../../operations/reconcile/unset-variables.ts';
 import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
 import { findRemovedData } from '../../operations/storage/removed-data.ts';
 import { listDataNotices } from '../../operations/storage/vanished-data.ts';
@@ -72,6 +73,11 @@ export interface StackSummary {
   readonly hasData?: boolean;
   /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
   readonly leftBehind?: readonly LeftBehind[];
+  /**
+   * The variables that were deployed as empty strings, because nothing sets them. A name that may be a part of a password
+   * is replaced with its place. Absent if there are none.
+   */
+  readonly unsetVariables?: readonly string[];
   /** The new images that `imageUpdates` has found and that are not deployed yet. Absent if there are none. */
   readonly availableUpdates?: readonly AvailableUpdate[];
   /** The Compose files that the stack used to include, and that are not deployed now. Absent if there are none. */
@@ -147,6 +153,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...withJobs(listJobStatuses(ctx.deps, name)),
     ...withActivities(listRunningWork(ctx.deps, name)),
     ...withLeftBehind(listDataNotices(ctx.deps, name)),
+    ...withUnsetVariables(listUnsetVariables(ctx.deps, name)),
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
     ...(dropped.has(name) && { droppedIncludes: dropped.get(name)!.map(reportDroppedInclude) }),
   });
@@ -166,6 +173,9 @@ export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =
   availableUpdates.length > 0 ? { availableUpdates } : {};
 
 export const withActivities = (activities: readonly Activity[] = []) => (activities.length > 0 ? { activities } : {});
+
+export const withUnsetVariables = (unsetVariables: readonly string[] = []) =>
+  unsetVariables.length > 0 ? { unsetVariables } : {};
 
 export const withJobs = (jobs: readonly JobStatus[] = []) => (jobs.length > 0 ? { jobs } : {});
 

@@ -104,9 +104,14 @@ function formatStack(io: Painter, view: PlanOutline, stack: StackOutline): strin
     lines.push(formatFault(io, stack.fault, { stack: stack.name }), '');
   } else if (hasNoDiff(stack)) {
     if (settings.length > 0) lines.push(`${name}: settings changed`, ...settings, '');
-    if (view.work.includes(stack) && stack.attempt)
-      lines.push(`${name}: finish the last deploy (wait until it is stable)`, ...formatHooks(io, view, stack.name), '');
-  } else
+  } else if (stack.diff.changes.length === 0)
+    lines.push(
+      ...paintDiff(io, formatStackDiff(stack.diff)),
+      ...settings,
+      ...formatWaiting(io, view.waiting.get(stack.name)),
+      '',
+    );
+  else
     lines.push(
       ...paintDiff(io, formatStackDiff(stack.diff)),
       ...settings,
@@ -115,6 +120,8 @@ function formatStack(io: Painter, view: PlanOutline, stack: StackOutline): strin
       ...formatWaiting(io, view.waiting.get(stack.name)),
       '',
     );
+  if (stack.kind === 'evaluated' && stack.diff.changes.length === 0 && view.work.includes(stack) && stack.attempt)
+    lines.push(`${name}: finish the last deploy (wait until it is stable)`, ...formatHooks(io, view, stack.name), '');
   return lines;
 }
 

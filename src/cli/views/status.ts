@@ -5,6 +5,7 @@ import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatRequestActivity } from '../../core/request/activity.ts';
 import { formatSize } from '../../core/size.ts';
+import { formatUnsetNames } from '../../core/state/desired.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { formatRestored } from '../../core/state/revision.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
@@ -83,6 +84,7 @@ export function formatStatuses(
       ...formatActivities(status, nowMs),
       ...formatSteps(status, nowMs),
       ...formatLeftBehind(io, status),
+      ...formatUnsetVariables(io, status),
       ...formatDroppedIncludes(status),
       ...formatUpdates(status, nowMs),
       ...formatJobProblems(io, status, nowMs),
@@ -126,6 +128,10 @@ function formatLeftBehind(io: Painter, { name, leftBehind }: Pick<StackSummary, 
     ...leftBehind.map(({ message }) => io.paint('yellow', oneLine(message))),
     `once you have dealt with that data, run \`${formatAcknowledge(name)}\``,
   ];
+}
+
+function formatUnsetVariables(io: Painter, { unsetVariables }: Pick<StackSummary, 'unsetVariables'>): string[] {
+  return unsetVariables ? [io.paint('yellow', oneLine(formatUnsetNames(unsetVariables)))] : [];
 }
 
 const formatDroppedIncludes = ({ droppedIncludes = [] }: Pick<StackSummary, 'droppedIncludes'>): string[] =>
@@ -239,6 +245,7 @@ const formatOpenMatters = (io: Painter, status: StackStatus, nowMs: number): Row
     ({ path, change }): Row => ['file', `${oneLine(path)}  owned by the service (${change})`],
   ),
   ...toRows('data', formatLeftBehind(io, status)),
+  ...toRows('warning', formatUnsetVariables(io, status)),
   ...toRows('include', formatDroppedIncludes(status)),
   ...toRows('update', formatUpdates(status, nowMs)),
 ];

@@ -127,14 +127,9 @@ export function listInputWarnings({ desired, images }: DiffInput, changes: reado
       `the newest image of ${image} was rolled back and is skipped; to try it again, run: windlass resume ${desired.stack}`,
   );
   const unset = formatUnset(desired);
-  return changes.length === 0
-    ? warnings
-    : [
-        ...warnings,
-        ...(unset === null ? [] : [unset]),
-        ...(desired.secretWarnings ?? []),
-        ...(desired.mountWarnings ?? []),
-      ];
+  if (unset !== null) warnings.push(unset);
+  if (changes.length > 0) warnings.push(...(desired.secretWarnings ?? []), ...(desired.mountWarnings ?? []));
+  return warnings;
 }
 
 /** `exists` tells whether the stack has any container or Swarm service. */

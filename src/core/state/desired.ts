@@ -296,7 +296,10 @@ export interface Desired {
  * Returns the warning about unset variables, or null if there are none. The usual cause is a `.env` that is not in git.
  */
 export const formatUnset = ({ unset }: Pick<Desired, 'unset'>): string | null =>
-  unset ? `no value for ${unset.join(', ')} in \`vars\` of stack.yaml or a .env: defaulting to an empty string` : null;
+  unset ? formatUnsetNames(unset) : null;
+
+export const formatUnsetNames = (names: readonly string[]): string =>
+  `no value for ${names.join(', ')} in \`vars\` of stack.yaml or a .env: defaulting to an empty string`;
 
 /** The resolved project as JSON text for `docker compose -f -`. May hold secrets: memory only, never stored or logged. */
 export interface Model {

@@ -83,6 +83,7 @@ export type EventReason =
   | 'StillStopped'
   | 'Uninstalled'
   | 'OldCopyStopped'
+  | 'VariableUnset'
   | 'VolumeLeft'
   | 'DataVanished'
   | 'WriteAheadLog';

@@ -21,6 +21,7 @@ import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
 import { findLastDeploy, recordAppliedInputs } from './deploy-causes.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { withoutStall } from './reset-one-shot-attempts.ts';
+import { trackUnsetVariables } from './unset-variables.ts';
 import { assessRunningStack } from './update-health.ts';
 import { isRollback, isRollbackResumed, trackRevert } from './wanted-version.ts';
 
@@ -60,6 +61,7 @@ export function updateStackStatus(
   if (evaluated && isConverged && !evaluated.rolledBackFrom) storeWindows(deps, evaluated);
   if (evaluated) trackRevert(deps, evaluated, isConverged);
   if (evaluated) recordExternalNetworks(deps, evaluated);
+  if (evaluated) trackUnsetVariables(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
   if (isConverged) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);

@@ -3,6 +3,7 @@
 import { resolve } from 'node:path';
 import type { ComposeProject } from '../../core/compose/project.ts';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
+import { locateSecretParts } from '../../core/render/secrets/dollar-names.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { UnsetMount } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
@@ -25,9 +26,13 @@ export function warnAboutIgnoredVars(resolution: Resolution, vars: Readonly<Reco
       resolution.warn({ code: 'VAR_IGNORED', summary: `${name} in \`vars\` does not configure Compose`, help });
 }
 
-/** The names of unset variables as they may be printed. */
-export const describeUnset = ({ unsetAliases }: Resolution, names: Iterable<string>): string[] =>
-  [...new Set(Array.from(names, (name) => unsetAliases.get(name) ?? name))].sort();
+/** The names of unset variables as they may be printed. A name that may be a part of a secret is replaced with its place. */
+export function describeUnset({ interpolatedFiles, unsetPlaces }: Resolution, names: Iterable<string>): string[] {
+  const secretParts = locateSecretParts(interpolatedFiles.values());
+  const describe = (name: string): string =>
+    secretParts.has(name) ? `a $variable in ${unsetPlaces.get(name) ?? secretParts.get(name)}` : name;
+  return [...new Set(Array.from(names, describe))].sort();
+}
 
 /** The variables that are listed without a value, as in `environment: [NAME]`, and that nothing sets. */
 function listPassedThrough(project: ComposeProject): readonly string[] {

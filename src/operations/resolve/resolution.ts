@@ -2,6 +2,7 @@
 
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
+import type { InterpolatedFile } from '../../core/render/secrets/dollar-names.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -68,8 +69,10 @@ export class Resolution implements ResolveRequest {
   readonly publicNames = new Set<string>();
   /** Variables that Compose replaced with an empty string. */
   readonly unset = new Set<string>();
-  /** What to print instead of an unset variable's name, where that name may be a part of a secret. */
-  readonly unsetAliases = new Map<string, string>();
+  /** For an unset variable that a private env file uses, the variable and the file whose value uses it. */
+  readonly unsetPlaces = new Map<string, string>();
+  /** The Compose and env files that were read, by path. */
+  readonly interpolatedFiles = new Map<string, InterpolatedFile>();
   /** Fields that stages add to the input of labels and digests. */
   contextFields: Partial<ProjectContext> = {};
   /** Fields that stages add to the result. They are stored, so they must hold no secret. */

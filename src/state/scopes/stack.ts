@@ -98,6 +98,10 @@ export function defineStackScope(store: StateStore) {
     comparedCommits: define<Readonly<Record<string, boolean>>>('compared-commits/', { clearOn: 'always' }),
     /** The windows that the stack's removal obeys. Absent if it never had any, or if an older version deployed it. */
     windows: define<readonly DeployWindow[]>('windows/', { clearOn: 'always' }),
+    /** The variables that were unset when the desired state with this digest was last resolved. */
+    unsetVariables: define<{ readonly digest: string; readonly names: readonly string[] }>('unset-variables/', {
+      clearOn: 'always',
+    }),
     imageChecks: define<ImageCheck>('image-check/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** The IDs of the images that are known to have come from their registry. */
     pulledImages: define<readonly string[]>('pulled-images/', { clearOn: ['purge', 'drill-end'] }),

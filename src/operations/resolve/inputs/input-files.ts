@@ -14,6 +14,7 @@ import {
   withoutUnset,
 } from '../../../core/render/interpolation.ts';
 import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
+import { MAYBE_SECRET } from '../../../core/render/secrets/secret-names.ts';
 import { replaceTokens } from '../../../core/render/secrets/token.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import { listEntriesAt } from '../../../core/state/listing.ts';
@@ -163,7 +164,9 @@ export async function readEnvFile(
     resolution.staged.set(file.stagedPath, Buffer.from(tokenized));
     [text, values] = [tokenized, evaluate(tokenized)];
   }
-  if (file.isOnHost || decoded !== null) hideValues(resolution, reference.path, text, values);
+  const isPrivate = file.isOnHost || decoded !== null;
+  resolution.interpolatedFiles.set(reference.path, { path: reference.path, text, isPrivate });
+  if (isPrivate) hideValues(resolution, reference.path, text, values);
   const privatePath = file.isOnHost ? file.hostPath : decoded && reference.path;
   if (privatePath) storeOutline(resolution, privatePath, { text, values }, lookup);
   return { text, values, isOnHost: file.isOnHost, literalVariables };
@@ -172,17 +175,29 @@ export async function readEnvFile(
 function hideValues(resolution: Resolution, path: string, text: string, values: ReadonlyMap<string, string>): void {
   resolution.desiredFields = { ...resolution.desiredFields, hasPrivateEnv: true };
   for (const [name, traced] of values) {
-    // In `PASSWORD=abc$def`, the name of the unset variable is a part of the password.
     for (const unset of findUnset(traced))
-      if (text.includes(`$${unset}`)) resolution.unsetAliases.set(unset, `a $variable in ${name} of ${path}`);
+      if (text.includes(`$${unset}`)) resolution.unsetPlaces.set(unset, `${name} of ${path}`);
     const value = withoutUnset(traced);
     // A value that consists only of tokens for secret references needs no hiding here. The secrets are hidden later,
     // when they replace the tokens.
     const protection = value !== '' && replaceTokens(value, () => '') === '' ? 'none' : classifyValue(name, value);
     if (protection === 'none' || hasPlaceholderWord(value)) continue;
-    // A database is often named after its stack, and redacting that name would make all output unreadable.
-    if (protection === 'mask' || resolution.snapshot.fleet.stacks.has(value) || resolution.publicNames.has(value))
-      resolution.maskedValues.add(value);
+    if (protection === 'mask' || isPublicName(resolution, name, value)) resolution.maskedValues.add(value);
     else for (const form of listSecretForms(value)) resolution.addSecret(form);
   }
+}
+
+/**
+ * A database is often named after its stack or service, and redacting that name would make all output unreadable.
+ * Redaction covers the output about every stack, so the services of other stacks count too, unless the variable's name
+ * suggests a secret.
+ */
+function isPublicName({ snapshot, publicNames, deps }: Resolution, variable: string, value: string): boolean {
+  const { stacks } = snapshot.fleet;
+  if (stacks.has(value) || publicNames.has(value)) return true;
+  if (MAYBE_SECRET.test(variable)) return false;
+  return (
+    stacks.values().some(({ declaredServices }) => declaredServices?.includes(value)) ||
+    deps.store.allApplied().some(({ desired }) => desired.services.some(({ name }) => name === value))
+  );
 }

@@ -234,6 +234,7 @@ class InputWalker {
     const file = await readInputFile(this.#resolution, { path, place }, 'compose');
     const text = new TextDecoder().decode(file?.bytes);
     this.#texts.push(text);
+    this.#resolution.interpolatedFiles.set(path, { path, text, isPrivate: false });
     const parsed = await parseComposeFile(this.#resolution, path, text);
     this.#documents.set(path, parsed);
     for (const { value } of parsed)
