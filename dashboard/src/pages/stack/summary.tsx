@@ -4,6 +4,7 @@ import { Anchor, Button, Group, Paper } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { nameChecks } from '../../../../src/core/ask/summary.ts';
+import { formatUnsetNames } from '../../../../src/core/state/desired.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
@@ -203,6 +204,11 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
         ))}
       {status.leftBehind && (
         <LeftBehindBanner messages={status.leftBehind.map(({ message }) => message)} actions={actions} />
+      )}
+      {status.unsetVariables && (
+        <Banner tone="warn" title="Deployed with unset variables">
+          <Message text={formatUnsetNames(status.unsetVariables)} />
+        </Banner>
       )}
       {unprotected && (
         <Banner
