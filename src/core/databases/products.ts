@@ -50,17 +50,11 @@ const PRODUCTS: readonly Product[] = [
 export const listProductNames = (trait: Trait): readonly string[] =>
   PRODUCTS.flatMap(({ names, traits }) => (traits.includes(trait) ? names : []));
 
-const SERVER_IMAGES = PRODUCTS.filter(({ traits }) => traits.includes('server')).map(
-  ({ names, ending = '', client }) => ({
-    pattern: new RegExp(`^(?:${names.join('|')})${ending}$`),
-    client,
-  }),
+const SERVER_IMAGES = PRODUCTS.flatMap(({ names, ending = '', client, traits }) =>
+  traits.includes('server') ? { pattern: new RegExp(`^(?:${names.join('|')})${ending}$`), client } : [],
 );
 
-function findServer(image: string) {
-  const name = getImageName(image);
-  return SERVER_IMAGES.find(({ pattern }) => pattern.test(name));
-}
+const findServer = (image: string) => SERVER_IMAGES.find(({ pattern }) => pattern.test(getImageName(image)));
 
 /** The match is exact, because a restore stops the clients of a server. Microsoft's image is named just `server`. */
 export const isServerImage = (image: string): boolean =>
@@ -76,18 +70,13 @@ export const findDumpedKind = (image: string): DatabaseKind | undefined =>
 export const isCacheOrIndex = (image: string): boolean =>
   [...listProductNames('cache'), 'search'].some((name) => getImageName(image).includes(name));
 
-type NamedService = Pick<DesiredService, 'name' | 'image'>;
-
-const matchesLoosely = (pattern: RegExp, { name, image }: NamedService): boolean =>
-  pattern.test(name) || pattern.test(image.replace(/@.*/, ''));
+const matchLoosely = (pattern: RegExp) => (service: Pick<DesiredService, 'name' | 'image'>) =>
+  pattern.test(service.name) || pattern.test(service.image.replace(/@.*/, ''));
 
 /** Whether a service may store data for others. A wrong match only adds a name to what a signer reads. */
-export const mayStoreForOthers = (service: NamedService): boolean =>
-  matchesLoosely(
-    /postg|maria|sql|mongo|redis|valkey|elastic|opensearch|clickhouse|minio|database|db(?![a-z])|(?:^|\/)pg/i,
-    service,
-  );
+export const mayStoreForOthers = matchLoosely(
+  /postg|maria|sql|mongo|redis|valkey|elastic|opensearch|clickhouse|minio|database|db(?![a-z])|(?:^|\/)pg/i,
+);
 
 /** Whether a drill may need a copy of the service. A needless copy does less harm than a missing one. */
-export const mayBeDatabase = (service: NamedService): boolean =>
-  matchesLoosely(/postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i, service);
+export const mayBeDatabase = matchLoosely(/postg|maria|sql|mongo|redis|valkey|database|db(?![a-z])|^pg/i);

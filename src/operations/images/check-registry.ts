@@ -12,7 +12,6 @@ import { readPlatform } from '../../core/state/service-fields.ts';
 import { isDue } from '../../core/status/schedule.ts';
 import { hasElapsed } from '../../core/status/stored-times.ts';
 import { createDigestPin } from '../../core/swarm/images.ts';
-import type { ImageCheck } from '../../state/records/images.ts';
 import type { OperationContext } from '../context.ts';
 import { pullImage } from './fetched-images.ts';
 import { isFromRegistry } from './pulled-images.ts';
@@ -61,6 +60,7 @@ const followsRegistry = (service: DesiredService, { digest }: ImagePin): boolean
   getRepository(digest) === getRepository(service.image);
 
 /** `digests` holds the registry's responses by node and image, so that stacks with the same image cause one request. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: one pass fills four results, which any split must pass on
 export async function checkRegistry(
   parent: OperationContext,
   declared: Pick<LoadedStack, 'name' | 'imageSchedule' | 'onlyNotifiesOfImages'>,
@@ -107,8 +107,13 @@ export async function checkRegistry(
         unfollowed.set(current.id, current);
         continue;
       }
-      const pin = await fetchMovedImage(ctx, service, current, await readDigest(service.image), isSwarm, signal);
-      if (pin === null) continue;
+      const newest = await readDigest(service.image);
+      const digest = `${getRepository(service.image)}@${newest}`;
+      if (isSameReference(digest, current.digest ?? '')) continue;
+      // Pull the new image, except on Swarm, where each node pulls for itself.
+      const pin = isSwarm ? createDigestPin(service.image, newest) : await pullByDigest(ctx, service, digest, signal);
+      // The digest of a multi-platform image also changes when only another platform was rebuilt.
+      if (pin.id === current.id) continue;
       const isKnown = earlier?.pin.id === pin.id && earlier.replaces === current.id;
       const follows = begun?.[service.name]?.id;
       updates[service.name] = {
@@ -126,36 +131,21 @@ export async function checkRegistry(
       if (earlier) updates[service.name] = earlier;
     }
   }
-  // A scheduled time that passes during a retry must still count.
-  const checkedAtMs = isRetry ? startedAtMs : clock.nowMs();
-  return storeCheck(ctx, declared, last, { isRequested, checkedAtMs, updates, found, failures, unfollowed });
-}
-
-interface Findings extends Pick<ImageCheck, 'checkedAtMs' | 'updates'>, Pick<ImageCheckResult, 'found'> {
-  readonly isRequested: boolean;
-  readonly failures: Map<string, Fault>;
-  readonly unfollowed: Map<string, ImagePin>;
-}
-
-/** Stores the findings, and returns what is new since the `last` check. */
-function storeCheck(
-  { deps: { state, redact } }: OperationContext,
-  { name: stack, imageSchedule }: Pick<LoadedStack, 'name' | 'imageSchedule'>,
-  last: ImageCheck | null,
-  { isRequested, checkedAtMs, updates, found, failures, unfollowed }: Findings,
-): ImageCheckResult {
   // Do not overwrite the result of a manual check that ran meanwhile, which is newer.
   if (!isRequested && state.stack.imageChecks.get(stack)?.checkedAtMs !== last?.checkedAtMs)
     return { found: [], newFailures: new Map(), newUnfollowed: [], hasRecovered: false };
   const [failure] = failures.values();
   // Without a schedule, store no failure, because no later check would end its alert. The caller still gets the error.
-  if (!imageSchedule) failures.clear();
+  if (!declared.imageSchedule) failures.clear();
   state.stack.imageChecks.put(stack, {
-    checkedAtMs,
+    // A scheduled time that passes during a retry must still count.
+    checkedAtMs: isRetry ? startedAtMs : clock.nowMs(),
     updates,
     failing: [...failures.keys()],
-    ...(failures.size > 0 && { error: redact([...failures.values()].map(({ message }) => message).join('; ')) }),
-    ...(unfollowed.size > 0 && { unfollowed: [...unfollowed.keys()] }),
+    ...(failures.size > 0
+      ? { error: ctx.deps.redact([...failures.values()].map(({ message }) => message).join('; ')) }
+      : {}),
+    ...(unfollowed.size > 0 ? { unfollowed: [...unfollowed.keys()] } : {}),
   });
   const wasFailing = last?.failing ?? [];
   return {
@@ -165,23 +155,6 @@ function storeCheck(
     newUnfollowed: [...unfollowed.values()].filter(({ id }) => isRequested || !last?.unfollowed?.includes(id)),
     hasRecovered: wasFailing.length > 0 && failures.size === 0,
   };
-}
-
-/** Returns the image of the registry's `newest` digest, or null if that is the `current` one. */
-async function fetchMovedImage(
-  ctx: OperationContext,
-  service: DesiredService,
-  current: ImagePin,
-  newest: string,
-  isSwarm: boolean,
-  signal: AbortSignal,
-): Promise<ImagePin | null> {
-  const digest = `${getRepository(service.image)}@${newest}`;
-  if (isSameReference(digest, current.digest ?? '')) return null;
-  // Pull the new image, except on Swarm, where each node pulls for itself.
-  const pin = isSwarm ? createDigestPin(service.image, newest) : await pullByDigest(ctx, service, digest, signal);
-  // The digest of a multi-platform image also changes when only another platform was rebuilt.
-  return pin.id === current.id ? null : pin;
 }
 
 /** A pull by digest moves no tag, so nothing else on the engine is affected before the update is deployed. */

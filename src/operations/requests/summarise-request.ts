@@ -40,10 +40,11 @@ export interface SummaryInput {
 /** The result is not redacted. An archive or engine that cannot be read becomes a warning. */
 export async function summariseRequest(
   ctx: OperationContext,
-  { id, evaluation, listing }: SummaryInput,
+  input: SummaryInput,
   signal: AbortSignal,
 ): Promise<RequestSummary> {
   const { deps } = ctx;
+  const { id, evaluation, listing } = input;
   const { ledger, anchor } = deps.trust ?? {};
   const snapshot = ledger?.snapshot(id) ?? null;
   const receipt = ledger?.receipt(id) ?? null;
@@ -54,7 +55,7 @@ export async function summariseRequest(
   const { archive, discards, storage, account, warnings } =
     isPending && request
       ? await reviewPending(ctx, request, listing, signal)
-      : await readStored(deps, { id, request, listing, isClaimed: receipt !== null }, signal);
+      : await readStored(deps, input, request, receipt !== null, signal);
   const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));
   const listSigners = (type: string) => signatures?.flatMap((entry) => (entry.type === type ? entry.principal : []));
   return {
@@ -122,12 +123,9 @@ async function reviewPending(
 /** Reads what is recorded about a request that is claimed, finished or unreadable. Nobody has to be warned of it. */
 async function readStored(
   deps: Dependencies,
-  {
-    id,
-    request,
-    listing,
-    isClaimed,
-  }: Omit<SummaryInput, 'evaluation'> & { request: Request | null; isClaimed: boolean },
+  { id, listing }: SummaryInput,
+  request: Request | null,
+  isClaimed: boolean,
   signal: AbortSignal,
 ): Promise<Findings> {
   return {
