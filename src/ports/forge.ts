@@ -19,7 +19,10 @@ export interface PullRequest {
   readonly baseBranch: string;
   /** Whether the head is anything but a branch of this repository. This is also true for a deleted fork. */
   readonly isFork: boolean;
-  /** The newest commit that the merge added to the base branch. It is null unless the state is `merged`. */
+  /**
+   * The newest commit that the merge added to the base branch. It is null unless the state is `merged`. After a
+   * fast-forward, GitLab gives `headCommit` even if it has rebased that commit.
+   */
   readonly mergeCommit: string | null;
   /** The web page. */
   readonly url: string;
@@ -75,7 +78,10 @@ export interface Forge {
   listQueuedMerges(baseBranch: string, signal?: AbortSignal): Promise<readonly QueuedMerge[]>;
   /** Returns null if the repository is readable and has no such pull request. */
   getPullRequest(number: number, signal?: AbortSignal): Promise<PullRequest | null>;
-  /** Returns the merged pull requests whose `mergeCommit` is `commit`. */
+  /**
+   * Returns the merged pull requests whose `mergeCommit` is `commit`, and the fast-forwarded ones to which the forge
+   * attributes that commit.
+   */
   findMergedPullRequests(commit: string, signal?: AbortSignal): Promise<readonly PullRequest[]>;
   /** Returns the open pull request between the two branches if there already is one. */
   createPullRequest(request: NewPullRequest, signal?: AbortSignal): Promise<PullRequest>;

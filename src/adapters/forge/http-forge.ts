@@ -81,16 +81,16 @@ class HttpForge implements Forge {
   }
 
   async findMergedPullRequests(commit: string, signal?: AbortSignal): Promise<readonly PullRequest[]> {
-    const select = (items: readonly JsonValue[]): PullRequest[] =>
-      items
-        .flatMap((json) => this.#platform.parsePullRequest(json) ?? [])
-        .filter((pull) => pull.mergeCommit === commit);
+    const parse = (items: readonly JsonValue[]): PullRequest[] =>
+      items.flatMap((json) => this.#platform.parsePullRequest(json) ?? []);
     const path = this.#platform.buildCommitPullRequestsPath(commit);
     const { status, json } = await this.#api.send({ path, accept: [404, 422], signal });
-    const found = status >= 400 ? [] : select(Array.isArray(json.raw) ? json.list() : [json]);
+    const related = status >= 400 ? [] : parse(Array.isArray(json.raw) ? json.list() : [json]);
+    const found = related.filter(({ mergeCommit, headCommit }) => mergeCommit === commit || mergeCommit === headCommit);
+    if (found.length > 0) return found;
     // Recently merged pull requests are searched as a fallback. GitHub documents the lookup by commit only for the
     // default branch, and older versions of Gitea do not have it.
-    return found.length > 0 ? found : select(await this.#listRecentlyMerged(signal));
+    return parse(await this.#listRecentlyMerged(signal)).filter(({ mergeCommit }) => mergeCommit === commit);
   }
 
   async createPullRequest(fields: NewPullRequest, signal?: AbortSignal): Promise<PullRequest> {

@@ -85,6 +85,9 @@ export class PullRequestFollower {
         if (nowMs - endedAtMs > MAX_FOLLOW_MS) this.delete(number);
       } else if (!openNumbers.has(number)) {
         const pull = await this.#forge.getPullRequest(number, signal);
+        // The rebased commits may have been scanned before the forge attributed them to the pull request.
+        if (pull && (await this.#mayBeRebased(pull, tip))) await this.#findMerges(branchTip, tip, signal);
+        if (this.#get(number)?.merge) continue;
         if (pull && pull.state !== 'closed' && this.#isWanted(pull)) this.#store(pull, branchTip);
         else if (pull?.state === 'closed' && record.hasComment)
           pullRequests.put(this.#key + number, { ...record, closedAtMs: nowMs });
@@ -149,7 +152,10 @@ export class PullRequestFollower {
     // After a rewrite of the history, report on the tip, which may still show the status from when it was refused.
     if (commits.length === 0) this.#addPush(tip, (await source.commit(tip)).parents[0] ?? tip);
     for (const candidate of commits) {
-      const merged = await this.#forge.findMergedPullRequests(candidate, signal);
+      const merged: PullRequest[] = [];
+      for (const pull of await this.#forge.findMergedPullRequests(candidate, signal))
+        if (pull.mergeCommit === candidate || (await this.#mayBeRebased(pull, tip)))
+          merged.push({ ...pull, mergeCommit: candidate });
       for (const pull of merged) if (this.#isWanted(pull)) this.#store(pull, branchTip);
       if (merged.length === 0 && commits.slice(-MAX_COMMITS_PER_FETCH).includes(candidate))
         this.#addPush(candidate, branchTip);
@@ -158,6 +164,11 @@ export class PullRequestFollower {
       state.source.pullRequestScans.put(this.#key, candidate);
     }
     state.source.pullRequestScans.put(this.#key, tip);
+  }
+
+  /** Whether the forge reports a fast-forward to a head that the branch lacks, as GitLab does after its own rebase. */
+  async #mayBeRebased({ mergeCommit, headCommit }: PullRequest, tip: string): Promise<boolean> {
+    return mergeCommit === headCommit && !(await this.#isIn(tip, headCommit));
   }
 
   #isWanted({ baseBranch, isFork }: PullRequest): boolean {
@@ -181,7 +192,8 @@ export class PullRequestFollower {
 
   #store({ number, headCommit, headRef, mergeCommit, url }: PullRequest, branchTip: string): void {
     const stored = this.#get(number);
-    if (stored?.merge) return;
+    // A recorded merge changes only when a later commit of the branch turns out to be its rebased head.
+    if (stored?.merge && (mergeCommit === null || mergeCommit === stored.merge.commit)) return;
     const { closedAtMs: _reopened, ...kept } = stored ?? { hasComment: false, closedAtMs: undefined };
     const merge = mergeCommit === null ? null : { commit: mergeCommit, seenAtMs: this.#deps.clock.nowMs() };
     const record = { ...kept, number, headCommit, headRef, branchTip, merge, url };

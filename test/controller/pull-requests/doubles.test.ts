@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { PullRequestReporter } from '../../../src/controller/pull-requests/pull-request-reporter.ts';
 import type { ControllerScope } from '../../../src/controller/scope.ts';
+import { PullRequestFollower } from '../../../src/operations/pull-requests/follow.ts';
 import type { Section } from '../../../src/operations/pull-requests/section.ts';
 import type { FleetSnapshot } from '../../../src/operations/source/fleet-reader.ts';
 import { GitHubDouble } from '../../adapters/forge/github-double.ts';
@@ -91,3 +92,36 @@ it.each([
   expect(await read()).toEqual([[expect.stringContaining('merged changed failure')], 'failure']);
   expect([[...fetchedRefs], events, deps.state.source.pullRequests.list()]).toEqual([[headRef], [], []]);
 });
+
+it.each(['before the fetch', 'with the fetch', 'after the scan'])(
+  'follows a merge request that GitLab rebases, if the merge is reported %s',
+  async (moment) => {
+    const double = new GitLabDouble();
+    await double.start();
+    const sim = new SimEnvironment();
+    onTestFinished(async () => {
+      await double.server.stop();
+      sim.dispose();
+    });
+    const { source } = sim;
+    const base = source.push({ 'README.md': '' });
+    const head = source.push({ first: '', second: '' });
+    const moved = source.push({ other: '' }, [base]);
+    const rebased = source.push({ second: '' }, [source.push({ first: '' }, [moved])]);
+    await double.openPullRequest('change');
+    const pull = Object.assign(double.pullRequests[0]!, { commit: head });
+    const follower = new PullRequestFollower(sim.deps, await double.open('bot'), 'main');
+    const list = (tip: string) => follower.list(tip, new AbortController().signal);
+    await list(moved);
+
+    // GitLab's state for a merge in progress is `locked`.
+    if (moment === 'after the scan') {
+      Object.assign(pull, { state: 'locked' });
+      await list(rebased);
+    }
+    Object.assign(pull, { state: 'merged', merge: { style: 'rebase', commit: rebased } });
+    if (moment === 'before the fetch') await list(moved);
+    for (const _ of [1, 2])
+      expect(await list(rebased)).toMatchObject([{ headCommit: head, merge: { commit: rebased } }]);
+  },
+);
