@@ -7,6 +7,8 @@ export interface HostFacts {
   readonly isUsed: boolean;
   readonly hasSource: boolean;
   readonly sourceUrl: string;
+  /** The windlass.yaml that was found, or null. */
+  readonly settingsPath: string | null;
   /** The fleet of the configured trust anchor, or null. */
   readonly fleet: string | null;
   /** Whether the settings name an archive store outside of the state directory, which a new host can already list. */
@@ -20,6 +22,7 @@ export function inspectHost({ deps }: OperationContext): HostFacts {
   return {
     isUsed,
     sourceUrl: deps.source.spec.url,
+    settingsPath: deps.installation?.layout.settingsPath ?? null,
     hasSource: deps.source.spec.url !== '',
     fleet: trust?.anchor?.fleetId ?? null,
     hasExternalArchives: archives !== null && !isInside,
