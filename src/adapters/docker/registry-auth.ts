@@ -1,5 +1,7 @@
 // Reads registry credentials from the Docker CLI's configuration. They are read for each pull and never stored.
+import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { quoteWord } from '../../core/request/commands.ts';
 import type { Run } from '../process/run.ts';
 import { type Environment, getDockerConfigDir, readDockerConfig } from './api/endpoint.ts';
 import { runCredentialHelper } from './credential-helper.ts';
@@ -20,6 +22,8 @@ export interface RegistryAccess {
 }
 
 export const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
+/** How engines and registries word a missing or insufficient login. */
+const LOGIN_REFUSED = /unauthorized|authentication required|no basic auth|(?<!permission )\bdenied\b|403 Forbidden/i;
 
 /**
  * Calls `request` with the X-Registry-Auth header for an image. The image may be public, so a broken credential helper
@@ -33,18 +37,32 @@ export async function withRegistryAuth<T>(
   const failures: string[] = [];
   const auth = await readRegistryAuth(image, environment, run, signal, (message) => failures.push(message));
   const [credentialHelper] = failures;
-  if (credentialHelper === undefined) return request(auth);
-  note?.(credentialHelper);
+  if (credentialHelper !== undefined) note?.(credentialHelper);
   try {
     return await request(auth);
   } catch (error) {
     if (!(error instanceof Fault) || signal.aborted || error.code === 'ENGINE_UNREACHABLE') throw error;
     // Registries report a private image as missing to a client without credentials.
-    throw new Fault('IMAGE_PULL_FAILED', `${error.message}; ${credentialHelper}`, {
-      data: { ...error.data, credentialHelper },
-      cause: error,
-    });
+    if (credentialHelper !== undefined)
+      throw new Fault('IMAGE_PULL_FAILED', `${error.message}; ${credentialHelper}`, {
+        data: { ...error.data, credentialHelper },
+        cause: error,
+      });
+    if (!LOGIN_REFUSED.test(error.message.replaceAll(image, ''))) throw error;
+    const login = describeLogin(image, getDockerConfigDir(environment), auth !== null);
+    throw new Fault(error.code, `${error.message}; ${login}`, { data: error.data, cause: error });
   }
+}
+
+/** People usually log in as themselves, while the service runs as root and reads root's configuration. */
+function describeLogin(image: string, folder: string, hasLogin: boolean): string {
+  const registry = getImageRegistry(image).replace(DEFAULT_REGISTRY, 'docker.io');
+  const option = folder === '/root/.docker' ? '' : ` --config ${quoteWord(folder)}`;
+  const command = `docker${option} login ${registry}`;
+  const uid = process.getuid?.();
+  const [user, cure] = uid === 0 ? ['root', `\`sudo ${command}\``] : [`user ${uid}`, `\`${command}\` as that user`];
+  const finding = `${hasLogin ? 'used the' : 'found no'} login for ${registry} in ${join(folder, 'config.json')}`;
+  return `Windlass runs as ${user} and ${finding}; if the image's name is right, run ${cure} on the controller's host`;
 }
 
 /** Returns the X-Registry-Auth header for an image, or null for an anonymous pull. */

@@ -54,6 +54,13 @@ describe('for a pull', () => {
     expect(notes).toEqual([]);
   });
 
+  it('a refusal names the file whose login was read, and another failure does not', async () => {
+    writeHelper(`echo '${CREDENTIALS_NOT_FOUND}'; exit 1`);
+    await expect(pull(deny)).rejects.toThrow(`${environment['DOCKER_CONFIG']}/config.json`);
+    const unreachable = new Fault('IMAGE_PULL_FAILED', 'connect: permission denied');
+    await expect(pull(() => Promise.reject(unreachable))).rejects.toBe(unreachable);
+  });
+
   it.each([
     ['is not installed', null, 'docker-credential-test'],
     ['fails on stdout', 'echo session expired; exit 1', 'session expired'],
