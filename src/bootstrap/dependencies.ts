@@ -188,7 +188,10 @@ function createHeartbeatMonitor(settings: HeartbeatSettings, clock: Clock): Hear
 }
 
 /** Creates the writer of the status document, with its own credential or else that of the source. */
-function openStatusWriter(options: DependencyOptions, stateDir: string): Pick<Dependencies, 'statusWriter'> {
+export function openStatusWriter(
+  options: Pick<DependencyOptions, 'source' | 'access' | 'status'>,
+  stateDir: string,
+): Pick<Dependencies, 'statusWriter'> {
   const { status, access = {} } = options;
   if (status === undefined) return {};
   const { knownHostsFile = join(stateDir, 'git', 'known_hosts'), caFile } = access;

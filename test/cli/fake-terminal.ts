@@ -53,7 +53,10 @@ export async function windlass(
 ): Promise<CliResult> {
   const out = new Sink(options.tty ?? false);
   const err = new Sink(options.tty ?? false);
-  const input = Object.assign(new PassThrough(), { isTTY: (options.answer ?? options.replies) !== undefined });
+  const input = Object.assign(new PassThrough(), {
+    isTTY: (options.answer ?? options.replies) !== undefined,
+    setRawMode: () => {},
+  });
   const replies = [...(options.replies ?? [])];
   err.on('data', (chunk: Buffer) => {
     const [next] = replies;

@@ -139,6 +139,8 @@ it("turns running projects into a protected fleet with the README's commands", {
   const dialogues: NonNullable<ShellOptions['replies']>[] = [
     [
       ['may read the repository', '~/.ssh/id_ed25519'],
+      ['Comment on each pull request', 'n'],
+      ['Publish the status', 'n'],
       ['Where should alerts go?', 'http://ntfy.example.org:8000/alerts'],
       ['Off-site store', 'sftp://store@nas.example.org/~/windlass'],
       ['SSH key for the store', '~/.ssh/id_ed25519'],

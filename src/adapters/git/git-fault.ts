@@ -6,8 +6,8 @@ interface ErrorRule {
   readonly pattern: RegExp;
   readonly code: FaultCode;
   readonly summary: string;
-  /** For GIT_AUTH: the side of the connection that was not accepted. */
-  readonly refused?: 'login' | 'host key';
+  /** What was not accepted, if other credentials or host keys could help. */
+  readonly refused?: 'login' | 'host key' | 'repository';
 }
 
 const REDIRECT = /(returned error: |HTTP )30[12378]\b/i;
@@ -52,6 +52,13 @@ const ERROR_RULES: readonly ErrorRule[] = [
     code: 'GIT_AUTH',
     refused: 'login',
     summary: 'authentication failed',
+  },
+  {
+    // Forges answer like this for a private repository too, so as not to reveal that it exists.
+    pattern: /repository (?:'.*' )?not found|project you were looking for could not be found|Cannot find repository/i,
+    code: 'GIT_UNREACHABLE',
+    refused: 'repository',
+    summary: 'the repository does not exist, or is private and needs other credentials',
   },
   {
     pattern: /dubious ownership/i,

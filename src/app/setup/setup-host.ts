@@ -67,6 +67,12 @@ export interface SetupHost {
    * Without a commit to compare, the result is `level`.
    */
   testSource(draft: Draft, head: string | null): Promise<CheckoutPosition>;
+  /** Returns the kind of forge that has the source, or null if it does not tell. */
+  detectForge(draft: Draft): Promise<string | null>;
+  /** Reads the pull requests with the forge's token, and throws if its user is known to lack write access. */
+  testForge(draft: Draft): Promise<void>;
+  /** Pushes the status document as a dry run. */
+  testStatus(draft: Draft): Promise<void>;
   testAddress(listen: string, former: string | undefined): Promise<void>;
   /** Sends a test message to the named receiver of alerts. */
   testReceiver(draft: Draft, name: string): Promise<void>;

@@ -125,7 +125,9 @@ function parseWindow(
 }
 
 /** Turns a source's `forge` settings into the address of the forge's API. */
-function parseForge(source: NonNullable<Controller['sources']>[number] | undefined): Pick<DependencyOptions, 'forge'> {
+export function parseForge(
+  source: NonNullable<Controller['sources']>[number] | undefined,
+): Pick<DependencyOptions, 'forge'> {
   if (!source?.forge) return {};
   const { kind, tokenFile, forks = false } = source.forge;
   const address = resolveForgeAddress(kind, source.url, source.forge);

@@ -9,6 +9,7 @@ import { pathExists } from '../../adapters/files/disk-calls.ts';
 import { getErrnoCode } from '../../adapters/files/errno.ts';
 import { readSmallFile } from '../../adapters/files/small-file.ts';
 import { assertDurable, findExistingParent } from '../../adapters/files/volatile-paths.ts';
+import { detectForge } from '../../adapters/forge/detect.ts';
 import { actAsOwner } from '../../adapters/git/clone/owner.ts';
 import { openCloneGit } from '../../adapters/git/clone/run-git.ts';
 import { sendNotification } from '../../adapters/notify/send.ts';
@@ -20,6 +21,8 @@ import { decryptKit } from '../../adapters/vault/kit-file.ts';
 import type { CheckoutPosition, FoundInstallation, SetupHost } from '../../app/setup/setup-host.ts';
 import { createTestMessage } from '../../app/system/test-receivers.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
+import { findPublicForgeKind, parseRemote } from '../../core/forge/address.ts';
+import { getStatusRef } from '../../core/published/document.ts';
 import { redirectPaths } from '../../core/self-backup/relocate.ts';
 import type { Draft } from '../../core/setup/draft.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
@@ -27,15 +30,27 @@ import { parseListenAddress } from '../../core/spec/listen-address.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { Clone } from '../../ports/clone.ts';
 import { probeServer } from '../../server/probe.ts';
+import { openStatusWriter } from '../dependencies.ts';
+import { openConfiguredForge } from '../forge.ts';
 import { parseArchives } from '../settings/archives.ts';
 import { parseConfigText } from '../settings/config-file.ts';
+import { parseForge } from '../settings/load.ts';
 import { parseReceivers } from '../settings/notify.ts';
 import { parseAccess, resolveSource } from '../settings/source.ts';
+import { parseStatus } from '../settings/status.ts';
 import { openConfiguredSource } from '../source.ts';
 
 type AnswerTests = Pick<
   SetupHost,
-  'testSource' | 'testAddress' | 'testReceiver' | 'testReplica' | 'testKit' | 'opensKit'
+  | 'testSource'
+  | 'detectForge'
+  | 'testForge'
+  | 'testStatus'
+  | 'testAddress'
+  | 'testReceiver'
+  | 'testReplica'
+  | 'testKit'
+  | 'opensKit'
 >;
 
 export function createAnswerTests(found: FoundInstallation, clone: Clone | null, signal: AbortSignal): AnswerTests {
@@ -86,6 +101,27 @@ export function createAnswerTests(found: FoundInstallation, clone: Clone | null,
         } finally {
           await close();
         }
+      }),
+
+    async detectForge({ config }) {
+      const { url, forge, caFile } = config.sources![0]!;
+      const known = findPublicForgeKind(forge?.url ?? parseRemote(url)?.origin ?? '');
+      return known ?? (await detectForge(url, forge?.url, { env: process.env, caFile }))?.kind ?? null;
+    },
+
+    testForge: (draft) =>
+      withStaged(draft, async ({ sources: [declared] = [] }) => {
+        const forge = await openConfiguredForge(parseForge(declared).forge!, declared?.caFile, new RealClock());
+        if ((await forge.checkAccess(signal)).canWrite === false)
+          throw new Fault('FORGE_DENIED', `the token's user can read ${forge.repository}, but may not write to it`);
+      }),
+
+    testStatus: (draft) =>
+      withStaged(draft, async ({ sources: [declared] = [] }, scratch) => {
+        const source = resolveSource('main', declared?.url ?? '', declared?.ref, false);
+        const access = { knownHostsFile: join(stateDir, 'git/known_hosts'), ...parseAccess(declared).access };
+        const { statusWriter } = openStatusWriter({ source, access, ...parseStatus(declared) }, scratch);
+        await statusWriter!.probe(getStatusRef(null), signal);
       }),
 
     async testAddress(text, former = '') {

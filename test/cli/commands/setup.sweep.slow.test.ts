@@ -5,11 +5,12 @@ import fs from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { parse } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { deriveAgeRecipient, generateAgeIdentity } from '../../../src/adapters/vault/age.ts';
 import { openApp } from '../../../src/bootstrap/open-app.ts';
 import { openSetupHost } from '../../../src/bootstrap/setup/open-host.ts';
 import { SftpDouble, USER } from '../../adapters/archive/sftp/sftp-double.ts';
+import { GitLabDouble } from '../../adapters/forge/gitlab-double.ts';
 import { type GitServer, serve } from '../../adapters/git/fixture.ts';
 import { PROGRAM } from '../../program.ts';
 import { findServerProgram, freePort, MINIO_KEYS, startMinio } from '../../servers.ts';
@@ -124,6 +125,58 @@ it('names the file of an expired token, and replaces it only with one that works
   expect(read('etc/git-token.old')).toBe(`${TOKEN}\n`);
 });
 
+it('offers the status to a person once, and turns on neither it nor comments with --yes', async () => {
+  expect((await setUp()).code).toBe(0);
+  expect(readSettings().sources).toEqual([{ url: `${server.url}/remote.git`, ref: 'main' }]);
+  const ask = (...replies: (readonly [string, string])[]) =>
+    setUpOn({ tty: true, replies }, '--notify=none', '--approver=none', '--offsite=none');
+  const asked = await ask(['Comment on each', 'n'], ['Publish the status', 'y'], ['Make these changes?', 'y']);
+  expect(asked.code, asked.err).toBe(0);
+  expect(readSettings().sources[0].status).toEqual({});
+  expect(inRemote('for-each-ref', 'refs/windlass')).toBe('');
+  expect((await ask()).out).toBe('Nothing to change.\n');
+});
+
+it('stores the tokens for comments and the status only if they work', async () => {
+  const forge = new GitLabDouble();
+  await forge.start();
+  onTestFinished(() => forge.server.stop());
+  const source = { url: `${server.url}/remote.git`, ref: 'main' };
+  fs.mkdirSync(people.file('etc'));
+  const own = { kind: 'gitlab', url: forge.url, repository: forge.repository, tokenFile: people.file('expired') };
+  save(
+    'etc/windlass.yaml',
+    stringify({ apiVersion: 'windlass/v1', kind: 'Controller', sources: [{ ...source, forge: own }] }),
+  );
+  const withToken = (user: string) => setUp(`--forge-token-file=${save('token', `token-of-${user}`)}`);
+  for (const user of ['reader', 'outsider']) expect((await withToken(user)).err).toContain('FORGE_DENIED');
+  expect((await withToken('bot')).code).toBe(0);
+  expect(readSettings().sources[0].forge).toEqual({ ...own, tokenFile: people.file('etc/forge-token') });
+  expect(read('etc/forge-token')).toBe('token-of-bot\n');
+
+  inRemote('config', 'http.receivepack', 'false');
+  expect((await setUp('--publish-status=yes')).err).toContain('--status-credential-file');
+  expect(readSettings().sources[0].status).toBeUndefined();
+  inRemote('config', 'http.receivepack', 'true');
+  expect((await setUp(`--status-credential-file=${save('token', TOKEN)}`)).code).toBe(0);
+  expect(readSettings().sources[0].status).toEqual({ passwordFile: people.file('etc/status-token') });
+});
+
+it('asks for a token if the server hides the repository', async () => {
+  people.git('remote', 'set-url', 'origin', `${server.url}/hidden.git`);
+  expect((await setUp()).err).toMatch(/GIT_UNREACHABLE.*--git-token-file/);
+  // The reply is Ctrl+C.
+  const { code, err } = await setUpOn({ tty: true, replies: [['Token that may read', '\x03']] });
+  expect(code, err).toBe(4);
+});
+
+it('names the cure for an SSH address at which no server answers', async () => {
+  people.git('remote', 'set-url', 'origin', `ssh://git@127.0.0.1:${await freePort()}/fleet.git`);
+  const hosts = save('hosts', `127.0.0.1 ${read('bert.pub')}`);
+  const { err } = await setUp(`--git-key-file=${people.file('anna')}`, `--known-hosts-file=${hosts}`);
+  expect(err).toMatch(/GIT_UNREACHABLE.*--source/);
+});
+
 it('writes nothing if an answer fails its test', async () => {
   for (const flags of [
     [`--dashboard=${new URL(server.url).port}`],
@@ -199,6 +252,8 @@ it("accepts an unknown SFTP server's key only from a person or by its fingerprin
   expect((await setUp(...flags, `--offsite-host-key=${store.fingerprint}`, '--dry-run')).code).toBe(0);
 
   const replies = [
+    ['Comment on each pull request', 'n'],
+    ['Publish the status', 'n'],
     [store.fingerprint, 'y'],
     ['Make these changes?', 'y'],
   ] as const;

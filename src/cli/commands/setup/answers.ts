@@ -46,6 +46,11 @@ export class Answers {
     }
   }
 
+  /** Makes the next error end `untilValid`, because no other answer could avoid that error. */
+  giveUp(): void {
+    this.#mayRetry = false;
+  }
+
   list(flag: string): readonly string[] {
     this.#used.add(flag);
     const values = [this.#context.flags[flag] ?? []].flat().map(String);

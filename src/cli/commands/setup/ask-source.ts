@@ -16,6 +16,11 @@ export interface Branch extends CheckoutPosition {
 
 /** A user name in a URL without a password is taken for a token if it has at least this length. */
 const MIN_TOKEN_LENGTH = 16;
+/** What ssh prints if it finds no server at the host name and port. */
+const SSH_UNREACHABLE = /ssh: (?:Could not resolve hostname|connect to host)/;
+
+const addCure = ({ code, message, data }: Fault, cure: string): Fault =>
+  new Fault(code, `${message}; ${cure}`, { data });
 
 export async function addPlaces({ host: { found }, answers, clone, env, draft }: Interview): Promise<void> {
   const { config } = draft;
@@ -66,12 +71,28 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
   if (source.kind === 'ssh' && (hasNewKey || hasNewHostKey)) await addHostKey(interview);
   const test = () => host.testSource(draft, branch && (head?.commit ?? null));
   const compared = await test().catch(async (error: unknown) => {
-    if (!(error instanceof Fault && error.code === 'GIT_AUTH')) throw error;
+    if (!(error instanceof Fault)) throw error;
+    if (source.kind === 'ssh' && SSH_UNREACHABLE.test(String(error.data['said']))) {
+      const where = declared ? `as \`sources[0].url\` in ${draft.path}` : 'with --source ssh://USER@HOST:PORT/PATH';
+      const cure = `Windlass does not read ~/.ssh/config, so if that gives this host an alias or a port, name the real address ${where}`;
+      // Asking for another key cannot help.
+      answers.giveUp();
+      throw addCure(error, cure);
+    }
+    const isHidden = error.data['refused'] === 'repository';
+    if (error.code !== 'GIT_AUTH' && !isHidden) throw error;
+    if (isHidden && !answers.canAsk) {
+      const credential =
+        source.kind === 'ssh'
+          ? 'key that may read it with --git-key-file'
+          : 'token that may read it with --git-token-file';
+      throw addCure(error, `if the address is right, pass a ${credential}`);
+    }
     const { passwordFile, username: knownName = '' } = draft.config.sources?.[0] ?? {};
     const hasCredential = source.kind === 'ssh' || passwordFile !== undefined;
     const isGiven = hasNewKey || (source.kind === 'http' && answers.flag('git-token-file') !== undefined);
     if (isGiven || !['http', 'ssh'].includes(source.kind) || (hasCredential && !answers.canAsk)) throw error;
-    if (hasCredential) interview.warn(oneLine(error.message));
+    if (hasCredential || isHidden) interview.warn(oneLine(error.message));
     if (source.kind === 'http') {
       await addToken(interview);
       const username = await answers.usualText('git-user', 'Its user name, if the server needs one', knownName);

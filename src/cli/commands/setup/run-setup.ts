@@ -10,6 +10,7 @@ import { tryOpenCloneService } from '../../signing.ts';
 import { Answers } from './answers.ts';
 import { askApprover } from './ask-approver.ts';
 import { askDashboard, askReceiver } from './ask-monitoring.ts';
+import { askForge, askStatus } from './ask-publishing.ts';
 import { askKit, askOffsite } from './ask-recovery.ts';
 import { addPlaces, askSource } from './ask-source.ts';
 import { describeFirstBackups, planFirstBackups, takeFirstBackups } from './first-backups.ts';
@@ -82,7 +83,7 @@ async function askAll({ flags, runCommand }: CommandContext, start: Interview) {
     });
   await ask(addPlaces);
   const branch = await ask(askSource);
-  for (const question of [askDashboard, askReceiver, askOffsite]) await ask(question);
+  for (const question of [askForge, askStatus, askDashboard, askReceiver, askOffsite]) await ask(question);
   const { keys, signingKey } = await ask((attempt) => askApprover(attempt, branch));
   // The shell's variables are copied to the service only the first time, so that a stray DOCKER_HOST in a later shell
   // cannot redirect a service that works.

@@ -9,6 +9,14 @@ const QUESTIONS: Readonly<Record<string, Flag>> = {
   'git-user': answer('NAME', 'the user of that token, if the server needs one'),
   'git-key-file': answer('FILE', 'the private key for an SSH remote'),
   'known-hosts-file': answer('FILE', 'the host keys for git and SFTP; default: ~/.ssh/known_hosts'),
+  forge: answer(
+    'KIND',
+    'comment on pull requests on github, gitlab, gitea or forgejo, or none; default: as the server reports',
+  ),
+  'forge-token-file': answer('FILE', 'the token for those comments'),
+  'forge-url': answer('URL', "the forge's web address, if the remote does not imply it"),
+  'publish-status': answer('yes|none', 'push the signed status, from which clones see archives and outcomes'),
+  'status-credential-file': answer('FILE', "the token or SSH key for that push; default: the source's"),
   dashboard: answer('HOST:PORT', 'where the dashboard listens, or none; default: 127.0.0.1:8470'),
   notify: answer(
     'KIND',
