@@ -129,6 +129,8 @@ export interface Clone {
   canBranch(name: string): Promise<boolean>;
   /** Creates a file in the working tree. Throws CLONE_REFUSED if the path exists. */
   write(path: string, bytes: Uint8Array): Promise<void>;
+  /** Replaces a file that HEAD does not have. Null removes it, also from the index. */
+  replaceDraft(path: string, bytes: Uint8Array | null): Promise<void>;
   /** Creates a commit, advances the branch to it and returns its ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
   commit(input: NewCommit): Promise<string>;
   /** Creates a signed annotated tag and returns the tag object's ID. Throws SIGNING_FAILED or CLONE_REFUSED. */

@@ -14,9 +14,12 @@ const POLICY = ['guides/restore.md#Create a policy', 'guides/restore.md#Give the
 const RESTORE = ['Request the restore', 'Let the controller run it', 'Check the result', 'Follow git again'].map(
   (heading) => `guides/restore.md#${heading}`,
 );
-const TEAM = ['Give everyone a key and a clone', 'Create the policy', 'Give the controller the anchor'].map(
-  (heading) => `guides/restore-as-a-team.md#${heading}`,
-);
+const TEAM = [
+  'Give everyone a key and a clone',
+  'Create the policy',
+  'Give the controller the anchor',
+  'Add the second person',
+].map((heading) => `guides/restore-as-a-team.md#${heading}`);
 /** release/two-stacks-guide.test.ts follows the last section. */
 const BAD_RELEASE = [
   'Set the scene',

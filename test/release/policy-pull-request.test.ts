@@ -62,7 +62,6 @@ async function publishVersion(style: MergeStyle, first: SignerName, second: Sign
   const path = String((await windlass('trust', 'policy', 'new'))['path']);
   writeFileSync(people.pathInClone(path), edit(people.read(path)));
   const proposal = await signAs(first, '--pr');
-  people.git('switch', '-q', 'main');
   await signAs(second, '--push');
   await merge(proposal, style);
 }

@@ -1,6 +1,8 @@
 // Drafts and signs the next version of the trust policy.
 
 import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
+import { type Amendment, amendPolicy } from '../../core/trust/policy/amend-policy.ts';
+import { diffPolicies } from '../../core/trust/policy/describe-policy.ts';
 import { draftNextPolicy } from '../../core/trust/policy/next-policy.ts';
 import type { PolicyDrift } from '../../core/trust/policy/policy-chain.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
@@ -38,9 +40,14 @@ async function findVersion(service: CloneService, authority: CloneAuthority, num
     throw new UsageError(
       `${path} has uncommitted changes, and only the committed version can be signed\n  help     git restore ${path}; or, if nobody has signed it yet, git commit ${path}`,
     );
-  const { version, diagnostics } = readPolicy({ path, bytes: committed?.bytes ?? drafted ?? new Uint8Array() });
-  if (version === null) throw Object.assign(new Error('the policy is not valid'), { diagnostics });
+  const version = requireValidPolicy(path, committed?.bytes ?? drafted ?? new Uint8Array());
   return { version, isCommitted: committed !== undefined };
+}
+
+function requireValidPolicy(path: string, bytes: Uint8Array): PolicyVersion {
+  const { version, diagnostics } = readPolicy({ path, bytes });
+  if (version === null) throw Object.assign(new Error('the policy is not valid'), { diagnostics });
+  return version;
 }
 
 export interface PolicyDraftResult {
@@ -49,17 +56,36 @@ export interface PolicyDraftResult {
   readonly previous: string;
 }
 
-export async function writePolicyDraft(service: CloneService, authority: CloneAuthority): Promise<PolicyDraftResult> {
+/** An amendment is made to the uncommitted draft if there is one, so that no earlier edit is lost. */
+export async function writePolicyDraft(
+  service: CloneService,
+  authority: CloneAuthority,
+  amendment: Amendment | null,
+): Promise<Detailed<PolicyDraftResult, ReturnType<typeof amendPolicy> | null>> {
   const newest = findNewestVersion(authority);
   if (newest.version > authority.policy.version)
     throw new UsageError(
       `version ${newest.version} already exists and is not in effect yet\n  help     if the admins have signed it, get their tags: git fetch --tags\n           or edit ${policyPath(newest.version)} if nobody has signed it, then: windlass trust policy sign ${newest.version}`,
     );
   const path = policyPath(newest.version + 1);
-  const text = draftNextPolicy(newest);
-  await service.clone.write(path, Buffer.from(text));
-
-  return { path, version: newest.version + 1, previous: newest.sha256 };
+  const result = { path, version: newest.version + 1, previous: newest.sha256 };
+  const bytes = Buffer.from(draftNextPolicy(newest));
+  if (amendment === null) {
+    await service.clone.write(path, bytes);
+    return { result, details: null };
+  }
+  const hasDraft = (await service.clone.readWorktreeFile(path)) !== null;
+  const base = hasDraft
+    ? (await loadNextVersion(service, authority, result.version)).version
+    : requireValidPolicy(path, bytes);
+  const details = amendPolicy(base, amendment);
+  if (!hasDraft && diffPolicies(newest.policy, details.draft.policy).length === 0)
+    throw new UsageError(
+      `nothing to change: version ${newest.version} already has these admins, keys and thresholds\n  help     for a draft to edit by hand, run: windlass trust policy new`,
+    );
+  if (hasDraft) await service.clone.replaceDraft(path, details.draft.bytes);
+  else await service.clone.write(path, details.draft.bytes);
+  return { result, details };
 }
 
 /** Throws UsageError unless the version directly follows the one in effect. */
@@ -171,8 +197,6 @@ async function loadRenewal(authority: CloneAuthority, number: number): Promise<O
 export interface SignPolicyInput {
   /** Signs with a tag only, instead of a commit and a tag. */
   readonly tag: boolean;
-  /** A new branch for the commit. */
-  readonly branch: string | undefined;
   readonly expiresMs: number | undefined;
 }
 
@@ -190,7 +214,7 @@ export interface SignPolicyResult extends StatementResult {
  */
 export async function signPolicyVersion(
   { service, authority, version, isCommitted, from }: PolicyToSign,
-  { tag, branch, expiresMs }: SignPolicyInput,
+  { tag, expiresMs }: SignPolicyInput,
 ): Promise<Detailed<SignPolicyResult, PolicyDrift | null>> {
   const { clone } = service;
   const number = version.version;
@@ -205,7 +229,6 @@ export async function signPolicyVersion(
     title: `Sign policy version ${number}`,
     ...(isCommitted ? {} : { files: [file] }),
     ...(tag ? { tag: { name, commit: target } } : { twinTag: name }),
-    ...(branch === undefined ? {} : { branch }),
   });
 
   const files = [...authority.policyFiles.filter(({ path }) => path !== file.path), file];

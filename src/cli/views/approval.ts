@@ -4,7 +4,7 @@ import type { CloneAuthority } from '../../app/clone/authority.ts';
 import type { StatementResult } from '../../app/clone/clone-service.ts';
 import { escapeInvisible, oneLine } from '../../core/escape-text.ts';
 import { formatInstant } from '../../core/spec/kinds/request.ts';
-import { describePolicyRule } from '../../core/trust/policy/describe-policy.ts';
+import { describePolicyRule, type PolicyChange } from '../../core/trust/policy/describe-policy.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { RequestRules } from '../../core/trust/request/request-rules.ts';
 import type { Painter } from '../io.ts';
@@ -44,6 +44,12 @@ export function formatPolicyDoubts({
   if (drift !== null)
     doubts.push(`policy version ${drift.version} is not in effect: ${drift.reason} ${drift.detail}`.trimEnd());
   return doubts.map((doubt) => formatDetailRow('', doubt));
+}
+
+export function formatPolicyChanges(io: Painter, changes: readonly PolicyChange[]): readonly string[] {
+  const colors = { '+': 'green', '-': 'red', '~': 'yellow' } as const;
+  const lines = changes.map(({ sign, text }) => `  ${io.paint(colors[sign], sign)} ${text}`);
+  return ['what it changes:', ...(lines.length === 0 ? ['  no functional changes'] : lines)];
 }
 
 export const formatRuleRows = ({ matching }: RequestRules): readonly string[] =>

@@ -63,6 +63,58 @@ describe('windlass trust policy new', () => {
   });
 });
 
+describe('windlass trust policy new with --admin and --threshold', () => {
+  const amend = (...flags: readonly string[]) => people.windlass(['trust', 'policy', 'new', ...flags]);
+  const admin = (name: string, file = people.file(`${name}.pub`)) => `--admin=${name}=${file}`;
+  const readDraft = () => readPolicy({ path: SECOND, bytes: Buffer.from(people.read(SECOND)) }).version!.policy;
+  const everyone = ['anna', 'bert', 'cleo', 'mallory'];
+
+  it('adds an admin with SSH and OpenPGP keys, and lists no key twice', async () => {
+    const { armored } = people.gpgKey('mallory');
+    for (const _ of [1, 2])
+      expect((await amend(admin('mallory'), admin('mallory', armored), admin('anna'))).code).toBe(0);
+    const { principals, admins, rules } = readDraft();
+    expect(principals['anna']).toEqual({ ssh: [people.publicKey('anna')] });
+    expect(principals['mallory']).toEqual({ ssh: [people.publicKey('mallory')], openpgp: [expect.any(String)] });
+    expect(admins).toEqual({ members: everyone, threshold: 2 });
+    for (const rule of rules) expect(rule.requesters).toEqual(everyone);
+    expect(rules[0]).toMatchObject({ approvers: everyone, threshold: 2, maxLifetime: '7d' });
+  });
+
+  it('keeps the comments, the rules of particular stacks, a narrow list and a stricter threshold', async () => {
+    const own = `  - { operation: purge, stacks: [db], requesters: [anna, bert, cleo], approvers: [anna, bert, cleo], threshold: 2 } # ours
+  - { operation: move, stacks: ["*"], requesters: [anna], approvers: [bert, cleo], threshold: 2, minDelay: 1h }
+`;
+    await draft((text) => moreApprovals(text).replace('rules:\n', `rules:\n${own}`));
+    const { code, err } = await amend(admin('mallory'), '--threshold=1');
+    expect(code).toBe(0);
+    expect(people.read(SECOND)).toContain(own);
+    expect(readDraft().rules.map(({ threshold }) => threshold)).toEqual([2, 2, 1, 1, 1, 1, 3, undefined]);
+    expect(err).toContain('admin threshold: 2 → 1');
+  });
+
+  it('lets the requester count when every admin must approve', async () => {
+    expect((await amend('--threshold=3')).code).toBe(0);
+    expect(readDraft().admins.threshold).toBe(3);
+    expect(readDraft().rules[0]).toMatchObject({ threshold: 3, requesterMayApprove: true });
+  });
+
+  it('adds nobody to another rule through a YAML anchor', async () => {
+    const own = '  - { operation: deploy, stacks: [db], requesters: *team }\n';
+    await draft((text) => text.replace('members: ', 'members: &team ').replace('rules:\n', `rules:\n${own}`));
+    expect((await amend(admin('mallory'))).code).toBe(0);
+    expect(readDraft().admins.members).toEqual(everyone);
+    expect(readDraft().rules[0]?.requesters).toEqual(['anna', 'bert', 'cleo']);
+  });
+
+  it("writes nothing for an impossible threshold, another person's key or no change", async () => {
+    for (const flag of ['--threshold=4', '--threshold=0', admin('dora', people.file('anna.pub')), admin('anna')])
+      expect((await amend(flag)).code, flag).toBe(3);
+    expect(people.git('status', '--porcelain')).toBe('');
+    expect((await sign('anna', '--threshold=3')).code).toBe(3);
+  });
+});
+
 describe('windlass trust policy sign', () => {
   it('commits the draft with the first signature, and takes effect with enough of them', async () => {
     await draft(moreApprovals);

@@ -163,7 +163,6 @@ describe('windlass trust policy sign', () => {
   it('asks which of two proposals to sign', async () => {
     const bert = cloneAs('bert');
     const { sha256 } = (await propose('3d')).json;
-    people.git('switch', '-q', 'main');
     await propose('4d');
     expect((await signIn(bert, '--push')).code).toBe(3);
     expect((await signIn(bert, '--push', '--sha256', 'f'.repeat(16))).code).toBe(3);
@@ -178,6 +177,29 @@ describe('windlass trust policy sign', () => {
     const retry = await people.runAs('anna', 'trust', 'policy', 'sign', '--pr');
     expect([retry.code, retry.json['missing']]).toEqual([0, 1]);
     expect(onOrigin('show', `${proposalBranch()}:${SECOND}`)).toContain('maxLifetime: 3d');
+  });
+
+  it.each(['main', '--detach'])('leaves a checkout of %s as it is with --pr, and can be repeated', async (where) => {
+    people.git('switch', '-q', where);
+    writeFileSync(people.pathInClone('stacks/shop/compose.yaml'), 'an edit\n');
+    const readCheckout = () => people.git('status', '--porcelain=v2', '--branch');
+    const before = readCheckout();
+    mkdirSync(`${origin}/hooks`, { recursive: true });
+    writeFileSync(`${origin}/hooks/update`, '#!/bin/sh\nfalse\n', { mode: 0o755 });
+    expect((await propose()).code).toBe(1);
+    expect(readCheckout()).toBe(`${before}\n? ${SECOND}`);
+
+    rmSync(`${origin}/hooks/update`);
+    people.git('add', SECOND);
+    for (const _ of [1, 2]) {
+      const { code, err } = await people.runAs('anna', 'trust', 'policy', 'sign', '--pr');
+      expect(code, err).toBe(0);
+      expect(readCheckout()).toBe(before);
+    }
+    expect(onOrigin('diff', '--name-only', 'main', proposalBranch())).toBe(SECOND);
+    merge(proposalBranch(), 'squash');
+    people.git('pull', '-q', '--ff-only', 'origin', 'main');
+    expect(people.read(SECOND)).toContain('maxLifetime: 3d');
   });
 
   it('publishes nothing if the signature does not count', async () => {

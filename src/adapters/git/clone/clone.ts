@@ -265,6 +265,14 @@ class GitClone implements Clone {
     }
   }
 
+  async replaceDraft(path: string, bytes: Uint8Array | null): Promise<void> {
+    await this.#refuseLinks(path);
+    if (bytes !== null) return this.#replaceFile(path, bytes);
+    withOwnerRights(this.#system.owner, () => rmSync(join(this.folder, path), { force: true }));
+    // The file is rarely staged, so a locked index is no reason to fail.
+    await this.#git.tryRun(['update-index', '--force-remove', '--', path]);
+  }
+
   async commit({ message, files, sign, branch }: NewCommit): Promise<string> {
     if (this.#view) return writeCommit(this.#git, this.#view.commit, await this.#writeBlobs(files), { message, sign });
     const head = await this.head();
@@ -356,7 +364,6 @@ class GitClone implements Clone {
     return written;
   }
 
-  /** Replaces the file in the working tree with the content that was just committed. */
   #replaceFile(path: string, bytes: Uint8Array): void {
     const { owner } = this.#system;
     const absolutePath = join(this.folder, path);

@@ -46,6 +46,10 @@ export const init: Command = {
   async run(context) {
     const { io, json, flags } = context;
     const admins = await readAdmins(flags);
+    if (admins.length === 0)
+      throw new UsageError(
+        'specify at least one admin\n  example  windlass trust init --admin anna=anna.pub --admin bert=bert.pub --threshold 2',
+      );
     const threshold = countFlag(flags, 'threshold', chooseThreshold(admins.length));
     if (threshold < 1 || threshold > admins.length)
       throw new UsageError(`--threshold takes 1 to ${admins.length}, the number of admins, not ${threshold}`);
@@ -57,7 +61,7 @@ export const init: Command = {
       throw new UsageError('--environment takes 1 to 100 printable characters');
 
     const service = await openCloneService(context);
-    requireBranch(await service.clone.head(), 'git switch -c BRANCH');
+    const formerBranch = requireBranch(await service.clone.head(), 'git switch -c BRANCH');
     const remote = await openTrustRemote(service, flags);
     const remoteRefs = await remote?.fetch();
     const { result, details: genesis } = await commitFirstPolicy(service, {
@@ -93,6 +97,9 @@ export const init: Command = {
       body: `Adds ${path}. Check that each key belongs to its owner. Any merge method works.`,
     });
     if (json) io.json({ ...result, ...published.fields });
+    // The checkout stays on the new branch, where the same command finds this policy instead of creating another.
+    if (branch !== formerBranch)
+      io.log(formatDetailRow('branch', `you are on ${shortenBranch(branch)}; to go back: git switch ${base}`));
     io.log([formatDetailRow('then', NEXT_STEP), formatDetailRow('note', PUSH_WARNING)].join('\n'));
     return published.hasFailed ? EXIT.failed : EXIT.done;
   },
@@ -115,7 +122,7 @@ function describeQuorum({ peoplePerRequest }: FirstPolicyResult, admins: number,
   return lines;
 }
 
-async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
+export async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
   const admins = new Map<string, StarterAdmin>();
   for (const input of listFlag(flags, 'admin')) {
     const [, name = '', file = ''] = /^([^=]*)=(.+)$/.exec(input) ?? [];
@@ -137,9 +144,5 @@ async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
       );
     admins.set(name, { name, keys: [...(admins.get(name)?.keys ?? []), parsed.key] });
   }
-  if (admins.size === 0)
-    throw new UsageError(
-      'specify at least one admin\n  example  windlass trust init --admin anna=anna.pub --admin bert=bert.pub --threshold 2',
-    );
   return [...admins.values()];
 }

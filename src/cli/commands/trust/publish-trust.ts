@@ -22,6 +22,8 @@ interface TrustChange extends Pick<PushInput, 'tags' | 'branch'> {
   readonly base: string;
   readonly title: string;
   readonly body: string;
+  /** What to do after a failed push, if the plain git command is not enough. */
+  readonly retry?: string;
 }
 
 /** Also logs the outcome. `fields` are for the command's JSON output. */
@@ -29,7 +31,7 @@ export async function publishTrustChange(
   context: CommandContext,
   remote: CloneRemote | null,
   change: TrustChange,
-): Promise<{ readonly hasFailed: boolean; readonly fields: object }> {
+): Promise<{ readonly hasFailed: boolean; readonly fields: { readonly published: boolean } }> {
   const { io, flags } = context;
   const { tags, branch, base } = change;
   const { publication, pullRequest } =
@@ -39,7 +41,7 @@ export async function publishTrustChange(
           publication: await publish(remote, { tags, ...(branch === undefined ? {} : { branch }) }),
           pullRequest: null,
         };
-  const lines = [...formatPublication(io.stderrPainter, publication)];
+  const lines = [...formatPublication(io.stderrPainter, publication, change.retry)];
   if (publication.state !== 'published' && branch?.name === base)
     lines.push(
       formatDetailRow(
@@ -47,13 +49,7 @@ export async function publishTrustChange(
         `if ${base} is protected, run the same command with --pr${flags['push'] ? ' instead of --push' : ''}`,
       ),
     );
-  if (pullRequest !== null) {
-    // The usual advice is to repeat the command, but `trust policy sign` refuses --pr for a pushed version.
-    const next = `open one from ${branch?.name} into ${base}`;
-    lines.push(
-      ...formatPullRequest(io.stderrPainter, pullRequest.state === 'failed' ? { ...pullRequest, next } : pullRequest),
-    );
-  }
+  if (pullRequest !== null) lines.push(...formatPullRequest(io.stderrPainter, pullRequest));
   io.log(lines.join('\n'));
   return {
     hasFailed: publication.state === 'failed' || pullRequest?.state === 'failed',

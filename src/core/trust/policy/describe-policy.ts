@@ -3,6 +3,7 @@ import type { Policy, PolicyRule } from '../../spec/kinds/policy.ts';
 import { fingerprintV4, readKeyring } from '../openpgp/openpgp-packet.ts';
 import { parseKeyLine } from '../ssh/allowed-signers.ts';
 import { listOpenPgpKeys } from './policy-file.ts';
+import type { PublicKey } from './starter-policy.ts';
 
 export interface PolicyChange {
   readonly sign: '+' | '-' | '~';
@@ -22,15 +23,22 @@ export function describePolicyRule(rule: PolicyRule): string {
   ].join('; ');
 }
 
-/** Lists a principal's keys as `ssh SHA256:…` or `openpgp FINGERPRINT`. */
-function describePrincipalKeys(policy: Policy, principal: string): readonly string[] {
-  const ssh = (policy.principals[principal]?.ssh ?? []).map((line) => `ssh ${parseKeyLine(line).fingerprint}`);
-  const openpgp = listOpenPgpKeys(policy, principal).flatMap((armored) =>
-    readKeyring(Buffer.from(armored, 'latin1')).blocks.map(
-      ({ primary }) => `openpgp ${fingerprintV4(primary).toUpperCase()}`,
-    ),
-  );
-  return [...ssh, ...openpgp];
+/** Names a valid key as `ssh SHA256:…` or `openpgp FINGERPRINT`. */
+export function describeKey(key: PublicKey): string {
+  if (key.kind === 'ssh') return `ssh ${parseKeyLine(key.line).fingerprint}`;
+  const { blocks } = readKeyring(Buffer.from(key.armored, 'latin1'));
+  return blocks.map(({ primary }) => `openpgp ${fingerprintV4(primary).toUpperCase()}`).join(', ');
+}
+
+export const describePrincipalKeys = (policy: Policy, principal: string): readonly string[] => [
+  ...(policy.principals[principal]?.ssh ?? []).map((line) => describeKey({ kind: 'ssh', line })),
+  ...listOpenPgpKeys(policy, principal).map((armored) => describeKey({ kind: 'openpgp', armored })),
+];
+
+/** Counts the fewest different people who can make and approve a request under a rule. */
+export function countPeople({ requesters, approvers = [], threshold = 0, requesterMayApprove }: PolicyRule): number {
+  const countsRequester = requesterMayApprove === true && requesters.some((name) => approvers.includes(name));
+  return countsRequester ? threshold : threshold + 1;
 }
 
 /** Lists the changes in file order. The list is empty if only comments differ. */

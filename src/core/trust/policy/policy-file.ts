@@ -249,6 +249,7 @@ function checkPrincipals(policy: Policy, report: PolicyDiagnostics): void {
     check(['rules', index, 'approvers'], rule.approvers);
     checkRule(rule, ['rules', index], report);
   }
+  checkThresholds(policy.rules, report);
 }
 
 function checkRule(rule: PolicyRule, path: Path, report: PolicyDiagnostics): void {
@@ -277,20 +278,42 @@ function checkRule(rule: PolicyRule, path: Path, report: PolicyDiagnostics): voi
       report.add(path, `\`${field}\` is missing in the rule for ${rule.operation}`, {
         detail: 'every operation except deploy needs approvers and a threshold',
       });
-  if (approvers === undefined || threshold === undefined) return;
-  const blockedRequesters = rule.requesters.filter((requester) => countEligibleApprovers(rule, requester) < threshold);
-  if (blockedRequesters.length === 0) return;
-  const blocksAll = blockedRequesters.length === rule.requesters.length;
-  report.add(
-    [...path, 'threshold'],
-    blocksAll
-      ? 'the threshold can never be met'
-      : `the threshold can never be met for requests by ${blockedRequesters.join(', ')}`,
-    {
-      detail: `expected at most ${Math.min(...blockedRequesters.map((requester) => countEligibleApprovers(rule, requester)))}, the number of eligible approvers; found ${threshold}`,
-      warning: !blocksAll,
-    },
-  );
+}
+
+/** Rules with the same problem get one diagnostic, because a policy usually repeats its threshold for each operation. */
+function checkThresholds(rules: readonly PolicyRule[], report: PolicyDiagnostics): void {
+  const problems = rules.flatMap((rule, index) => {
+    const problem = findThresholdProblem(rule);
+    return problem === null ? [] : { index, problem };
+  });
+  for (const same of Map.groupBy(problems, ({ problem }) => JSON.stringify(problem)).values()) {
+    const { summary, detail, ...options } = same[0]!.problem;
+    const where = same.length === 1 ? '' : ` in rules ${same.map(({ index }) => index + 1).join(', ')}`;
+    report.add(['rules', same[0]!.index, 'threshold'], summary, { ...options, detail: detail + where });
+  }
+}
+
+function findThresholdProblem(
+  rule: PolicyRule,
+): { summary: string; detail: string; help: string; warning: boolean } | null {
+  const { operation, requesters, approvers, threshold } = rule;
+  if (operation === 'deploy' || approvers === undefined || threshold === undefined) return null;
+  const blocked = requesters.filter((requester) => countEligibleApprovers(rule, requester) < threshold);
+  if (blocked.length === 0) return null;
+  const warning = blocked.length < requesters.length;
+  const eligible = Math.min(...blocked.map((requester) => countEligibleApprovers(rule, requester)));
+  const reason = eligible < approvers.length ? "the requester's own approval does not count" : 'too few may approve';
+  const cures = [
+    ...(threshold <= approvers.length ? ['set `requesterMayApprove: true`'] : []),
+    ...(eligible > 0 ? [`lower the threshold to ${eligible}`] : []),
+    'add approvers',
+  ];
+  return {
+    summary: `the threshold can never be met${warning ? ` for requests by ${blocked.join(', ')}` : ''}, because ${reason}`,
+    detail: `expected at most ${eligible}, the number of eligible approvers; found ${threshold}`,
+    help: cures.join(', or '),
+    warning,
+  };
 }
 
 /** Counts the principals who may approve a request by this requester. */

@@ -44,6 +44,12 @@ describe('a policy file', () => {
     expect(buildPolicy().sha256).toMatch(/^[0-9a-f]{64}$/);
   });
 
+  it('reports a threshold that several rules cannot meet once, with the reason', () => {
+    const rule = { ...restoreRule, requesters: ['anna'], threshold: 3 };
+    const rules = [rule, { ...rule, operation: 'purge' }];
+    expect(problems({ rules })).toEqual([problem('"threshold": 3', 'requester')]);
+  });
+
   it.each<readonly [string, PolicyText, ReturnType<typeof problem>]>([
     ['an unknown admin', { admins: { members: ['ana'], threshold: 1 } }, problem('"ana"', '`ana`')],
     ['an unknown requester', { rules: [{ ...restoreRule, requesters: ['zoe'] }] }, problem('"zoe"', '`zoe`')],
