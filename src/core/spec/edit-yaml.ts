@@ -11,7 +11,7 @@ export interface YamlEdit {
 }
 
 const READ = { merge: true, logLevel: 'error' } as const;
-const WRITE = { lineWidth: 0, aliasDuplicateObjects: false, blockQuote: false } as const;
+const WRITE = { lineWidth: 0, aliasDuplicateObjects: false, blockQuote: false, doubleQuotedAsJSON: true } as const;
 
 /** Throws EDIT_REFUSED if the text is invalid, or if an edit would also change another value, as through an anchor. */
 export function editYaml(file: string, text: string, edits: readonly YamlEdit[]): string {
@@ -103,7 +103,6 @@ const formatFlow = (value: unknown): string =>
     ...WRITE,
     collectionStyle: 'flow',
     defaultStringType: hasLines(value) ? 'QUOTE_DOUBLE' : 'PLAIN',
-    doubleQuotedAsJSON: true,
   })
     .trim()
     .slice(1, -1)
