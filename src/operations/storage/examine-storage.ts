@@ -149,12 +149,11 @@ async function examineFolder(
     mountedAtMs,
   });
   // A service may replace all files of a copy, as Redis does when it saves. So in a folder that a person made while the
-  // service was down, new files prove a loss only if there are many, and no subfolder is older than they are.
-  const isMadeByHand = ({ bornAtMs = 0 }: FileTimes): boolean =>
-    bornAtMs > usedAtMs && bornAtMs < mountedAtMs - START_MS;
+  // service was down, new files prove a loss only if there are many.
+  const { bornAtMs = 0 } = root!;
+  const isMadeByHand = bornAtMs > usedAtMs && bornAtMs < mountedAtMs - START_MS;
   const fileCount = entries.filter(({ kind, path }) => kind === 'file' && !NO_DATA.test(path)).length;
-  const mayBeReplaced = fileCount <= MAX_REPLACED_FILES || entries.some(isMadeByHand);
-  const mayBeCopy = use.filledAtMs === null || (isMadeByHand(root!) && mayBeReplaced);
+  const mayBeCopy = use.filledAtMs === null || (isMadeByHand && fileCount <= MAX_REPLACED_FILES);
   return origin === 'fresh' && mayBeCopy ? 'unknown' : origin;
 }
 

@@ -236,7 +236,7 @@ it('refuses the loss of a volume that a pass has seen filled since its empty bac
 it.each([
   ['only warns if it was made while the service was down', 10_000, ['dump.rdb', 'nodes.conf', 'a.pid'], false],
   ['refuses if the service has set up many files in it', 10_000, ['a', 'b', 'c'], true],
-  ['only warns if a subfolder was there before the start', 10_000, ['old/', 'old/a', 'old/b', 'old/c'], false],
+  ['refuses also if its subfolder was made with it', 10_000, ['sub/', 'sub/a', 'sub/b', 'sub/c'], true],
   ['refuses if the engine has made it for the start', 300, ['dump.rdb'], true],
 ])('finds a new folder with only new files, and %s', async (_name, leadMs, names, isUnplanned) => {
   const shop = await deployShop('./data:/data', REFUSE);
