@@ -96,12 +96,12 @@ const mayHaveAbsorbed = (table: ServerTable, dropped: ServerTable): boolean =>
 
 /**
  * Finds the schemas and databases in which the tables of another one have appeared anew with far fewer rows, either in
- * total or in most of those tables. If the update `onlyAddsServices`, such as a second instance, only the total counts.
+ * total or in most of those tables. If the update `addsInstance` of the application, only the total counts.
  */
 export function findFreshStarts(
   before: readonly ServerTable[],
   after: readonly ServerTable[],
-  onlyAddsServices = false,
+  addsInstance = false,
 ): readonly DataLoss[] {
   const known = new Set(before.map(toId));
   const filled = before.filter((table) => table.rows > 0 && !isDisposable(table));
@@ -113,7 +113,7 @@ export function findFreshStarts(
     const counts = indexRows(tables, toBareName);
     const originals = schemas.flatMap((old) => {
       const repeated = old.filter((table) => counts.has(toBareName(table)));
-      const afresh = repeated.filter((table) => !onlyAddsServices && counts.get(toBareName(table))! < table.rows / 2);
+      const afresh = repeated.filter((table) => !addsInstance && counts.get(toBareName(table))! < table.rows / 2);
       const isMostlyAfresh = isMostOf(afresh, old);
       const isOriginal =
         (repeated.length >= old.length / 2 && addRows(repeated) > addRows(old) / 2) ||

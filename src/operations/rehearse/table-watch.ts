@@ -10,7 +10,6 @@ import {
 import { listDatabases } from '../../core/databases/declared.ts';
 import type { Database } from '../../core/databases/recipe.ts';
 import { judgeUpdate } from '../../core/databases/tables.ts';
-import { diffFields } from '../../core/diff/fields.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
@@ -106,7 +105,7 @@ export class TableWatch {
     if (this.#obstacle && this.#recountFromMs !== null) return;
     const [before, after] = [servers.flatMap(({ before }) => before), servers.flatMap(({ after }) => after)];
     this.lost = servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`));
-    const freshStarts = findFreshStarts(before, after, onlyAddsServices(this.#services, desired.services));
+    const freshStarts = findFreshStarts(before, after, addsInstance(this.#services, desired.services));
     this.#losses = [...findDeletions(before, after), ...freshStarts, ...files];
     if (isFilling(before, this.#latest, after)) this.#grewAtMs = ctx.deps.clock.nowMs();
     this.#latest = after;
@@ -154,14 +153,11 @@ export class TableWatch {
 const hasService = ({ services }: Desired, { service }: Database): boolean =>
   services.some(({ name }) => name === service);
 
-/** Whether the update adds services, and changes neither the settings nor the mounted files of the others. */
-function onlyAddsServices(before: readonly DesiredService[], after: readonly DesiredService[]): boolean {
-  const listFiles = ({ mounts }: DesiredService): string => mounts.map(({ digest }) => digest).join();
-  const isKept = (old: DesiredService): boolean =>
-    after.some(
-      (one) => one.name === old.name && diffFields(old, one).length === 0 && listFiles(old) === listFiles(one),
-    );
-  return after.length > before.length && before.every(isKept);
+/** Whether the update adds a service with the image of one that stays, as a second instance of the application has. */
+function addsInstance(before: readonly DesiredService[], after: readonly DesiredService[]): boolean {
+  const isKept = ({ name }: DesiredService): boolean => before.some((old) => old.name === name);
+  const images = new Set(after.filter(isKept).map(({ image }) => image));
+  return after.some((service) => !isKept(service) && !service.oneShot && images.has(service.image));
 }
 
 const count = async (server: DatabaseServer | null, label: string): Promise<readonly ServerTable[] | null> =>

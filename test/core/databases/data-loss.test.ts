@@ -99,7 +99,7 @@ it.each<[string, string, Counts, Counts]>([
   for (const { summary } of losses) expect(summary).not.toMatch(/shop|orders|\d/);
 });
 
-it('takes new tables beside a large one for a second instance if the update only adds services', () => {
+it('takes new tables beside a large one for those of a second instance that the update adds', () => {
   expect(findFreshStarts(toTables(GALLERY), toTables({ ...GALLERY, ...STARTED }), true)).toEqual([]);
   const started = { ...SHOP, 'other.public.orders': 0, 'other.public.users': 1 };
   expect(toVerdict(findFreshStarts(toTables(SHOP), toTables(started), true))).toBe('holds');
