@@ -3,7 +3,7 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
-import { readHealthInterval } from '../../core/status/health-interval.ts';
+import { readHealthTimes } from '../../core/status/health-times.ts';
 import { getServiceKey, listLiveTasks, listStackServices } from '../../core/swarm/stack-objects.ts';
 import type { Step } from '../../engine/step.ts';
 import { repeatDuring } from '../repeat-during.ts';
@@ -13,6 +13,8 @@ import { showProgress } from './report-waiting.ts';
 
 /** Most steps end sooner, and so cost no further engine call. */
 const POLL_MS = 10_000;
+/** Docker's default interval needs no explanation. */
+const USUAL_INTERVAL_MS = 30_000;
 
 interface StartingContainer {
   readonly id: string;
@@ -63,9 +65,9 @@ async function describeSlowCheck(
   signal: AbortSignal,
 ): Promise<string | null> {
   const { engine, clock } = ctx.forStack(stack).deps;
-  const { intervalMs, startPeriodMs, isLong } = readHealthInterval(await engine.readSettings(id, signal));
+  const { intervalMs, startPeriodMs } = readHealthTimes(await engine.readSettings(id, signal));
   const isInStartPeriod = startPeriodMs > 0 && clock.nowMs() < Date.parse(startedAt) + startPeriodMs;
-  if (!isLong || isInStartPeriod) return null;
+  if (intervalMs <= USUAL_INTERVAL_MS || isInStartPeriod) return null;
   const cure = `set \`start_period: ${formatDuration(Math.max(intervalMs, 2 * startPeriodMs))}\` in its \`healthcheck\``;
   return `waiting for the next health check of service ${service}, whose interval is ${formatDuration(intervalMs)}; to have it checked sooner after a start, ${cure}`;
 }

@@ -5,7 +5,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { Health } from '../../core/status/health.ts';
-import { readHealthInterval } from '../../core/status/health-interval.ts';
+import { readHealthTimes } from '../../core/status/health-times.ts';
 import { FIRST_RANDOM_PORT, findLiveStack } from '../ask/first-answers.ts';
 import type { AskedStack } from '../ask/service-client.ts';
 import type { OperationContext, Readiness } from '../context.ts';
@@ -16,6 +16,8 @@ import { listRunningContainers } from '../runtime/running-containers.ts';
 /** Looking for readiness starts helper containers, which would take about as long as this settle time. */
 const SHORT_SETTLE_MS = 2_000;
 const PROBE_TIMEOUT_MS = 10_000;
+/** How long a container that the update has started waits for the engine's own check. A crash often shows in that time. */
+const FIRST_CHECK_WAIT_MS = 60_000;
 
 export class ReadinessWatch implements Readiness {
   /** Set once a stage has ended before its settle time. */
@@ -24,7 +26,7 @@ export class ReadinessWatch implements Readiness {
   checkedEarly: readonly string[] = [];
   readonly #ctx: OperationContext;
   #isActive: boolean;
-  /** Since when the update has waited only for healthchecks that may be run early, and with which containers. */
+  /** Since when the update has waited only for first healthchecks, and with which containers. */
   #stable: { readonly starts: string; readonly sinceMs: number } | null = null;
   /** By `STACK SERVICE`, the ports on which the live service listens. */
   readonly #livePorts = new Map<string, readonly number[]>();
@@ -48,12 +50,7 @@ export class ReadinessWatch implements Readiness {
     const awaitsOnlyChecks = problems.every(({ containerId }) => starting.some(({ id }) => id === containerId));
     const signal = AbortSignal.any([stop, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
     if (!this.#isActive) {
-      const awaited = awaitsOnlyChecks ? starting : [];
-      const mayCheck = await haveAllPassed(
-        awaited.map((container) => this.#mayCheckEarly(container, signal)),
-        signal,
-      );
-      if (!this.#hasSettled(containers, mayCheck && awaited.length > 0)) return false;
+      if (!this.#hasSettled(containers, awaitsOnlyChecks ? starting : [])) return false;
       const checks = starting.map(({ service, id }) => this.#passesHealthcheck(copy, service, id, signal));
       const isReady = await haveAllPassed(checks, signal);
       if (isReady) this.checkedEarly = starting.map(({ service }) => service);
@@ -82,24 +79,19 @@ export class ReadinessWatch implements Readiness {
   }
 
   /**
-   * A container that the update has left running would spend the time that the earlier stages have saved. One that it has
-   * started waits for the engine's check, which also shows that it stays up, unless that check has a long interval.
+   * Whether the update has waited long enough for the first check of the `awaited` containers. If it has left them running,
+   * the settle time is enough. Otherwise, the time that the earlier stages have saved would be spent on the update.
    */
-  async #mayCheckEarly(container: ObservedContainer, signal: AbortSignal): Promise<boolean> {
-    if (this.#ready.has(toStartKey(container))) return true;
-    return readHealthInterval(await this.#ctx.deps.engine.readSettings(container.id, signal)).isLong;
-  }
-
-  /** Whether the same containers have run for the settle time, while the update awaited only their first checks. */
-  #hasSettled(containers: readonly ObservedContainer[], awaitsOnlyChecks: boolean): boolean {
+  #hasSettled(containers: readonly ObservedContainer[], awaited: readonly ObservedContainer[]): boolean {
     const { clock, settings } = this.#ctx.deps;
-    if (!awaitsOnlyChecks) {
+    if (awaited.length === 0) {
       this.#stable = null;
       return false;
     }
     const starts = containers.map(toStartKey).sort().join();
     if (this.#stable?.starts !== starts) this.#stable = { starts, sinceMs: clock.nowMs() };
-    return clock.nowMs() - this.#stable.sinceMs >= settings.settleMs;
+    const hasNew = awaited.some((container) => !this.#ready.has(toStartKey(container)));
+    return clock.nowMs() - this.#stable.sinceMs >= Math.max(settings.settleMs, hasNew ? FIRST_CHECK_WAIT_MS : 0);
   }
 
   #findVariant({ snapshot }: EvaluatedStack) {
@@ -108,11 +100,15 @@ export class ReadinessWatch implements Readiness {
 
   /** Runs the healthcheck of the Compose file or the image at once, because the engine first waits for its interval. */
   async #passesHealthcheck(copy: EvaluatedStack, service: string, id: string, signal: AbortSignal): Promise<boolean> {
-    const { engine } = this.#ctx.deps;
-    const [kind, ...words] = (await engine.readSettings(id, signal)).container.healthcheck?.test ?? [];
+    const { engine, clock } = this.#ctx.deps;
+    const settings = await engine.readSettings(id, signal);
+    const [kind, ...words] = settings.container.healthcheck?.test ?? [];
     if (kind !== 'CMD' && kind !== 'CMD-SHELL') return false;
     const command = kind === 'CMD' ? words : ['/bin/sh', '-c', ...words];
+    const deadlineMs = clock.nowMs() + (readHealthTimes(settings).timeoutMs || Infinity);
     const { exitCode } = await engine.exec(id, { command, signal, onLine: () => {} });
+    // After the update, the engine would fail a check that takes this long.
+    if (!this.#isActive && clock.nowMs() > deadlineMs) return false;
     // A database also passes many healthchecks while its image is still initializing it.
     return exitCode === 0 && ((await this.#acceptsQueries(copy, service, signal)) ?? true);
   }

@@ -79,16 +79,22 @@ describe('the stages before the update', () => {
     expect((await tryUpdate({}, { version: 4, note: breakCheck })).updateMs).toBeGreaterThan(250_000);
   });
 
-  it('run a rare healthcheck of a recreated container after the settle time', async () => {
+  it('run a rare healthcheck of a recreated container after a minute, within its timeout', async () => {
     const { sim, tryUpdate } = await deployShop({ healthcheck: { interval: '5m' } });
     sim.world.engine.behaviours.set('shop-drill/app', { kind: 'serve', readyMs: 300_000 });
     const container = { healthcheck: { test: ['CMD', 'true'] } };
-    const others = { healthcheck: { interval: 300e9 } };
+    const others = { healthcheck: { interval: 300e9, timeout: 2e9 } };
     vi.spyOn(sim.deps.engine, 'readSettings').mockResolvedValue({ container, image: container, others });
     const { outcome, updateMs } = await tryUpdate();
     expect(outcome).toBe('passed');
-    expect(updateMs).toBeGreaterThanOrEqual(SETTLE_MS);
-    expect(updateMs).toBeLessThan(2 * SETTLE_MS);
+    expect(updateMs).toBeGreaterThanOrEqual(60_000);
+    expect(updateMs).toBeLessThan(90_000);
+
+    const exec = sim.deps.engine.exec.bind(sim.deps.engine);
+    vi.spyOn(sim.deps.engine, 'exec').mockImplementation((id, options) =>
+      sim.clock.sleep(4_000).then(() => exec(id, options)),
+    );
+    expect((await tryUpdate({}, { version: 4 })).updateMs).toBeGreaterThan(250_000);
   });
 
   it('blame a crash after 8 s on the update, unless the version before it never answered and does the same', async () => {
