@@ -198,6 +198,12 @@ describe('a `docker compose up` from another folder', () => {
     await fleet.until(() => !exists(id), 3_000);
   });
 
+  it('is undone at once if it has failed to start a container', async () => {
+    const container = createReplacement();
+    container.error = 'port is already allocated';
+    await fleet.until(() => !exists(container.id), 3_000);
+  });
+
   it('gets no more than a minute', async () => {
     const { id } = createReplacement();
     await fleet.pass(55_000);

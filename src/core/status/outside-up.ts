@@ -2,7 +2,7 @@
 // all new containers before it starts the first, so one of them is in the state `created` until the command ends.
 import type { ObservedContainer } from '../state/observed.ts';
 
-export const OUTSIDE_UP_WAIT_MS = 60_000;
+const OUTSIDE_UP_WAIT_MS = 60_000;
 /** How far the clock of a node may be ahead. */
 const CLOCK_SKEW_MS = 5_000;
 
@@ -14,6 +14,8 @@ export function findOutsideUp(
 ): { readonly services: readonly string[]; readonly untilMs: number } | null {
   const outside = containers.filter(({ workingDir, configHash }) => configHash !== '' && workingDir !== projectDir);
   const unstarted = outside.filter(({ state }) => state === 'created');
+  // The command ends at the first container that the engine cannot start, as when its port is taken.
+  if (unstarted.some(({ detail }) => detail?.error)) return null;
   const sinceMs = Math.min(...unstarted.map(({ createdAtMs }) => createdAtMs));
   const untilMs = sinceMs + OUTSIDE_UP_WAIT_MS;
   if (sinceMs > nowMs + CLOCK_SKEW_MS || untilMs <= nowMs) return null;
