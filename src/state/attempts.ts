@@ -1,6 +1,5 @@
 // Owns the record of a stack's unfinished deploy: no other module writes it. Each transition reads the stored attempt
 // and writes the changed one synchronously, so nothing is cached and no other write can come in between.
-
 import type { Fault } from '../core/fault.ts';
 import { withChangedContainers, withOwedPhases } from '../core/hook/owed-phases.ts';
 import { type HookPhase, isPrePhase } from '../core/hook/phase.ts';

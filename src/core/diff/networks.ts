@@ -63,6 +63,7 @@ export function findFormerNetwork(
   );
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: its passes share the sets that the first one fills
 export function diffNetworks(
   desired: Desired,
   index: ObservedIndex,
@@ -117,17 +118,7 @@ export function diffNetworks(
   const isLeaving = ({ name, project }: ObservedNetwork): boolean =>
     project === desired.project && (changed.has(name) || desired.networks.every((network) => network.name !== name));
   const displaced = findDisplaced(index, created, isLeaving);
-  removeDisplaced({ changed, displaced }, index, containers, add);
-  return { changed, altered, displaced, idByName };
-}
-
-/** Plans the removal of each displaced network, or refuses if containers outside the stack use it. */
-function removeDisplaced(
-  { changed, displaced }: Pick<NetworkDiff, 'changed' | 'displaced'>,
-  index: ObservedIndex,
-  containers: readonly ObservedContainer[],
-  add: AddChange,
-): void {
+  // Plan the removal of each displaced network, or refuse if containers outside the stack use it.
   for (const [network, [successor = '']] of displaced) {
     const { name, id } = network;
     const users = listExternalUsers(index, network, containers);
@@ -141,6 +132,7 @@ function removeDisplaced(
         detail: `${formatUsers(users)}; ${successor} needs its subnet or bridge, so take those containers off it first`,
       });
   }
+  return { changed, altered, displaced, idByName };
 }
 
 /**

@@ -1,5 +1,4 @@
 // Decides what a new deploy attempt inherits from the unfinished attempt that it replaces.
-
 import { findUnfinishedChange, listOwedPhases } from '../hook/owed-phases.ts';
 import { getHaltFault } from '../swarm/halted-updates.ts';
 import { type Attempt, type AttemptTarget, countOneShotFailures, hasPartialDeploy, hasSameTarget } from './applied.ts';

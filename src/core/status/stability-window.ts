@@ -1,6 +1,5 @@
 // Times a deploy's wait for a stable stack: when the stack has been healthy for long enough, when the wait is over, and
 // when the next sample is due.
-
 import type { Health } from './health.ts';
 
 const MIN_EAGER_PAUSE_MS = 200;

@@ -22,57 +22,54 @@ const splitWords = (text: string): readonly string[] =>
     word.replace(/"([^"]*)"|'([^']*)'/g, '$1$2'),
   );
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: it is a flat list, with one loop for each kind of field
 export function listTemplates(parts: readonly WrittenService[], running: RunningService): readonly Template[] {
   // A later definition of the same field replaces an earlier one.
   const templates = new Map<string, Template>();
-  for (const part of parts) pairDefinition(part, running, templates);
+  for (const { fields, lookup } of parts) {
+    const add = (path: string, text: unknown, ...values: (string | null | undefined)[]): void => {
+      const candidates = values.filter((value) => typeof value === 'string');
+      if (typeof text === 'string' && candidates.length > 0) templates.set(path, { text, lookup, candidates });
+      else if (text !== undefined) templates.delete(path);
+    };
+    for (const [path, written, values = {}] of [
+      ['environment', fields.environment, running.environment],
+      ['labels', fields.labels, running.labels],
+      ['deploy.labels', asMap(fields.deploy).labels, running.deployLabels],
+      ['sysctls', fields.sysctls, running.sysctls],
+    ] as const)
+      for (const [name, text] of Object.entries(toVariables(written)))
+        if (name.includes('$'))
+          add(`${path}.${name}`, `${name}=${text}`, ...Object.entries(values).map((entry) => entry.join('=')));
+        else add(`${path}.${name}`, text ?? (path === 'environment' ? `\${${name}}` : null), values[name]);
+    for (const key of ['image', 'user', 'hostname', 'working_dir', 'container_name'] as const)
+      add(key, fields[key], running[key]);
+    const { test } = asMap(fields.healthcheck);
+    for (const [path, written, actual] of [
+      ['command', fields.command, running.command],
+      ['entrypoint', fields.entrypoint, running.entrypoint],
+      ['healthcheck.test', typeof test === 'string' ? ['CMD-SHELL', test] : test, running.healthcheck?.test],
+    ] as const) {
+      if (written === undefined) continue;
+      for (const key of templates.keys()) if (key.startsWith(path)) templates.delete(key);
+      const words = typeof written === 'string' ? splitWords(written) : asList(written);
+      if (words.length === actual?.length)
+        for (const [index, text] of words.entries()) add(`${path}.${index}`, text, actual[index]);
+      else if (typeof written === 'string') add(path, written.trim(), actual?.join(' '));
+    }
+    for (const port of asList(fields.ports)) {
+      const text =
+        typeof port === 'object'
+          ? formatPort({ target: '', ...port })
+          : String(port).replace(/^0\.0\.0\.0:|\/tcp$/g, '');
+      add(`ports.${text}`, text, ...(running.ports ?? []).map(formatPort));
+    }
+    const outside = running.binds.filter(({ source }) => source.startsWith('/'));
+    for (const text of listWrittenMounts(fields))
+      add(`volumes.${text}`, text, ...outside.map(({ source, target }) => `${source}:${target}`));
+    for (const [path, template] of pairOtherSettings({ fields, lookup }, running)) templates.set(path, template);
+  }
   return [...templates.values()];
-}
-
-function pairDefinition(
-  { fields, lookup }: WrittenService,
-  running: RunningService,
-  templates: Map<string, Template>,
-): void {
-  const add = (path: string, text: unknown, ...values: (string | null | undefined)[]): void => {
-    const candidates = values.filter((value) => typeof value === 'string');
-    if (typeof text === 'string' && candidates.length > 0) templates.set(path, { text, lookup, candidates });
-    else if (text !== undefined) templates.delete(path);
-  };
-  for (const [path, written, values = {}] of [
-    ['environment', fields.environment, running.environment],
-    ['labels', fields.labels, running.labels],
-    ['deploy.labels', asMap(fields.deploy).labels, running.deployLabels],
-    ['sysctls', fields.sysctls, running.sysctls],
-  ] as const)
-    for (const [name, text] of Object.entries(toVariables(written)))
-      if (name.includes('$'))
-        add(`${path}.${name}`, `${name}=${text}`, ...Object.entries(values).map((entry) => entry.join('=')));
-      else add(`${path}.${name}`, text ?? (path === 'environment' ? `\${${name}}` : null), values[name]);
-  for (const key of ['image', 'user', 'hostname', 'working_dir', 'container_name'] as const)
-    add(key, fields[key], running[key]);
-  const { test } = asMap(fields.healthcheck);
-  for (const [path, written, actual] of [
-    ['command', fields.command, running.command],
-    ['entrypoint', fields.entrypoint, running.entrypoint],
-    ['healthcheck.test', typeof test === 'string' ? ['CMD-SHELL', test] : test, running.healthcheck?.test],
-  ] as const) {
-    if (written === undefined) continue;
-    for (const key of templates.keys()) if (key.startsWith(path)) templates.delete(key);
-    const words = typeof written === 'string' ? splitWords(written) : asList(written);
-    if (words.length === actual?.length)
-      for (const [index, text] of words.entries()) add(`${path}.${index}`, text, actual[index]);
-    else if (typeof written === 'string') add(path, written.trim(), actual?.join(' '));
-  }
-  for (const port of asList(fields.ports)) {
-    const text =
-      typeof port === 'object' ? formatPort({ target: '', ...port }) : String(port).replace(/^0\.0\.0\.0:|\/tcp$/g, '');
-    add(`ports.${text}`, text, ...(running.ports ?? []).map(formatPort));
-  }
-  const outside = running.binds.filter(({ source }) => source.startsWith('/'));
-  for (const text of listWrittenMounts(fields))
-    add(`volumes.${text}`, text, ...outside.map(({ source, target }) => `${source}:${target}`));
-  for (const [path, template] of pairOtherSettings({ fields, lookup }, running)) templates.set(path, template);
 }
 
 /** Returns each mount of a service as `SOURCE:TARGET`. */

@@ -1,5 +1,4 @@
 // Backs up the databases that an update uses in other stacks, because its migrations change their rows.
-
 import { listDatabaseServers } from '../../core/databases/servers.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';

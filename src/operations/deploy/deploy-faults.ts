@@ -1,5 +1,4 @@
 // Turns the error that has ended a stack's deploy into the fault that is stored and reported.
-
 import { createSupersededFault } from '../../core/async/superseded.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
@@ -10,6 +9,7 @@ import { JournalError } from '../../engine/journal.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { withRollbackHint } from './failed-one-shots.ts';
+
 export interface DeployFailure {
   readonly outcome: 'failed' | 'cancelled' | 'superseded';
   readonly fault: Fault;

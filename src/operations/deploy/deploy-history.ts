@@ -1,5 +1,4 @@
 // Records how the deploy of each stack begins and ends, in the stack's attempt and in its run of the history.
-
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { Attempt } from '../../core/state/applied.ts';

@@ -1,5 +1,4 @@
 // What a caller asks of a deploy, and what it gets back.
-
 import type { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';

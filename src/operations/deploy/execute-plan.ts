@@ -1,5 +1,4 @@
 // Runs a deploy's plan on the plan engine, journals its steps, and reports when the work on each stack begins and ends.
-
 import { multiplex, type Observer } from '../../engine/observer.ts';
 import { execWithConfirm } from '../../engine/pipeline.ts';
 import type { Plan } from '../../engine/plan.ts';

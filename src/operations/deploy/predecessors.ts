@@ -1,5 +1,4 @@
 // Uninstalls the pruned stacks whose port or container name a deployed stack takes over.
-
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';

@@ -1,5 +1,4 @@
 // Stores the intent to deploy a stack, so that it is on disk before the first mutation.
-
 import { readAppliedImages } from '../../core/images/pins.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import { attempts } from '../../state/attempts.ts';

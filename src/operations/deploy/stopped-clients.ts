@@ -48,11 +48,9 @@ export function withStoppedClients(
     deadlineMs: Math.min(2 * limitMs, MAX_TIMER_MS),
     async execute(ctx, target) {
       const ended = new AbortController();
-      const watching = watchRows(run, ctx, target.id, { clients, ended: ended.signal, limitMs }).catch(
-        (error: unknown) => ({
-          error,
-        }),
-      );
+      const watching = watchRows(run, ctx, target.id, clients, ended.signal, limitMs).catch((error: unknown) => ({
+        error,
+      }));
       try {
         await converge.execute(ctx, target);
       } finally {
@@ -93,11 +91,9 @@ async function watchRows(
   run: DeployRun,
   { cache, signal }: StepContext,
   stack: string,
-  {
-    clients,
-    ended,
-    limitMs,
-  }: { readonly clients: StoppedClients; readonly ended: AbortSignal; readonly limitMs: number },
+  clients: StoppedClients,
+  ended: AbortSignal,
+  limitMs: number,
 ): Promise<void> {
   const { clock } = run.deps;
   const planned = await getEvaluation(run, { cache, fresh: false }, stack);

@@ -1,5 +1,4 @@
 // Brings up the services that a job of a deploy's pre phase depends on, if they are missing or down.
-
 import { parseProject } from '../../core/compose/project.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { isSafeRepair } from '../../core/diff/safe-repairs.ts';

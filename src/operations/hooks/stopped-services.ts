@@ -1,5 +1,4 @@
 // Tracks the services that a deploy keeps stopped until it replaces them, and brings the old version back if it fails.
-
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import { findAppliedRole } from '../../core/diff/one-shots.ts';
 import { getErrorMessage, ignoreCodes } from '../../core/fault.ts';

@@ -1,5 +1,4 @@
 // Lets a stalled stack try again, when the operator asks for that.
-
 import type { Condition, Reason } from '../../core/status/condition.ts';
 import { attempts } from '../../state/attempts.ts';
 import type { Dependencies } from '../dependencies.ts';

@@ -1,5 +1,4 @@
 // Tells the signer of a restore what happens to the stack's databases and to their clients.
-
 import { formatNameList } from '../../core/spec/suggest.ts';
 import type { OperationContext } from '../context.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';

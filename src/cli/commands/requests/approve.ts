@@ -1,13 +1,7 @@
 // `windlass approve|reject|withdraw` and `request sign`: sign a statement about a request, and publish it.
 
-import type { CloneRemote } from '../../../app/clone/clone-service.ts';
 import { findEarlierSignature } from '../../../app/clone/earlier-signature.ts';
-import {
-  formatTitle,
-  type RequestAction,
-  type SignRequestInput,
-  signCommittedRequest,
-} from '../../../app/clone/sign-request.ts';
+import { formatTitle, type RequestAction, signCommittedRequest } from '../../../app/clone/sign-request.ts';
 import { listWarnings } from '../../../app/clone/signing-warnings.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { oneLine } from '../../../core/escape-text.ts';
@@ -105,7 +99,7 @@ export const signRequest = defineSigningCommand(
 );
 
 async function signStatement(context: CommandContext, action: RequestAction): Promise<number> {
-  const { io, flags } = context;
+  const { io, flags, json } = context;
   const id = context.args[0] ?? '';
   if (parseRequestPath(requestPath(id)) === null)
     throw new UsageError(`${id} is not a valid request ID; \`windlass requests\` lists them`);
@@ -163,7 +157,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   await requireConfirmation(context, `${formatTitle(action, id)}?`);
 
   const expiresMs = instantFlag(flags, 'expires', service.nowMs());
-  const signed = await signCommittedRequest(service, authority, {
+  const { result, details } = await signCommittedRequest(service, authority, {
     action,
     id,
     subject,
@@ -174,33 +168,6 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     expiresMs,
     earlier,
   });
-  return publishStatement(context, signed, { action, id, rules, remote, branch });
-}
-
-/** A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed. */
-const isBlocked = (action: RequestAction, { isFinal, reason }: RequestEvaluation): boolean =>
-  !isCancellation(action) &&
-  (isFinal || reason === 'request-copied' || (action === 'approve' && reason === 'request-cancelled'));
-
-function reportBlocked({ io, json }: CommandContext, id: string, { state, reason, detail }: RequestEvaluation): number {
-  const { help } = AUTHORISATION_CODES[reason];
-  const headline = `${io.stderrPainter.paint('red', `error[${reason}]`)}: ${state} ${detail}`.trimEnd();
-  io.log(`${headline}\n${formatDetailRow('help', help)}`);
-  if (json) io.json({ id, refused: reason, detail, help });
-  return EXIT.refused;
-}
-
-interface PublishOptions extends Pick<SignRequestInput, 'action' | 'id' | 'rules'> {
-  readonly remote: CloneRemote | null;
-  /** The branch that has the signed commit. Null if there is only a tag. */
-  readonly branch: string | null;
-}
-
-async function publishStatement(
-  { io, json }: CommandContext,
-  { result, details }: Awaited<ReturnType<typeof signCommittedRequest>>,
-  { action, id, rules, remote, branch }: PublishOptions,
-): Promise<number> {
   const { statement, evaluation: after } = details;
   const { lacks, principal } = statement;
   // A signature is published if it counts or may count later. A rejection or withdrawal never expires, so it also stops
@@ -230,6 +197,19 @@ async function publishStatement(
   );
   if (publication.state === 'failed') return EXIT.failed;
   return lacks === null ? EXIT.done : EXIT.refused;
+}
+
+/** A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed. */
+const isBlocked = (action: RequestAction, { isFinal, reason }: RequestEvaluation): boolean =>
+  !isCancellation(action) &&
+  (isFinal || reason === 'request-copied' || (action === 'approve' && reason === 'request-cancelled'));
+
+function reportBlocked({ io, json }: CommandContext, id: string, { state, reason, detail }: RequestEvaluation): number {
+  const { help } = AUTHORISATION_CODES[reason];
+  const headline = `${io.stderrPainter.paint('red', `error[${reason}]`)}: ${state} ${detail}`.trimEnd();
+  io.log(`${headline}\n${formatDetailRow('help', help)}`);
+  if (json) io.json({ id, refused: reason, detail, help });
+  return EXIT.refused;
 }
 
 function formatState(evaluation: RequestEvaluation): readonly string[] {

@@ -1,5 +1,4 @@
 // The deploy step that generates the stack's missing secrets in the vault, and resolves the stack again with them.
-
 import type { Step } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';

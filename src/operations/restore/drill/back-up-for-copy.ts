@@ -1,5 +1,4 @@
 // Takes the backup from which a drill or rehearsal copies a stack.
-
 import { listCurrentLeases } from '../../../state/lease-scope.ts';
 import { backup } from '../../backup/backup.ts';
 import type { OperationContext } from '../../context.ts';

@@ -1,6 +1,5 @@
 // Starts the sandboxed copy of a stack, and leaves out the sidecars that cannot run in isolation, such as an exporter
 // or a tunnel.
-
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type ComposeProject, listMounts, listVolumesFrom } from '../../../core/compose/project.ts';

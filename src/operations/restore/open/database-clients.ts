@@ -1,6 +1,5 @@
 // Finds the command that opens a client for each database of an opened backup. A command is offered only after a test
 // login with it has worked.
-
 import { listDatabases } from '../../../core/databases/declared.ts';
 import { guessClientKind } from '../../../core/databases/products.ts';
 import type { Database } from '../../../core/databases/recipe.ts';

@@ -1,5 +1,4 @@
 // Stores how far a recovery has got with each stack, so that an interrupted one resumes there.
-
 import type { RecoverOutcome, RecoverRecord, RecoverStep } from '../../../state/records/recover.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RestoreOptions } from '../restore.ts';

@@ -1,6 +1,5 @@
 // Stops the old containers that share storage with the one-shots that are about to run, such as a migration. After a
 // failure, the deploy starts them again.
-
 import { RUNNING } from '../../../core/diff/containers.ts';
 import type { Stage } from '../../../core/diff/stages.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';

@@ -1,5 +1,4 @@
 // Records the service updates that a deploy sends to Swarm, and continues those that Swarm pauses.
-
 import type { Health } from '../../../core/status/health.ts';
 import { toSentUpdate } from '../../../core/swarm/halted-updates.ts';
 import { assessSwarmHealth } from '../../../core/swarm/health.ts';
