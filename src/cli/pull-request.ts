@@ -2,7 +2,7 @@
 
 import type { CloneRemote, PushInput } from '../app/clone/clone-service.ts';
 import type { CloneForge } from '../app/clone/forge-connection.ts';
-import { Fault } from '../core/fault.ts';
+import { Fault, keepFault } from '../core/fault.ts';
 import type { CommandContext } from './command.ts';
 import type { Painter } from './io.ts';
 import { type Publication, publish } from './publish.ts';
@@ -66,11 +66,6 @@ export async function publishPullRequest(
         ? { state: 'failed', why: created.message, next: `run the same command again, or ${next}` }
         : { state: 'open', url: created.url },
   };
-}
-
-function keepFault(error: unknown): Fault {
-  if (error instanceof Fault) return error;
-  throw error;
 }
 
 export function formatPullRequest(painter: Painter, outcome: PullRequestOutcome): readonly string[] {

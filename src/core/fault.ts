@@ -531,6 +531,12 @@ export function ignoreFault(error: unknown): null {
   throw error;
 }
 
+/** Like `ignoreFault`, but the fault becomes the result. */
+export function keepFault(error: unknown): Fault {
+  if (error instanceof Fault) return error;
+  throw error;
+}
+
 /** Like `ignoreFault`, for the faults with one of the codes. */
 export const ignoreCodes =
   (...codes: readonly FaultCode[]) =>

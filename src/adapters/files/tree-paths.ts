@@ -54,14 +54,7 @@ export function groupByFolder<Item>(
   items: readonly Item[],
   getPath: (item: Item) => string,
 ): ReadonlyMap<string, Item[]> {
-  const folders = new Map<string, Item[]>();
-  for (const item of items) {
-    const folder = getParentPath(getPath(item));
-    const group = folders.get(folder);
-    if (group === undefined) folders.set(folder, [item]);
-    else group.push(item);
-  }
-  return folders;
+  return Map.groupBy(items, (item) => getParentPath(getPath(item)));
 }
 
 export function getParentPath(path: string): string {

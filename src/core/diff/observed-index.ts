@@ -10,17 +10,6 @@ export interface ObservedIndex {
   readonly images: ReadonlyMap<string, ObservedImage>;
 }
 
-function group<T>(items: readonly T[], key: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const name = key(item);
-    const group = groups.get(name);
-    if (group) group.push(item);
-    else groups.set(name, [item]);
-  }
-  return groups;
-}
-
 /**
  * The engine treats `busybox` and `docker.io/library/busybox:latest` as one image, and ignores a tag next to a digest.
  */
@@ -52,9 +41,9 @@ export function indexObserved(reported: Observed): ObservedIndex {
   }
   return {
     observed,
-    containers: group(observed.containers, (container) => container.project),
-    networks: group(observed.networks, (network) => network.project),
-    networksByName: group(observed.networks, (network) => network.name),
+    containers: Map.groupBy(observed.containers, (container) => container.project),
+    networks: Map.groupBy(observed.networks, (network) => network.project),
+    networksByName: Map.groupBy(observed.networks, (network) => network.name),
     volumes: new Map(observed.volumes.map((volume) => [volume.name, volume])),
     images,
   };

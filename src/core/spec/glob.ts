@@ -1,7 +1,7 @@
 // Matches globs: `*` and `?` within a name, `**` across folders. As in a shell, wildcards do not match a leading dot.
 
-function matchName(pattern: string, name: string): boolean {
-  if (name.startsWith('.') && !pattern.startsWith('.')) return false;
+/** Matches the whole name against `*` and `?`, which here match any character, even a slash or a leading dot. */
+export function matchesWildcards(pattern: string, name: string): boolean {
   // Backtracking only to the last star is linear in practice and never exponential.
   let patternIndex = 0;
   let star = -1;
@@ -23,6 +23,9 @@ function matchName(pattern: string, name: string): boolean {
   while (pattern[patternIndex] === '*') patternIndex++;
   return patternIndex === pattern.length;
 }
+
+const matchName = (pattern: string, name: string): boolean =>
+  (!name.startsWith('.') || pattern.startsWith('.')) && matchesWildcards(pattern, name);
 
 /** `failed` memoizes mismatches, which limits the cost of several `**` to pattern length × path length. */
 function matchParts(

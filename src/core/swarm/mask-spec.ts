@@ -4,6 +4,7 @@ import { mayBeSecret } from '../render/desired.ts';
 import { buildWordPattern } from '../render/secrets/private-values.ts';
 import { STORED_AS_DIGEST } from '../render/secrets/secret-names.ts';
 import { maskValue } from '../render/secrets/secret-values.ts';
+import { splitVariable } from '../takeover/settings.ts';
 import { NAMESPACE_LABEL, type ServiceSpec } from './objects.ts';
 
 export interface Masking {
@@ -24,11 +25,6 @@ const PLAIN_FIELDS: ReadonlySet<string> = new Set([
 ]);
 /** The maps whose keys the user chooses. */
 const USER_MAPS: ReadonlySet<string> = new Set(['Labels', 'Options', 'DriverOpts', 'Sysctls']);
-
-function splitVariable(entry: string): readonly [name: string, value: string | null] {
-  const index = entry.indexOf('=');
-  return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
-}
 
 const mapValues = (object: object, change: (key: string, value: unknown) => unknown): object =>
   Object.fromEntries(Object.entries(object).map(([key, value]) => [key, change(key, value)]));

@@ -124,11 +124,10 @@ export function flattenSettings(settings: ContainerSettings): Map<string, string
   return fields;
 }
 
-/** Reads entries of the form `NAME=value`. One without `=` has no value. */
-export const parseVariables = (entries: readonly string[]): Variables =>
-  Object.fromEntries(
-    entries.map((entry) => {
-      const index = entry.indexOf('=');
-      return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
-    }),
-  );
+/** Reads an entry of the form `NAME=value`. One without `=` has no value. */
+export function splitVariable(entry: string): readonly [name: string, value: string | null] {
+  const index = entry.indexOf('=');
+  return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
+}
+
+export const parseVariables = (entries: readonly string[]): Variables => Object.fromEntries(entries.map(splitVariable));

@@ -23,7 +23,7 @@ import { findInterruption } from '../runtime/node-outage.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
-import { createEarlyStart } from './clients/early-start.ts';
+import { EarlyStart } from './clients/early-start.ts';
 import { withOwnClientRetries } from './clients/retry-own-clients.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
@@ -304,7 +304,7 @@ async function deployArchivedVersion(
   if (skipsHooks && !isDeployed) markHooksSkipped(journal.ctx.deps, evaluated);
   const deployed = isDeployed
     ? evaluated
-    : await deploy(journal.ctx, evaluated, 'restore', signal, createEarlyStart(journal));
+    : await deploy(journal.ctx, evaluated, 'restore', signal, new EarlyStart(journal));
   if (skipsHooks) forgetEarlierHooks(journal.ctx.deps, target);
   return deployed;
 }

@@ -17,7 +17,7 @@ import { needsWork } from '../reconcile/needs-work.ts';
 import { stopServices } from '../runtime/swarm/data/stop-services.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getTreeDir } from '../stack-paths.ts';
-import { createEarlyStart } from './clients/early-start.ts';
+import { EarlyStart } from './clients/early-start.ts';
 import { leaveRecovery } from './clients/start-clients.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import type { RestoreJournal } from './restore-journal.ts';
@@ -49,7 +49,7 @@ export async function startPreviousVersion(
   // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
   const excusableOneShots = [...(toDeployedVersion(applied).completed ?? []), ...listPreStartNames(applied.desired)];
   if (needsWork(evaluated))
-    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, createEarlyStart(journal));
+    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, new EarlyStart(journal));
   journal.report(target, 'rolled back to its previous data');
 }
 

@@ -1,6 +1,7 @@
 // Verifies an SFTP server's host key against a pinned fingerprint or a known_hosts file. There is no trust on first
 // use, and a revoked key is never accepted.
 import { createHash, createHmac } from 'node:crypto';
+import { matchesSshPatternList } from '../../../core/trust/ssh/pattern.ts';
 
 export interface HostKeys {
   /** The SSH host key algorithms to negotiate, or null if the key's type is unknown. */
@@ -50,35 +51,5 @@ function matchesHost(patterns: string, name: string): boolean {
     const [, , salt = '', hash = ''] = patterns.split('|');
     return createHmac('sha1', Buffer.from(salt, 'base64')).update(name).digest('base64') === hash;
   }
-  let isMatch = false;
-  for (const pattern of patterns.toLowerCase().split(',')) {
-    const isNegated = pattern.startsWith('!');
-    if (!globMatches(isNegated ? pattern.slice(1) : pattern, name)) continue;
-    if (isNegated) return false;
-    isMatch = true;
-  }
-  return isMatch;
-}
-
-/** Supports `*` and `?`. It backtracks only to the last `*`, so no pattern takes exponential time. */
-function globMatches(pattern: string, name: string): boolean {
-  let patternIndex = 0;
-  let nameIndex = 0;
-  let starIndex = -1;
-  let retryIndex = 0;
-  while (nameIndex < name.length) {
-    const expected = pattern[patternIndex];
-    if (expected === '*') {
-      starIndex = patternIndex++;
-      retryIndex = nameIndex;
-    } else if (expected === '?' || expected === name[nameIndex]) {
-      patternIndex += 1;
-      nameIndex += 1;
-    } else if (starIndex >= 0) {
-      patternIndex = starIndex + 1;
-      nameIndex = ++retryIndex;
-    } else return false;
-  }
-  while (pattern[patternIndex] === '*') patternIndex += 1;
-  return patternIndex === pattern.length;
+  return matchesSshPatternList(name, patterns.toLowerCase().split(','));
 }

@@ -12,7 +12,7 @@ import type { OperationContext } from '../../../operations/context.ts';
 import { getProtection } from '../../../operations/protection/protection.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import { listInventory } from '../../../state/inventory.ts';
-import type { CheckResult } from './check-result.ts';
+import { type CheckResult, toWarning } from './check-result.ts';
 
 const CHECK = 'backups';
 
@@ -51,13 +51,13 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
 function checkDatabases({ deps }: OperationContext, stack: LoadedStack | undefined): readonly CheckResult[] {
   const applied = stack && deps.store.applied(stack.name);
   if (!applied) return [];
-  return listUndeclaredDatabases(deps, stack, applied.desired).map((service) => ({
-    check: 'databases',
-    ok: true,
-    warning: true,
-    says: `${stack.name}: service ${service} looks like a database but is not declared, so backups hold no dump of it and may stop it`,
-    help: `run \`windlass protect ${stack.name}\` in a checkout of the repository; it declares the database, or says why it cannot be dumped`,
-  }));
+  return listUndeclaredDatabases(deps, stack, applied.desired).map((service) =>
+    toWarning(
+      'databases',
+      `${stack.name}: service ${service} looks like a database but is not declared, so backups hold no dump of it and may stop it`,
+      `run \`windlass protect ${stack.name}\` in a checkout of the repository; it declares the database, or says why it cannot be dumped`,
+    ),
+  );
 }
 
 /** Names the secret and config files that a recovery would lack. Another check reports a node that does not answer. */
@@ -70,11 +70,5 @@ async function checkAbsoluteFiles(
   const gaps = await listUnsealedFiles(ctx.forStack(stack.name).deps, files, getBackupSettings(stack)).catch(
     ignoreFault,
   );
-  return (gaps ?? []).map(({ message, help }) => ({
-    check: CHECK,
-    ok: true,
-    warning: true,
-    says: `${stack.name}: ${message}`,
-    help,
-  }));
+  return (gaps ?? []).map(({ message, help }) => toWarning(CHECK, `${stack.name}: ${message}`, help));
 }

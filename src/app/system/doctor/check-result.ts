@@ -23,6 +23,14 @@ export interface CheckResult {
   readonly help: string;
 }
 
+export const toWarning = (check: string, says: string, help: string): CheckResult => ({
+  check,
+  ok: true,
+  warning: true,
+  says,
+  help,
+});
+
 /** Replaces the help of faults whose usual advice is to run `windlass doctor`. */
 const HELP_OVERRIDES: Partial<Record<Fault['code'], string>> = {
   ENGINE_UNREACHABLE: 'check that the Docker engine is running and that you may open its socket',

@@ -5,15 +5,9 @@ import { listNamedFiles, listNamedPaths } from '../../../core/self-backup/named-
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import type { Installation } from '../../../ports/installation.ts';
 import { findController } from '../controller-link.ts';
-import { type CheckResult, SETTINGS_CHECK } from './check-result.ts';
+import { type CheckResult, SETTINGS_CHECK, toWarning } from './check-result.ts';
 
-const warn = (says: string, help: string): CheckResult => ({
-  check: SETTINGS_CHECK,
-  ok: true,
-  warning: true,
-  says,
-  help,
-});
+const warn = (says: string, help: string): CheckResult => toWarning(SETTINGS_CHECK, says, help);
 
 export async function checkSettings(deps: Dependencies): Promise<readonly CheckResult[]> {
   const { installation } = deps;

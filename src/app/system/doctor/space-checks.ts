@@ -15,7 +15,7 @@ import { type DiskReading, describeDiskUse, mergeReadings } from '../../../opera
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { EngineDisk, WatchedDisk } from '../../../ports/disks.ts';
 import { listDueSafetyArchives } from '../../../state/unfinished-restores.ts';
-import type { CheckResult } from './check-result.ts';
+import { type CheckResult, toWarning } from './check-result.ts';
 
 /** From this size on, space that could be freed is a warning. */
 const NOTABLE_BYTES = 5 * 2 ** 30;
@@ -29,13 +29,12 @@ const toCost = (check: string, says: string, bytes: number, cure: string): Check
     ? { check, ok: true, warning: true, says, help: cure }
     : { check, ok: true, says: bytes > 0 ? `${says}; ${cure}` : says, help: '' };
 
-const toUnknown = (check: string, subject: string, error: unknown): CheckResult => ({
-  check,
-  ok: true,
-  warning: true,
-  says: `cannot measure ${subject}: ${getErrorMessage(error)}`,
-  help: 'run `df` and `docker system df` on that host',
-});
+const toUnknown = (check: string, subject: string, error: unknown): CheckResult =>
+  toWarning(
+    check,
+    `cannot measure ${subject}: ${getErrorMessage(error)}`,
+    'run `df` and `docker system df` on that host',
+  );
 
 /**
  * Skips the nodes and stores that have not passed an `earlier` check, so that each outage is awaited and reported once.

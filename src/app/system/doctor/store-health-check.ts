@@ -4,18 +4,12 @@ import { formatSize } from '../../../core/size.ts';
 import { listCheckedStores, toStoreId } from '../../../operations/archive/health/checked-stores.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import { describeStore } from '../../../state/store-places.ts';
-import type { CheckResult } from './check-result.ts';
+import { type CheckResult, toWarning } from './check-result.ts';
 
 const DAY_MS = 86_400_000;
 const MAX_ROUND_DAYS = 365;
 
-const warn = (says: string, help: string): CheckResult => ({
-  check: 'store check',
-  ok: true,
-  warning: true,
-  says,
-  help,
-});
+const warn = (says: string, help: string): CheckResult => toWarning('store check', says, help);
 
 export function* checkStoreHealth(deps: Dependencies): Generator<CheckResult> {
   const { storeChecks, storeSamples } = deps.state.archive;

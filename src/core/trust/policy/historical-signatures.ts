@@ -100,12 +100,7 @@ export function findApprovedSuccessors(
   before: PolicyVersion,
   proofs: readonly SuccessorSignature[],
 ): ReadonlyMap<string, readonly SuccessorSignature[]> {
-  const bySubject = new Map<string, SuccessorSignature[]>();
-  for (const proof of proofs) {
-    const known = bySubject.get(proof.subject);
-    if (known) known.push(proof);
-    else bySubject.set(proof.subject, [proof]);
-  }
+  const bySubject = Map.groupBy(proofs, (proof) => proof.subject);
   return new Map(
     [...bySubject].filter(([, group]) => meetsAdminThreshold(before, new Set(group.map((proof) => proof.principal)))),
   );

@@ -21,13 +21,11 @@ import { stopOwnServices } from './own-clients.ts';
 import { findAwaitedRecovery, waitForServers } from './start-clients.ts';
 import { reportClient } from './stop-clients.ts';
 
-export const createEarlyStart = (journal: RestoreJournal): StoppedClients => new EarlyStart(journal);
-
 /**
  * The records of the clients stay until `startClients`, which reports any trouble, so that no other work gets in the
  * way of a rollback that must stop them again.
  */
-class EarlyStart implements StoppedClients {
+export class EarlyStart implements StoppedClients {
   readonly #journal: RestoreJournal;
   readonly #started = new Set<string>();
   #wasDue = false;

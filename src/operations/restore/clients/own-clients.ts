@@ -1,7 +1,7 @@
 // Stops the clients that a restored database has in its own stack. They need no record, because the deploy of the
 // restore or of its rollback starts every service of that stack.
 
-import { Fault } from '../../../core/fault.ts';
+import { keepFault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
@@ -44,7 +44,7 @@ export async function stopOwnServices(
   if (!plan.volumeNodes)
     return stopContainers(ctx, plan.target, await planQuiesce(ctx, plan.target, toStops(services)), { signal });
   const ids = (await planOwnSwarmStops(journal, services, signal)).map(({ id }) => id);
-  const fault = await stopServices(ctx, ids, stopForNewData, signal).then(() => null, toFault);
+  const fault = await stopServices(ctx, ids, stopForNewData, signal).then(() => null, keepFault);
   signal.throwIfAborted();
   // A task on a node that is away may never end, and no trouble with a client fails a restore or its rollback.
   if (fault) reportClient(journal, plan.target, `may still have the replaced rows in memory (${fault.message})`, true);
@@ -61,15 +61,10 @@ export async function restartOwnClients(journal: RestoreJournal, signal: AbortSi
     services = services.filter((name) => names.includes(`${project}_${name}`));
   }
   if (services.length === 0) return;
-  const stopFault = await quiesceStack(ctx, target, project, toStops(services), signal).then(() => null, toFault);
-  const fault = (await unquiesceStack(ctx, target, signal).catch(toFault)) ?? stopFault;
+  const stopFault = await quiesceStack(ctx, target, project, toStops(services), signal).then(() => null, keepFault);
+  const fault = (await unquiesceStack(ctx, target, signal).catch(keepFault)) ?? stopFault;
   signal.throwIfAborted();
   if (!fault) return reportClient(journal, target, `started ${services.join(', ')} anew after its hooks`);
   const cure = `run \`windlass stack restart ${target}\``;
   reportClient(journal, target, `did not start anew after its hooks (${fault.message}): ${cure}`, true);
-}
-
-function toFault(error: unknown): Fault {
-  if (error instanceof Fault) return error;
-  throw error;
 }

@@ -11,7 +11,7 @@ import { followsFailedRelease } from '../../archive/unfinished-deploy.ts';
 import { openPostPhase } from '../../hooks/open-phases.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
-import { createEarlyStart } from '../clients/early-start.ts';
+import { EarlyStart } from '../clients/early-start.ts';
 import { beginRestoreAttempt, deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { putOverlayRecords } from './tracked-files.ts';
@@ -93,7 +93,7 @@ export async function restartDeployed(
     { ...(await evaluate()), excusableOneShots },
     'restore',
     signal,
-    createEarlyStart(journal),
+    new EarlyStart(journal),
   );
 }
 

@@ -6,6 +6,7 @@
 //   switched  Clients may have written to the new files, so there is no way back.
 
 import { join } from 'node:path';
+import { countBytes } from '../../../core/async/count-bytes.ts';
 import { listMounts } from '../../../core/compose/project.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
@@ -121,18 +122,6 @@ export async function replaceFiles(
     phase: 'booted',
   });
   await switchFiles(journal, signal);
-}
-
-async function* countBytes(
-  stream: AsyncIterable<Uint8Array>,
-  report: (bytes: number) => void,
-): AsyncGenerator<Uint8Array> {
-  let bytes = 0;
-  for await (const chunk of stream) {
-    bytes += chunk.length;
-    report(bytes);
-    yield chunk;
-  }
 }
 
 /**
