@@ -108,7 +108,6 @@ async function runCommand(options: CliOptions): Promise<number> {
       bundled: options.bundled ?? (async () => ({})),
       call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },
       stop,
-      forceStop: options.forceStop,
     });
     return code;
   } catch (error) {

@@ -121,9 +121,7 @@ export interface CommandContext {
   bundled(): Promise<Readonly<Record<string, string>>>;
   /** Aborts on the first termination signal: finish running work, but start no more. */
   readonly stop: AbortSignal;
-  /** Aborts on the second termination signal: cancel running work too. */
-  readonly forceStop: AbortSignal;
-  /** Passes both signals to a service method, and prints its progress messages. */
+  /** Passes both termination signals to a service method, and prints its progress messages. */
   readonly call: Call;
 }
 

@@ -218,7 +218,6 @@ export interface ContainerEngine {
   disconnect(id: string, network: string, signal: AbortSignal): Promise<void>;
   createNetwork(spec: NamedSpec, signal: AbortSignal): Promise<void>;
   removeNetwork(id: string, signal: AbortSignal): Promise<void>;
-  removeVolume(name: string, signal: AbortSignal): Promise<void>;
   /** Whether something below a named volume's root belongs to the user. It looks at the first 256 MiB. */
   hasFilesOf(volume: string, uid: number, image: string, signal: AbortSignal): Promise<boolean>;
   /** Applies owner and mode to a named volume's root. */

@@ -37,8 +37,6 @@ export interface EventStream {
   readonly signal: AbortSignal;
   /** Never waits or throws. A client that falls too far behind is disconnected. */
   send(message: StreamMessage): void;
-  /** Resolves when the client has caught up or the stream has ended. A sender of a large backlog should await it. */
-  drained(): Promise<void>;
 }
 
 export interface ServerContext {

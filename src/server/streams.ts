@@ -32,10 +32,6 @@ export class Streams {
     });
   }
 
-  get size(): number {
-    return this.#open.size;
-  }
-
   readonly open: ServerContext['openStream'] = (request, produce) => {
     const { limits, isCaller, connections, stop } = this.#options;
     if (stop.aborted) throw refuseBusy('the controller is shutting down');
@@ -45,11 +41,6 @@ export class Streams {
 
     const ended = new AbortController();
     const { signal } = ended;
-    let drain: PromiseWithResolvers<void> | null = null;
-    const onDrain = (): void => {
-      drain?.resolve();
-      drain = null;
-    };
     const write = (text: string): void => {
       if (signal.aborted) return;
       if (outgoing.writableLength <= limits.streamBufferBytes) return void outgoing.write(text);
@@ -62,7 +53,6 @@ export class Streams {
     }, limits.heartbeatMs);
     signal.addEventListener('abort', () => {
       clearInterval(heartbeat);
-      onDrain();
       outgoing.end();
     });
     this.#open.add(ended);
@@ -70,18 +60,13 @@ export class Streams {
       this.#open.delete(ended);
       ended.abort();
     });
-    outgoing.on('drain', onDrain).writeHead(200, HEADERS);
+    outgoing.writeHead(200, HEADERS);
     // Some proxies pass on the headers only with the first bytes of the body.
     write(': connected\n\n');
 
     const stream: EventStream = {
       signal,
       send: (message) => write(formatMessage(message)),
-      drained: async () => {
-        if (signal.aborted || !outgoing.writableNeedDrain) return;
-        drain ??= Promise.withResolvers();
-        await drain.promise;
-      },
     };
     void (async () => {
       try {

@@ -659,13 +659,6 @@ describe.each([
       expect(after.networks.filter((network) => network.project === target.project)).toEqual([]);
       expect(after.volumes.filter((volume) => volume.project === target.project)).toHaveLength(1);
       await world.runtime.down(target.project, signal());
-      await world.runtime.removeVolume(`${target.project}_data`, signal());
-      await world.runtime.removeVolume(`${target.project}_data`, signal());
-      expect(
-        (await world.runtime.observe({ inspect: 'known' })).volumes.filter(
-          (volume) => volume.project === target.project,
-        ),
-      ).toEqual([]);
     });
 
     test('a service is built, and its image carries the labels of the build', async () => {

@@ -117,7 +117,7 @@ describe('a completed one-shot whose container was removed', () => {
   it('runs when the data that it set up was deleted too', async () => {
     await stopController();
     for (const service of ['app', 'db']) sim.world.remove(`shop-${service}-1`);
-    await sim.run(sim.deps.engine.removeVolume('shop_data', watch.signal));
+    sim.world.engine.removeVolume('shop_data');
     await startController();
     await until(() => isRunning('app') && isReady());
     expect(countStarts('migrate')).toBe(2);

@@ -36,8 +36,6 @@ export interface ArchiveImportOptions {
   readonly onBytes?: OnBytes;
   /** Called for each manifest before any blob is stored. It throws to reject the import. */
   readonly check?: (bytes: Uint8Array, signature: string) => void;
-  /** The ID of the archive that the caller expects. A file that contains another archive is rejected. */
-  readonly expectedId?: string;
 }
 
 export interface ArchiveImportResult {
@@ -206,14 +204,6 @@ async function readManifests(
   const first = await readSignedManifest(file, files, options);
   if (first.read.kind !== kind)
     throw hostileArchiveFault(`contains a manifest of kind ${first.read.kind} under the name ${file.name}`);
-  if (options.expectedId !== undefined && first.read.id !== options.expectedId)
-    throw new Fault(
-      'ARCHIVE_INVALID',
-      `the file contains archive ${first.read.id}, but ${options.expectedId} was expected`,
-      {
-        data: { expected: options.expectedId, found: first.read.id },
-      },
-    );
   const members: SignedManifest[] = [];
   let totalBytes = first.bytes.length;
   for (const { stack, archive } of first.read.kind === 'group' ? first.read.manifest.members : []) {

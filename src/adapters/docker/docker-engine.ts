@@ -402,9 +402,6 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       await client.send({ method: 'POST', path: '/networks/create', body: { ...spec, CheckDuplicate: true }, signal });
     },
     removeNetwork,
-    async removeVolume(name, signal) {
-      await client.send({ method: 'DELETE', path: `/volumes/${encodeURIComponent(name)}`, accept: [404], signal });
-    },
     hasFilesOf: (volume, uid, image, signal) => hasFilesOf(client, volume, uid, image, signal),
     chownVolume: (volume, owner, image, signal) => chownVolumeRoot(client, volume, owner, image, signal),
     logs,

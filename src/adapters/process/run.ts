@@ -58,7 +58,6 @@ export interface RunOutput<Text extends string | Uint8Array = string> {
   /** Standard error is redacted, and reduced to its head and tail if it is long. */
   readonly stderr: string;
   readonly signal: string | null;
-  readonly durationMs: number;
 }
 
 export interface Run {
@@ -121,7 +120,6 @@ export const run: Run = async (input: AnyRunInput): Promise<never> => {
       stdout: stdout.value(),
       stderr: stderr.text(),
       signal: exit.signal,
-      durationMs: performance.now() - startedAt,
     } as never;
   } finally {
     clearTimeout(deadline);

@@ -149,16 +149,6 @@ describe('a .bak', () => {
     expect((await importing(file, trusting(key.publicKey))).id).toBe(id);
   });
 
-  it('is rejected if it does not have the expected ID', async () => {
-    const id = await putSample(source);
-    const file = await readAll(exportArchive(source, id));
-    await expect(importing(file, { expectedId: 'a'.repeat(64) })).rejects.toMatchObject({
-      code: 'ARCHIVE_INVALID',
-      data: { expected: 'a'.repeat(64), found: id },
-    });
-    expect((await importing(file, { expectedId: id })).id).toBe(id);
-  });
-
   it('stops importing when cancelled', async () => {
     const id = await putSample(source);
     const controller = new AbortController();
@@ -287,7 +277,6 @@ describe('an untrusted .bak', () => {
     const bytes = await repack(await readAll(exportArchive(source, id)), (files) =>
       replaceContent(files, 0, Buffer.from(files[0]![1].toString().replace('sso', 'ssp'))),
     );
-    expect(await catchFaultText(importing(bytes, { expectedId: id }))).toMatch(/^ARCHIVE_INVALID/);
     const { id: other } = await importing(bytes);
     expect(other).not.toBe(id);
     expect((await destination.list()).map((archive) => archive.id)).toEqual([other]);

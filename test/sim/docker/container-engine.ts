@@ -464,8 +464,6 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       }),
     removeNetwork: (id, signal) =>
       call({ method: 'removeNetwork', mutating: true, target: id, signal }, () => engine.removeNetwork(id)),
-    removeVolume: (name, signal) =>
-      call({ method: 'removeVolume', mutating: true, target: name, signal }, () => engine.removeVolume(name)),
     // Simulated files have no owners.
     hasFilesOf: async () => false,
     chownVolume: (volume, owner, image, signal) =>

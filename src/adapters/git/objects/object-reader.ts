@@ -40,8 +40,8 @@ export function requireOid(text: string): string {
   return text;
 }
 
-export function createMissingObjectFault(oid: string, cause?: unknown): Fault {
-  return new Fault('GIT_OBJECT_MISSING', `the mirror has no object ${oid}`, { data: { oid }, cause });
+export function createMissingObjectFault(oid: string): Fault {
+  return new Fault('GIT_OBJECT_MISSING', `the mirror has no object ${oid}`, { data: { oid } });
 }
 
 /** The data has no `oid` field, which is how callers tell a damaged object from an absent one. */

@@ -28,7 +28,6 @@ export interface ScannedEntry {
 
 export interface Scan {
   readonly entries: ReadonlyMap<string, ScannedEntry>;
-  readonly device: bigint;
   /** An estimate of the size of the tar. */
   readonly tarBytes: number;
   readonly newestChangeMs: number;
@@ -81,5 +80,5 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
     }
   }
   if (device === undefined) throw new Fault('PAYLOAD_MISSING', `${root} does not exist`);
-  return { entries, device, tarBytes, newestChangeMs };
+  return { entries, tarBytes, newestChangeMs };
 }

@@ -20,7 +20,7 @@ const run = (async (input: RunInput) => {
   calls.push(input);
   onCall(input);
   if (result instanceof Error) throw result;
-  return { exitCode: 0, stdout: '', stderr: '', signal: null, durationMs: 0, ...result };
+  return { exitCode: 0, stdout: '', stderr: '', signal: null, ...result };
 }) as unknown as Run;
 
 function install(...names: string[]): void {
