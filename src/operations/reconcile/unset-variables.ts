@@ -13,8 +13,9 @@ function isDeployed({ store }: Dependencies, stack: string, digest: string): boo
 
 export function listUnsetVariables(deps: Dependencies, stack: string): readonly string[] {
   const record = deps.state.stack.unsetVariables.get(stack);
-  if (record && isDeployed(deps, stack, record.digest)) return record.names;
-  return deps.store.applied(stack)?.desired.unset ?? [];
+  // The names that an older version has stored may be parts of passwords.
+  if (!record) return [];
+  return isDeployed(deps, stack, record.digest) ? record.names : (deps.store.applied(stack)?.desired.unset ?? []);
 }
 
 /** Publishes one event when a variable is first deployed without a value. */

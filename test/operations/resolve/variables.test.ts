@@ -53,6 +53,18 @@ it('reveals no part of a password in git', async () => {
   expect(unsetVariables).toEqual([`a $variable in line 4 of ${SHOP}`]);
 });
 
+it('does not show a part of a password that an older version has stored as a name', async () => {
+  const { sim } = await deployFleet({ [SHOP]: compose('environment: { DB_PASSWORD: abc$horse }') }, reportUnset);
+  const { store, state } = sim.deps;
+  const applied = store.applied('shop')!;
+  store.putApplied({ ...applied, desired: { ...applied.desired, unset: ['horse'] } });
+  store.putResolved({ ...store.resolved('shop')!, unset: ['horse'] });
+  state.stack.unsetVariables.delete('shop');
+  for (const args of [['get'], ['plan'], ['apply', '--yes'], ['events']])
+    expect((await windlass(sim, args)).out).not.toContain('horse');
+  expect((await windlass(sim, ['get'])).out).toContain('line 4');
+});
+
 it.each<[string, boolean, readonly string[]]>([
   ['PASSWORD=abc$def\nPASSWORD=new', true, ['def']],
   ['ANY=$SECRET9', true, ['SECRET9']],
