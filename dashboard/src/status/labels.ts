@@ -53,8 +53,12 @@ const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^(?:engine|swarm|health|image)\b.*/, 'after a change in Docker'],
 ];
 
-/** Says what started a run. Of several triggers, the one that comes first in `TRIGGERS` explains it best. */
-export function formatTrigger(trigger: string): string {
+/**
+ * Says what started a run. Of several triggers, the one that comes first in `TRIGGERS` explains it best. A push only
+ * woke the controller for a run that no commit has caused.
+ */
+export function formatTrigger(trigger: string, isByCommit = true): string {
+  if (!isByCommit && /^(?:(?:webhook|push|poll|new revision)(?:, |$))+$/.test(trigger)) return 'after a fetch';
   for (const [pattern, label] of TRIGGERS) {
     const match = trigger.split(', ').find((part) => pattern.test(part));
     if (match !== undefined) return match.replace(pattern, label);

@@ -66,12 +66,17 @@ it('names the variable of a host file whose edit fails, although no commit has c
     // biome-ignore lint/suspicious/noTemplateCurlyInString: Compose interpolates it
     sim.source.push({ 'stacks/shop/compose.yaml': compose('command: [sh, -c, "${SCRIPT}"], env_file: .env') });
   });
+  expect((await windlass(sim, ['apply', '--yes'])).code).toBe(0);
   writeFileSync(dotenv, 'SCRIPT="exit 1"\nTOKEN=second-token-0123\n');
   expect((await windlass(sim, ['apply', '--yes'])).code).toBe(1);
   const { body } = await sim.run(get(FAILURE));
   expect(body).toMatchObject({ state: 'undeployed', good: body.failing });
   expect(body.services[0].fields).toContainEqual({ path: 'environment.TOKEN', before: '(secret)', after: '(secret)' });
   expect(JSON.stringify(body)).not.toContain('token-0123');
+  const { causes, problem } = (await sim.run(get('/stacks/shop/overview'))).body;
+  expect(causes).toMatchObject([{ kind: 'host-file' }]);
+  expect(problem.help).toContain(causes[0].name);
+  expect(problem.help).not.toContain('windlass rollback');
 });
 
 it('foretells the refusals of the actions, with their cures', async () => {

@@ -114,7 +114,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
           )}
           <span className="dimmed grow" title={trigger}>
             {runsHooksOnCopy(run) && 'on a copy, '}
-            {formatTrigger(trigger)}
+            {formatTrigger(trigger, mayBeByCommit(causes))}
           </span>
           <span className="dimmed">
             <RelativeTime ms={startedAtMs} />
@@ -167,7 +167,8 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
             <ul className="plain-list dimmed">
               {attempts.map((attempt) => (
                 <li key={attempt.id}>
-                  <RelativeTime ms={attempt.startedAtMs} />, {formatTrigger(attempt.trigger)}
+                  <RelativeTime ms={attempt.startedAtMs} />,{' '}
+                  {formatTrigger(attempt.trigger, mayBeByCommit(attempt.causes))}
                   {attempt.message !== message && `: ${formatMessage(attempt.message)}`}
                 </li>
               ))}
