@@ -49,6 +49,7 @@ it('names an unset variable for as long as it is deployed, with one event', asyn
 
 it('reveals no part of a password in git', async () => {
   const { sim } = await deployFleet({ [SHOP]: compose('environment: { DB_PASSWORD: abc$horse }') }, reportUnset);
+  await windlass(sim, ['apply', '--yes']);
   const { unsetVariables } = await new App(sim.deps).stacks.get({ stack: 'shop' });
   expect(unsetVariables).toEqual([`a $variable in line 4 of ${SHOP}`]);
 });
