@@ -5,6 +5,7 @@ import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/secrets/token.ts';
 import type { LogLine } from '../ports/container-engine.ts';
+import type { ExecRequest } from '../ports/hooks.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { isEngineOutage, retryDuringOutage } from './engine-outage.ts';
 import { type ActionContext, type ActionOutcome, done, failed, toCommandOutcome } from './outcome.ts';
@@ -125,12 +126,7 @@ async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promis
   }
 }
 
-interface Command {
-  readonly service: string;
-  readonly command: readonly string[];
-  readonly user: string | null;
-  readonly environment: Readonly<Record<string, string>>;
-}
+type Command = Omit<ExecRequest, 'mark'>;
 
 /** An engine outage does not trigger an automatic retry, because the command may already have run. */
 export async function runExec(

@@ -1,17 +1,12 @@
 // Defines the context that a hook action receives and the outcome that it returns.
 import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
-import type { ActionResult, ActionRun } from '../core/hook/run-state.ts';
+import type { ActionRecord, ActionResult, ActionRun } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookPorts } from '../ports/hooks.ts';
 import type { OutageTracker } from './engine-outage.ts';
 import type { ActionLog } from './log.ts';
 
-export interface ActionOutcome {
-  readonly result: ActionResult;
-  readonly message: string;
-  readonly exitCode: number | null;
-  readonly branch: 'yes' | 'no' | null;
-}
+export type ActionOutcome = Pick<ActionRecord, 'result' | 'message' | 'exitCode' | 'branch'>;
 
 const createOutcome = (result: ActionResult, message = ''): ActionOutcome => ({
   result,

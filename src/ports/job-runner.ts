@@ -1,6 +1,7 @@
 // Runs job containers beside a stack. They are found by name and are never part of the desired state.
 // Every call returns only after its work has ended, and throws a Fault on failure.
 import type { Readable, Writable } from 'node:stream';
+import type { ContainerSettings } from '../core/hook/job.ts';
 import type { JobLink } from '../core/hook/job-links.ts';
 import type { Desired, Model } from '../core/state/desired.ts';
 import type { LogLine } from './container-engine.ts';
@@ -28,7 +29,7 @@ export interface JobFile {
   readonly content: string | Uint8Array | null;
 }
 
-export interface JobInput {
+export interface JobInput extends ContainerSettings {
   /** Leaves the start of the container to `attach`. */
   readonly interactive?: { readonly hasTty: boolean } | undefined;
   readonly name: string;
@@ -38,21 +39,9 @@ export interface JobInput {
   readonly home: string;
   readonly desired: Desired;
   readonly model: Model;
-  /** The service, if any, that supplies the defaults for the null fields below. */
-  readonly service: string | null;
-  readonly image: string | null;
-  /** An empty list clears the image's entrypoint. */
-  readonly entrypoint: readonly string[] | null;
-  readonly command: readonly string[] | null;
-  readonly user: string | null;
-  readonly workingDir: string | null;
   /** Overrides the service's environment. Secret references are already resolved. */
   readonly environment: Readonly<Record<string, string>>;
-  /** The networks to join, by their keys in the Compose model. */
-  readonly networks: readonly string[] | null;
   readonly links?: readonly JobLink[];
-  /** The mounts, in Compose's short syntax. */
-  readonly volumes: readonly string[] | null;
   /** The files to copy into the container, in this order. They may also go into the job's volumes. */
   readonly files?: readonly JobFile[];
   /**

@@ -1,4 +1,5 @@
 // The settings from which the server is started.
+import type { IdentityProviderOptions } from '../core/sign-in/identity-provider.ts';
 import type { Members } from '../core/sign-in/roles.ts';
 import type { ListenAddress } from '../core/spec/listen-address.ts';
 import type { Caller } from './context.ts';
@@ -20,13 +21,7 @@ export interface TlsSettings {
   readonly keyFile: string;
 }
 
-export interface OidcSettings {
-  readonly issuer: string;
-  readonly clientId: string;
-  readonly clientSecretFile?: string;
-  readonly caFile?: string;
-  readonly scopes?: readonly string[];
-  readonly groupsClaim: string;
+export interface OidcSettings extends IdentityProviderOptions {
   readonly members: readonly Members[];
   /** `publicUrl` without a final slash. */
   readonly baseUrl: string;

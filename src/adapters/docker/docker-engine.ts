@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os';
 import { awaitAll, Semaphore } from '../../core/async/concurrency.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
@@ -33,7 +33,7 @@ import {
 import { readLogs } from './api/read-logs.ts';
 import { withEngine } from './api/with-engine.ts';
 import { readBuildxVersion } from './compose/buildx.ts';
-import { openCompose } from './compose/commands.ts';
+import { type ComposeLimits, openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
 import { listProcesses } from './container-processes.ts';
 import { readFile, readSettings } from './container-settings.ts';
@@ -60,18 +60,13 @@ import { RegistryDigests } from './registry-digests.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot, hasFilesOf } from './volume-owner.ts';
 
-export interface DockerEngineLimits {
+export interface DockerEngineLimits extends ComposeLimits {
   /** The deadline for an ordinary API call. */
   readonly callMs: number;
   /** The deadline for a call that waits for a container's stop grace period. */
   readonly stopMs: number;
-  readonly resolveMs: number;
-  readonly upMs: number;
-  readonly buildMs: number;
   /** The maximum size of a list or inspect response. */
   readonly responseBytes: number;
-  /** The maximum size of a resolved project. */
-  readonly modelBytes: number;
   readonly inspectConcurrency: number;
 }
 
@@ -184,19 +179,14 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     );
   }
 
+  function requestStop(id: string, accept: readonly number[], signal: AbortSignal): Promise<void> {
+    const path = containerPath(id, '/stop');
+    return mutateContainer(id, { method: 'POST', path, accept, deadlineMs: limits.stopMs, signal });
+  }
+
   async function removeContainer(id: string, signal: AbortSignal): Promise<void> {
     // Try a graceful stop first. A paused or dead container cannot be stopped and is removed by force.
-    try {
-      await mutateContainer(id, {
-        method: 'POST',
-        path: containerPath(id, '/stop'),
-        accept: [304, 404],
-        deadlineMs: limits.stopMs,
-        signal,
-      });
-    } catch (error) {
-      if (!(error instanceof Fault) || error.code !== 'ENGINE_REFUSED') throw error;
-    }
+    await requestStop(id, [304, 404], signal).catch(ignoreCodes('ENGINE_REFUSED'));
     try {
       await mutateContainer(id, {
         method: 'DELETE',
@@ -361,13 +351,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     removeImage: (id, signal) => removeImage(client, id, signal),
     start: (id, signal) => startContainer(id, '/start', signal),
     async stop(id, signal) {
-      await mutateContainer(id, {
-        method: 'POST',
-        path: containerPath(id, '/stop'),
-        accept: [304],
-        deadlineMs: limits.stopMs,
-        signal,
-      });
+      await requestStop(id, [304], signal);
       await waitUntilStopped(id, signal);
     },
     restart: (id, signal) => startContainer(id, '/restart', signal),

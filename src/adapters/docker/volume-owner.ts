@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto';
 import { encodeTarHeader, TAR_END_MARKER } from '../../core/archive/tar-writer.ts';
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import type { ApiClient } from './api/client.ts';
 import { createVolumeContainer, helperLabel, removeHelper } from './helper/temporary-container.ts';
 
@@ -80,9 +80,7 @@ async function withArchivePath<Result>(
     return await use(`/containers/${id}/archive`);
   } finally {
     // Clean up even after an abort. A failed cleanup must not hide the original error.
-    await removeHelper(client, id).catch((error: unknown) => {
-      if (!(error instanceof Fault)) throw error;
-    });
+    await removeHelper(client, id).catch(ignoreFault);
   }
 }
 

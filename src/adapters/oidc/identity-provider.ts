@@ -3,7 +3,7 @@ import * as oidc from 'openid-client';
 import { readAtMost } from '../../core/async/read-at-most.ts';
 import { getErrorMessage } from '../../core/fault.ts';
 import { asMap } from '../../core/json.ts';
-import type { IdentityProvider } from '../../core/sign-in/identity-provider.ts';
+import type { IdentityProvider, IdentityProviderOptions } from '../../core/sign-in/identity-provider.ts';
 import { readPerson } from '../../core/sign-in/roles.ts';
 import { readSmallFile } from '../files/small-file.ts';
 import { loadTrust, openRequest } from '../http/outbound.ts';
@@ -14,16 +14,6 @@ const MAX_RESPONSE_BYTES = 1024 * 1024;
 const MAX_SECRET_BYTES = 16 * 1024;
 /** Anyone can start a sign-in, so the provider is asked for its metadata at most this often. */
 const DISCOVERY_INTERVAL_MS = 5_000;
-
-export interface IdentityProviderOptions {
-  readonly issuer: string;
-  readonly clientId: string;
-  /** A public client has none. */
-  readonly clientSecretFile?: string;
-  readonly caFile?: string;
-  readonly scopes?: readonly string[];
-  readonly groupsClaim: string;
-}
 
 /** Contacts the provider only when someone signs in, so that its outage affects nothing else. */
 export function createIdentityProvider(options: IdentityProviderOptions): IdentityProvider {

@@ -11,6 +11,7 @@ import { collectGarbage } from '../process/collect-buffers.ts';
 import { withCache } from './cached-files.ts';
 import { type CipherKey, decrypt, encrypt } from './cipher.ts';
 import { ID } from './repository-files.ts';
+import type { ResticSnapshot } from './restic.ts';
 
 /** The size limit for a key, a config, a snapshot or a lock. */
 export const MAX_SMALL_FILE_BYTES = 1024 * 1024;
@@ -24,13 +25,8 @@ const MAX_KEY_MEMORY_BYTES = 128 * 1024 * 1024;
 const CONCURRENT_READS = 8;
 const MAX_CACHED_SNAPSHOTS = 20_000;
 
-export interface SnapshotFile {
-  readonly id: string;
-  /** The ID of the snapshot that this one is a copy of, or else its own. */
-  readonly original: string;
-  readonly tree: string;
+export interface SnapshotFile extends ResticSnapshot {
   readonly hostname: string;
-  readonly tags: readonly string[];
   readonly atMs: number;
 }
 

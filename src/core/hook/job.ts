@@ -26,9 +26,8 @@ interface JobCommon {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-export interface ContainerJob extends JobCommon {
-  readonly context: 'container';
-  /** The service from which the job inherits the settings that it omits. */
+export interface ContainerSettings {
+  /** The service, if any, that supplies the defaults for the null fields below. */
   readonly service: string | null;
   readonly image: string | null;
   /** An empty list clears the image's entrypoint. */
@@ -36,8 +35,14 @@ export interface ContainerJob extends JobCommon {
   readonly command: readonly string[] | null;
   readonly user: string | null;
   readonly workingDir: string | null;
+  /** The networks to join, by their keys in the Compose model. */
   readonly networks: readonly string[] | null;
+  /** The mounts, in Compose's short syntax. */
   readonly volumes: readonly string[] | null;
+}
+
+export interface ContainerJob extends JobCommon, ContainerSettings {
+  readonly context: 'container';
   /**
    * When to remove the finished container. A container from an earlier run is always removed before a new one starts.
    */

@@ -7,6 +7,7 @@ import {
   listMounts,
   parseEscapedProject,
 } from '../compose/project.ts';
+import type { Extension } from '../spec/load/compose/scan.ts';
 import type {
   Desired,
   DesiredNetwork,
@@ -22,7 +23,7 @@ import { toLaterDialect } from './compose-dialect.ts';
 import { HASH_RECIPE, hashRawProject, hasOptions } from './config-hash.ts';
 import { listMountedContent } from './content-digests.ts';
 import { digestDesired } from './desired-digest.ts';
-import type { ProjectContext, ServiceExtension } from './project-context.ts';
+import type { ProjectContext } from './project-context.ts';
 import { parseRawJson } from './raw-json.ts';
 import { STORED_AS_DIGEST } from './secrets/secret-names.ts';
 import { findSecretValues, maskValue } from './secrets/secret-values.ts';
@@ -113,7 +114,7 @@ function readPorts(service: ComposeService): PublishedPort[] {
   return ports;
 }
 
-function detectOneShot(model: ComposeProject, name: string, extension: ServiceExtension | undefined): boolean | null {
+function detectOneShot(model: ComposeProject, name: string, extension: Extension | undefined): boolean | null {
   for (const other of Object.values(model.services))
     if (other.depends_on?.[name]?.condition === 'service_completed_successfully') return true;
   if (extension?.oneShot !== undefined) return extension.oneShot;

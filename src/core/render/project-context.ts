@@ -1,14 +1,7 @@
 // The inputs, besides Compose's output, from which a desired state is built.
-import type { Desired, OnFileChange, VolumeOwner } from '../state/desired.ts';
+import type { Extension } from '../spec/load/compose/scan.ts';
+import type { Desired, VolumeOwner } from '../state/desired.ts';
 import type { TreeEntry } from '../state/listing.ts';
-
-/** The `x-windlass` settings of a service. */
-export interface ServiceExtension {
-  readonly onFileChange?: OnFileChange;
-  readonly oneShot?: boolean;
-  readonly decrypt?: boolean;
-  readonly stopForOneShots?: boolean;
-}
 
 /** What identifies the content of a mount from the overlay: the files that git tracks there, or the version of an untracked file. */
 export type OverlayContent = { readonly trackedPath: string } | { readonly version: string };
@@ -42,7 +35,7 @@ export interface ProjectContext {
   /** The content of overlay mounts, by absolute source path. */
   readonly overlayContent?: ReadonlyMap<string, OverlayContent>;
   readonly inputs?: InputDigests;
-  readonly extensions: Readonly<Record<string, ServiceExtension>>;
+  readonly extensions: Readonly<Record<string, Extension>>;
   /** Owners of volumes by their key in the Compose file. */
   readonly owners: readonly VolumeOwner[];
   /**

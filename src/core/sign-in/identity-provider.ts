@@ -1,6 +1,16 @@
 // What the HTTP server needs from an OpenID Connect provider.
 import type { Person } from './roles.ts';
 
+export interface IdentityProviderOptions {
+  readonly issuer: string;
+  readonly clientId: string;
+  /** A public client has none. */
+  readonly clientSecretFile?: string;
+  readonly caFile?: string;
+  readonly scopes?: readonly string[];
+  readonly groupsClaim: string;
+}
+
 /** The random values that tie the provider's answer to the browser that asked for it. */
 export interface Challenge {
   readonly state: string;

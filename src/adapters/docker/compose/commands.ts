@@ -32,6 +32,7 @@ export interface ComposeLimits {
   /** The deadline for `up` and `down`, unless the caller aborts earlier. */
   readonly upMs: number;
   readonly buildMs: number;
+  /** The maximum size of a resolved project. */
   readonly modelBytes: number;
 }
 

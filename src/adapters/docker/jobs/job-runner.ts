@@ -1,6 +1,6 @@
 // The JobRunner port on the Docker Engine API: creates, watches, stops and removes job containers.
 
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { LogLine } from '../../../ports/container-engine.ts';
 import type { JobState } from '../../../ports/hooks.ts';
@@ -226,10 +226,8 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
           deadlineMs: callMs + STOP_GRACE_SECONDS * 1_000,
           signal,
         })
-        .catch((error: unknown) => {
-          // A paused or stuck container cannot be stopped, so it is killed below.
-          if (!(error instanceof Fault) || error.code !== 'ENGINE_REFUSED') throw error;
-        });
+        // A paused or stuck container cannot be stopped, so it is killed below.
+        .catch(ignoreCodes('ENGINE_REFUSED'));
       await waitFor(`container ${name} to stop`, signal, async () => {
         const state = await inspectState(name, signal);
         if (!state?.Running) return true;

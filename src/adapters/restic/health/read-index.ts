@@ -1,6 +1,6 @@
 // Reads one index file of a restic repository, which says where in which pack each blob lies.
 import { Fault } from '../../../core/fault.ts';
-import { asList, asMap, parseJsonMap } from '../../../core/json.ts';
+import { asList, asMap, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { ID } from '../repository-files.ts';
 import type { RepositoryKey } from '../repository-key.ts';
@@ -30,6 +30,10 @@ export async function readIndex(
   const index = parseJsonMap(key.unseal(bytes) ?? '');
   // The file is as it was written, so it must not be taken for damaged and deleted.
   if (index === null) throw new Fault('ARCHIVE_FAILED', `${files.url}index/${id} is no index of this repository`);
+  return parsePacks(index);
+}
+
+export function parsePacks(index: UnknownMap): readonly IndexedPack[] {
   const packs: IndexedPack[] = [];
   for (const { id: pack, blobs } of asList(index['packs']).map(asMap))
     if (typeof pack === 'string' && ID.test(pack))

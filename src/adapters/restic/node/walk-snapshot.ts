@@ -5,6 +5,7 @@ import { Fault } from '../../../core/fault.ts';
 import { asList, asMap, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import { withCache } from '../cached-files.ts';
+import { type IndexedBlob, parsePacks } from '../health/read-index.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { unquoteName } from './quoted-name.ts';
@@ -13,15 +14,7 @@ const CONCURRENT_READS = 3;
 /** The most folders of one depth, whose paths are held in memory. */
 const MAX_FOLDERS = 2_000_000;
 
-/** Where the list of one folder is stored. */
-interface TreeBlob {
-  readonly pack: string;
-  readonly offset: number;
-  readonly length: number;
-  readonly isCompressed: boolean;
-}
-
-interface Folder extends TreeBlob {
+interface Folder extends IndexedBlob {
   readonly path: string;
 }
 
@@ -73,22 +66,15 @@ async function locateTrees(
   files: RepositoryFiles,
   key: RepositoryKey,
   signal: AbortSignal,
-): Promise<ReadonlyMap<string, TreeBlob>> {
-  const trees = new Map<string, TreeBlob>();
+): Promise<ReadonlyMap<string, IndexedBlob>> {
+  const trees = new Map<string, IndexedBlob>();
   const indexes = (await files.list('index/')).filter(({ name }) => ID.test(name));
   await forEachConcurrently(indexes, CONCURRENT_READS, async ({ name }) => {
     signal.throwIfAborted();
     const bytes = await files.read(toFilePath('index/', name), 0, MAX_FILE_BYTES);
     const index = parseJsonMap((bytes && key.unseal(bytes)) ?? '');
-    for (const { id: pack, blobs } of asList(index?.['packs']).map(asMap))
-      for (const { id, type, offset, length, uncompressed_length: plainLength } of asList(blobs).map(asMap))
-        if (type === 'tree' && typeof pack === 'string' && ID.test(pack))
-          trees.set(String(id), {
-            pack,
-            offset: Number(offset),
-            length: Number(length),
-            isCompressed: Boolean(plainLength),
-          });
+    for (const { blobs } of parsePacks(index ?? {}))
+      for (const blob of blobs) if (blob.isTree) trees.set(blob.id, blob);
   });
   return trees;
 }

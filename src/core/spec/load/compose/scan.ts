@@ -20,6 +20,7 @@ export interface Reference extends Partial<FileLink> {
   readonly isOptional?: true;
 }
 
+/** The `x-windlass` settings of a service. */
 export interface Extension {
   readonly onFileChange?: OnFileChange;
   readonly oneShot?: boolean;
