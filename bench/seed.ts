@@ -29,6 +29,6 @@ export async function seedFleet(ctx: OperationContext): Promise<readonly string[
       });
     }
   for (const stack of await evaluate(declared, await ctx.observer.observe('all')))
-    deps.store.putApplied(buildAppliedRecord({ ctx, deps }, stack, stack.health.roles));
+    deps.store.putApplied(buildAppliedRecord(ctx, stack, stack.health.roles));
   return declared;
 }

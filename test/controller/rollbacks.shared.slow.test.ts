@@ -88,7 +88,7 @@ describe('a manual rollback', () => {
     await fleet.stop();
     const evaluate = async () => (await sim.run(createPlan(sim.ctx, ['shop']))).evaluations[0];
     const report = (evaluated, kind) => {
-      updateStatus(sim.ctx, evaluated, evaluated.snapshot, { kind });
+      updateStatus(sim.ctx, evaluated.name, evaluated, evaluated.snapshot, { kind });
       return sim.deps.store.conditions('shop').find(({ type }) => type === 'Stalled')?.status;
     };
     const rolledBack = await evaluate();

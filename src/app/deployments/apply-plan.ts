@@ -60,30 +60,29 @@ export async function applyPlan(
   readonly failures: ReadonlyMap<string, Fault>;
 }> {
   if (view.rejection) throw view.rejection;
+  const signal = options.signal ?? new AbortController().signal;
+  const stop = options.stop ?? signal;
   // `acceptSnapshot` refuses a stale plan. It comes first, so that such a plan cannot stop the job of a newer commit.
   if (listRunningJobs(ctx.deps).length > 0) await acceptSnapshot(ctx, view);
   for (const planned of view.work) stopCorrectedJobs(ctx.deps, planned);
+  const outgoing = options.prune ? listUnguarded(view.prunePlan) : [];
   const waiting = [
     ...view.work.flatMap((planned) => (overtakesJobs(ctx.deps, planned) ? [] : planned.name)),
-    ...(options.prune ? listUnguarded(view.prunePlan).map(({ stack }) => stack) : []),
+    ...outgoing.map(({ stack }) => stack),
   ];
   // Another process may accept a newer commit during this wait, which makes the plan stale, so `acceptSnapshot` runs
   // again afterwards.
-  const endTurn = await waitForJobs(ctx, waiting, {
-    signal: options.stop ?? options.signal ?? new AbortController().signal,
-    note,
-  });
+  const endTurn = await waitForJobs(ctx, waiting, { signal: stop, note });
   await acceptSnapshot(ctx, view);
-  for (const stack of await stopReachableCopies(ctx, options.signal ?? new AbortController().signal))
+  for (const stack of await stopReachableCopies(ctx, signal))
     note(`stopped ${stack}, which a stack on another node has replaced`);
   // A stack may have been suspended since the plan was shown.
   const held = await findHolds(ctx, view.evaluations, view.snapshot, withoutData);
   const due = view.work.filter((planned) => !held.has(planned.name));
-  const work = await makeWayForRemedies(ctx, due, { signal: options.stop ?? options.signal, note });
+  const work = await makeWayForRemedies(ctx, due, { signal: stop, note });
   await updateIdleStatuses(ctx, view, work, held);
   const failures = new Map<string, Fault>();
   const revision = view.snapshot.revision.commit;
-  const outgoing = options.prune ? listUnguarded(view.prunePlan) : [];
   // Deploys and uninstalls resume their own interrupted hooks, because their result depends on them.
   const selfRecovering = new Set([...work.map((entry) => entry.name), ...outgoing.map((entry) => entry.stack)]);
   const recoverStacks = async (names: readonly string[]): Promise<void> => {
@@ -111,7 +110,7 @@ export async function applyPlan(
           const wait =
             concluded?.outcome.kind === 'superseded' &&
             selectWork(ctx, [planned], held, view.policy).waiting.get(planned.name);
-          if (wait) updateStatus(ctx, planned, view.snapshot, wait);
+          if (wait) updateStatus(ctx, planned.name, planned, view.snapshot, wait);
           if (concluded?.rollbackFault)
             note(`${planned.name}: cannot be rolled back: ${concluded.rollbackFault.message}`);
           return concluded?.next === 'roll-back' ? planned : [];
@@ -129,7 +128,7 @@ export async function applyPlan(
   const pruned = await uninstallUndeclared(ctx, outgoing, {
     trigger: options.trigger,
     revision,
-    signal: options.signal ?? new AbortController().signal,
+    signal,
     stop: options.stop,
     // A stack that has left git keeps running if the stack that replaces it was not deployed.
     shouldKeep: ({ stack }) => {
@@ -155,12 +154,12 @@ export async function applyPlan(
   if (outcome && !options.stop?.aborted)
     await Promise.all(
       [...new Set(work.map(({ name }) => getNodeName(name)))].map((node) =>
-        removeUnusedImages(ctx.forNode(node), options.signal ?? new AbortController().signal, (line, stack) =>
+        removeUnusedImages(ctx.forNode(node), signal, (line, stack) =>
           note(stack === undefined ? line : `${stack}: ${line}`),
         ),
       ),
     );
-  const asking = { signal: options.stop ?? options.signal ?? new AbortController().signal, isBrief: true };
+  const asking = { signal: stop, isBrief: true };
   for (const problem of await Promise.all(view.evaluations.map(({ name }) => checkPages(ctx, name, asking))))
     if (problem) note(`warning: ${problem}`);
   for (const run of [...(outcome?.runs ?? []), ...removed]) addResumedFailure(run, failures);
@@ -274,6 +273,7 @@ async function recoverStack(
     const evaluated = await observeAgain(ctx, evaluation);
     updateStatus(
       ctx,
+      evaluated.name,
       evaluated,
       view.snapshot,
       fault ? { kind: 'failed', fault } : getUndeployedOutcome(ctx, evaluated, view),

@@ -30,16 +30,12 @@ export type RollbackEnd =
   /** `unfinished` means that the wait has ended, but the rollback may still succeed. */
   | { readonly outcome: 'failed' | 'unfinished'; readonly message: string };
 
-export function awaitRollback(ctx: OperationContext, input: AwaitRollbackInput, call: Call): Promise<RollbackEnd> {
-  return awaitRollbackSince(ctx, input, call, 0);
-}
-
 /** Ignores the attempts that ended before `sinceMs`. */
-export async function awaitRollbackSince(
+export async function awaitRollback(
   ctx: OperationContext,
   { stack, to: target, timeoutMs }: AwaitRollbackInput,
   { stop, note }: Call,
-  sinceMs: number,
+  sinceMs = 0,
 ): Promise<RollbackEnd> {
   const { deps } = ctx;
   await requireStack(ctx, stack);

@@ -1,6 +1,6 @@
 // Cancels the backups and rehearsals that are in the way of the rollbacks and fixes of a manual run.
 import type { OperationContext } from '../../operations/context.ts';
-import { makeWay } from '../../operations/guards/make-way.ts';
+import { makeWay, type WaitOptions } from '../../operations/guards/make-way.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { findRemedy } from '../../operations/reconcile/remedies.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
@@ -12,15 +12,12 @@ import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts
 export function makeWayForRemedies(
   ctx: OperationContext,
   work: readonly EvaluatedStack[],
-  {
-    signal = new AbortController().signal,
-    note,
-  }: { readonly signal: AbortSignal | undefined; readonly note: (line: string) => void },
+  options: WaitOptions,
 ): Promise<readonly EvaluatedStack[]> {
   return Promise.all(
     work.map(async (planned) => {
       const remedy = findRemedy(ctx.deps, planned);
-      return remedy && (await makeWay(ctx.deps, remedy, { signal, note })) ? observeAgain(ctx, planned) : planned;
+      return remedy && (await makeWay(ctx.deps, remedy, options)) ? observeAgain(ctx, planned) : planned;
     }),
   );
 }

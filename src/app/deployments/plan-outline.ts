@@ -37,7 +37,7 @@ export interface HandoverOutline {
   readonly resource: string;
 }
 
-/** The fields of a `PlanView` that are needed to show the plan. `PlanView` documents them. */
+/** The fields of a `PlanView` that are needed to show the plan. `PlanView` documents those that it narrows. */
 export interface PlanOutline {
   readonly snapshot: {
     readonly revision: Pick<Revision, 'ref' | 'commit' | 'subject'>;
@@ -46,14 +46,21 @@ export interface PlanOutline {
   readonly evaluations: readonly StackOutline[];
   readonly work: readonly EvaluatedOutline[];
   readonly waiting: ReadonlyMap<string, Waiting>;
+  /** The hold of each held stack. */
   readonly held: ReadonlyMap<string, Hold>;
+  /** Describes each stack's interrupted hooks, which are resumed before anything else. */
   readonly interrupted: ReadonlyMap<string, readonly string[]>;
+  /** HISTORY_REWRITTEN or NOT_VERIFIED if the commit is rejected. Nothing may be applied then. */
   readonly rejection: Fault | null;
+  /** The error of each node that could not be observed. Its stacks are neither deployed nor pruned. */
   readonly unreachable: ReadonlyMap<string, Fault>;
+  /** The declared and undeclared stacks on the unreachable nodes. */
   readonly unknown: readonly string[];
   /** Absent in the answer of an older controller. */
   readonly dormant?: readonly string[] | undefined;
+  /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
+  /** For each stack whose uninstall hooks cannot run, the reason. */
   readonly lostHooks: ReadonlyMap<string, string>;
   readonly prunePlan: {
     readonly removable: readonly NamedStack[];
@@ -61,11 +68,16 @@ export interface PlanOutline {
     readonly guard: string | null;
     readonly digest: string;
   };
+  /** The undeclared stacks that were created by a request and were never in git. */
   readonly byRequest: readonly string[];
   readonly handovers: readonly HandoverOutline[];
+  /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
+  /** A message for each stack to deploy or uninstall whose deploy window is closed. Absent if all windows are open. */
   readonly closedWindows?: Readonly<Record<string, string>> | undefined;
+  /** The stacks with risks or changed settings. Only `addReviews` sets it. */
   readonly reviews?: readonly NamedReview[] | undefined;
+  /** The rollback of each stack that has one in effect. Absent if there are none. */
   readonly rollbacks?: Readonly<Record<string, PlannedRollback>> | undefined;
 }
 

@@ -1,6 +1,5 @@
 // Adds a review of each stack to a plan: the settings that change, such as backups and hooks, and the risks of the
 // deploy. It makes no engine call for a stack that is in sync.
-import { Fault } from '../../core/fault.ts';
 import { listBackupRisks } from '../../core/plan/backup-risks.ts';
 import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts';
 import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
@@ -14,7 +13,7 @@ import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '..
 import { findRollbackHazards } from '../../operations/protection/rollback-hazards.ts';
 import { describeHoldEnd, findEndedHold } from '../../operations/reconcile/bound-holds.ts';
 import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
-import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import { ignoreUnresolved } from '../../operations/resolve/invalid-stack.ts';
 import { Resolver } from '../../operations/resolve/resolver.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getTreeDir } from '../../operations/stack-paths.ts';
@@ -42,12 +41,7 @@ export async function addReviews(ctx: OperationContext, view: PlanView): Promise
  * has less to compare with.
  */
 const readRevision = async (ctx: OperationContext, commit: string | null | undefined): Promise<FleetSnapshot | null> =>
-  commit ? ctx.reader.read(commit).catch(ignoreUnresolvable) : null;
-
-function ignoreUnresolvable(error: unknown): null {
-  if (error instanceof Fault || error instanceof InvalidStack) return null;
-  throw error;
-}
+  commit ? ctx.reader.read(commit).catch(ignoreUnresolved) : null;
 
 async function reviewStack(
   ctx: OperationContext,
@@ -90,10 +84,10 @@ async function reviewStack(
     ...listDataRisks(evaluated.leftBehind ?? []),
     ...toRisks(
       'unsafe-rollback',
-      isChanged || hasPendingHooks ? ((await findRollbackRisks(ctx, evaluated).catch(ignoreUnresolvable)) ?? []) : [],
+      isChanged || hasPendingHooks ? ((await findRollbackRisks(ctx, evaluated).catch(ignoreUnresolved)) ?? []) : [],
     ),
     ...toRisks('backup', backupRisks),
-    ...(isChanged || hasPendingHooks ? ((await findNewAccess(ctx, evaluated).catch(ignoreUnresolvable)) ?? []) : []),
+    ...(isChanged || hasPendingHooks ? ((await findNewAccess(ctx, evaluated).catch(ignoreUnresolved)) ?? []) : []),
   ];
   return { settings, risks };
 }
@@ -107,8 +101,8 @@ async function findNewAccess(ctx: OperationContext, evaluated: EvaluatedStack): 
   const { deps } = ctx.forStack(evaluated.stack);
   const modelText = await resolved.modelText();
   const access = listAccess(deps.settings, { ...evaluated, desired: resolved.desired, modelText });
-  const deployed = access.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolvable) : null;
-  const deployedText = await deployed?.resolved.modelText().catch(ignoreUnresolvable);
+  const deployed = access.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolved) : null;
+  const deployedText = await deployed?.resolved.modelText().catch(ignoreUnresolved);
   if (!deployed || !deployedText) return listAccessRisks([], access);
   const before = listAccess(deps.settings, {
     ...deployed,
@@ -124,7 +118,7 @@ async function findRollbackRisks(ctx: OperationContext, evaluated: EvaluatedStac
   if (!applied || stack.onFailure !== 'rollback') return [];
   const { signal } = new AbortController();
   const hazards = await findRollbackHazards(ctx, applied, evaluated, signal);
-  const deployed = hazards.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolvable) : null;
+  const deployed = hazards.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolved) : null;
   return listRollbackRisks(deployed ? await findRollbackHazards(ctx, applied, deployed, signal) : [], hazards);
 }
 

@@ -2,7 +2,6 @@
 
 import { Fault } from '../../core/fault.ts';
 import { orderStacks } from '../../core/plan/dependencies.ts';
-import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { describeClosedWindow } from '../../core/status/deploy-window.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -35,23 +34,13 @@ import { requireNode } from '../nodes/node-fault.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
 import { HeadStart } from './head-start.ts';
 import { planNodes } from './plan-nodes.ts';
-import type { NamedReview, PlannedRollback } from './plan-outline.ts';
+import type { PlannedRollback, PlanOutline } from './plan-outline.ts';
 import { type SelectedWork, selectWork } from './select-work.ts';
 
-export interface PlanView extends SelectedWork {
+export interface PlanView extends SelectedWork, Omit<PlanOutline, keyof SelectedWork> {
   readonly snapshot: FleetSnapshot;
   readonly policy: Policy;
   readonly evaluations: readonly StackEvaluation[];
-  /** The hold of each held stack. */
-  readonly held: ReadonlyMap<string, Hold>;
-  /** Describes each stack's interrupted hooks, which are resumed before anything else. */
-  readonly interrupted: ReadonlyMap<string, readonly string[]>;
-  /** HISTORY_REWRITTEN or NOT_VERIFIED if the commit is rejected. Nothing may be applied then. */
-  readonly rejection: Fault | null;
-  /** The error of each node that could not be observed. Its stacks are neither deployed nor pruned. */
-  readonly unreachable: ReadonlyMap<string, Fault>;
-  /** The declared and undeclared stacks on the unreachable nodes. */
-  readonly unknown: readonly string[];
   /**
    * The stacks that git suspends and that were never deployed, unless the command names them. Their errors do not fail
    * the plan.
@@ -60,23 +49,9 @@ export interface PlanView extends SelectedWork {
   /** Whether the named stacks may be taken over even if they lose settings of their running containers. */
   readonly acceptsLoss: boolean;
   readonly layers: readonly (readonly string[])[];
-  /** The hook phases that each stack's deploy or uninstall will run. */
-  readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
-  /** For each stack whose uninstall hooks cannot run, the reason. */
-  readonly lostHooks: ReadonlyMap<string, string>;
   readonly prunePlan: PrunePlan;
-  /** The undeclared stacks that were created by a request and were never in git. */
-  readonly byRequest: readonly string[];
   /** The pruned stacks that another stack takes over from. Each is removed just before its successor starts. */
   readonly handovers: readonly Handover[];
-  /** The plan's digest, or '' if there is nothing to deploy. */
-  readonly digest: string;
-  /** A message for each stack to deploy or uninstall whose deploy window is closed. Absent if all windows are open. */
-  readonly closedWindows?: Readonly<Record<string, string>>;
-  /** The rollback of each stack that has one in effect. Absent if there are none. */
-  readonly rollbacks?: Readonly<Record<string, PlannedRollback>>;
-  /** The stacks with risks or changed settings. Only `addReviews` sets it. */
-  readonly reviews?: readonly NamedReview[];
 }
 
 export interface PlanOptions {

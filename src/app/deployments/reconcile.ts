@@ -1,6 +1,6 @@
 // Triggers the running controller, or reconciles once in this process if there is none.
 
-import { Fault } from '../../core/fault.ts';
+import { Fault, keepFault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordCurrentNeeds } from '../../operations/protection/record-needs.ts';
@@ -120,12 +120,9 @@ async function reconcileLocally(
 
 async function listReadyRequests(ctx: OperationContext): Promise<readonly string[] | Fault> {
   if (!ctx.deps.trust?.anchor) return [];
-  try {
-    return (await listRequests(ctx))
-      .filter(({ evaluation, isUnmerged }) => !isUnmerged && evaluation?.state === 'ready')
-      .map(({ id }) => id);
-  } catch (error) {
-    if (error instanceof Fault) return error;
-    throw error;
-  }
+  const requests = await listRequests(ctx).catch(keepFault);
+  if (requests instanceof Fault) return requests;
+  return requests
+    .filter(({ evaluation, isUnmerged }) => !isUnmerged && evaluation?.state === 'ready')
+    .map(({ id }) => id);
 }

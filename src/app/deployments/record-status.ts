@@ -59,7 +59,7 @@ async function updateIdleOnNode(
     // A stack whose secrets are still to be generated keeps its planned state. Evaluating it again would also resolve
     // it again, and the vault might refuse that.
     const evaluated = planned.resolved.unminted.length > 0 ? planned : await ctx.evaluator.reevaluate(planned, index);
-    updateStatus(ctx, evaluated, view.snapshot, getUndeployedOutcome(ctx, evaluated, view));
+    updateStatus(ctx, evaluated.name, evaluated, view.snapshot, getUndeployedOutcome(ctx, evaluated, view));
   }
 }
 
@@ -84,13 +84,11 @@ async function orMarkUnknown<T>(
 function markUnknown(
   ctx: OperationContext,
   stacks: readonly EvaluatedStack[],
-  { revision: { commit: newest } }: FleetSnapshot,
+  newest: FleetSnapshot,
   error: unknown,
 ): void {
   const outcome = { kind: 'failed', fault: toNodeFault(ctx, error) } as const;
-  const verified = getRevisionVerification(ctx.deps, null, newest);
-  for (const { name } of stacks)
-    updateStackStatus(ctx.deps, name, { evaluated: null, newest, verified, outcome, failures: 0 });
+  for (const { name } of stacks) updateStatus(ctx, name, null, newest, outcome);
 }
 
 export function getUndeployedOutcome(
@@ -122,7 +120,7 @@ export async function updateWaitingStatuses(
     if (!planned || provider === undefined) continue;
     waiting.add(name);
     const evaluated = await orMarkUnknown(ctx, [planned], planned.snapshot, observeAgain(ctx, planned));
-    if (evaluated) updateStatus(ctx, evaluated, planned.snapshot, { kind: 'waiting', provider });
+    if (evaluated) updateStatus(ctx, evaluated.name, evaluated, planned.snapshot, { kind: 'waiting', provider });
   }
 }
 
@@ -130,8 +128,6 @@ export async function updateWaitingStatuses(
  * Stores the status of invalid and blocked stacks, and deletes that of undeclared stacks that were never deployed.
  */
 export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): void {
-  const newest = view.snapshot.revision.commit;
-  const verified = getRevisionVerification(ctx.deps, view.rejection, newest);
   deleteUndeclaredStatus(ctx.deps, view.snapshot.fleet);
   for (const evaluation of view.evaluations)
     if (evaluation.kind === 'invalid' || (evaluation.kind === 'refused' && evaluation.stack !== null)) {
@@ -139,13 +135,8 @@ export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): vo
       const index = ctx.nodeNames.includes(getNodeName(name)) && ctx.forStack(name).observer.latest;
       if (index) updateHealth(ctx.deps, name, index);
       const dormant = findDormantHold(ctx.deps, view.snapshot.fleet, name);
-      updateStackStatus(ctx.deps, evaluation.name, {
-        evaluated: getEvaluatedStack(evaluation),
-        newest,
-        verified,
-        outcome: dormant ? getHoldOutcome(dormant) : getBlockedOutcome(evaluation),
-        failures: 0,
-      });
+      const outcome = dormant ? getHoldOutcome(dormant) : getBlockedOutcome(evaluation);
+      updateStatus(ctx, name, getEvaluatedStack(evaluation), view.snapshot, outcome, view.rejection);
     }
 }
 
@@ -158,23 +149,19 @@ export async function finishDeploy(
 ): Promise<ConcludedDeploy | null> {
   const facts = collectStackFacts(ctx.deps, planned, findCurrentHold(ctx.deps, planned.stack));
   const concluded = await concludeDeploy(ctx, planned, facts, fault, MANUAL_POLICY);
-  if (concluded?.current) updateStatus(ctx, concluded.current, newest, concluded.outcome);
+  if (concluded?.current) updateStatus(ctx, concluded.current.name, concluded.current, newest, concluded.outcome);
   else if (concluded?.observationError) markUnknown(ctx, [planned], newest, concluded.observationError);
   return concluded;
 }
 
 export function updateStatus(
-  ctx: OperationContext,
-  evaluated: EvaluatedStack,
-  { revision }: FleetSnapshot,
+  { deps }: OperationContext,
+  name: string,
+  evaluated: EvaluatedStack | null,
+  { revision: { commit: newest } }: FleetSnapshot,
   outcome: Outcome,
+  rejection: Fault | null = null,
 ): void {
-  const verified = getRevisionVerification(ctx.deps, null, revision.commit);
-  updateStackStatus(ctx.deps, evaluated.name, {
-    evaluated,
-    newest: revision.commit,
-    verified,
-    outcome,
-    failures: 0,
-  });
+  const verified = getRevisionVerification(deps, rejection, newest);
+  updateStackStatus(deps, name, { evaluated, newest, verified, outcome, failures: 0 });
 }

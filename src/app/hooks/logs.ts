@@ -3,7 +3,6 @@
 import { Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { readHookLogs } from '../../operations/hooks/run-history.ts';
 import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
 import { requireStack } from '../stacks/lookup.ts';
@@ -19,7 +18,7 @@ export async function getHookLogs(
   ctx: OperationContext,
   { stack, phase, action }: HookLogsInput,
 ): Promise<readonly StoredActionLog[]> {
-  const logs = readHookLogs(ctx, stack, phase);
+  const logs = ctx.deps.state.hookJournal.logs(stack, phase);
   if (logs.length === 0) await requireStack(ctx, stack);
   // Logs are redacted when they are stored, but the process that stored this one may not have known every secret.
   else if (ctx.nodeNames.includes(getNodeName(stack))) await hideDeployedSecrets(ctx.forStack(stack), stack);

@@ -10,7 +10,7 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { RestoredVersion } from '../../core/state/revision.ts';
 import { type HookRecord, runsHooksOnCopy } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { readHookLogs, toHookRecord } from '../../operations/hooks/run-history.ts';
+import { toHookRecord } from '../../operations/hooks/run-history.ts';
 import { isLocked } from '../../state/leases.ts';
 import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import type { StackInput } from '../call.ts';
@@ -130,7 +130,7 @@ export async function getHookRun(
   const outline = record.outline ?? outlineOldRecord(record);
   const chart = journal?.chart ?? compileHookChart({ stack, phase, actions: outline });
   const isLatest = runs.find((other) => other.record.phase === phase && !runsHooksOnCopy(other.summary)) === found;
-  const logs = isLatest ? readHookLogs(ctx, stack, phase) : [];
+  const logs = isLatest ? ctx.deps.state.hookJournal.logs(stack, phase) : [];
   const actions = flattenOutline(outline).map(({ id, name }, index): HookActionProgress => {
     const identity = { id, state: toStateName(id), name };
     const log = logs.find((entry) => entry.id === id && entry.name === name)?.text;

@@ -10,7 +10,7 @@ import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { Call } from '../call.ts';
-import { awaitRollbackSince } from '../deployments/await-rollback.ts';
+import { awaitRollback } from '../deployments/await-rollback.ts';
 import { deployRollback } from '../deployments/rollback.ts';
 import { notifyController } from '../system/controller-link.ts';
 
@@ -56,7 +56,7 @@ export async function replaceRejectedRelease(
   }
   // A fix may wait for a deploy window or a rehearsal.
   if (commit !== rollback.instead) return { commit, isDeployed: false };
-  const end = await awaitRollbackSince(ctx, { stack, to: commit, timeoutMs: TIMEOUT_MS }, call, sinceMs);
+  const end = await awaitRollback(ctx, { stack, to: commit, timeoutMs: TIMEOUT_MS }, call, sinceMs);
   if (end.outcome !== 'failed') return { commit, isDeployed: end.outcome === 'succeeded' };
   const cure = `run \`windlass get ${stack}\` for its state`;
   throw new Fault('ENGINE_REFUSED', `cannot start stack ${stack}: ${end.message}`, { data: { stack, cure } });

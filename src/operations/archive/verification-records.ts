@@ -1,7 +1,7 @@
 // Records which archives are verified or damaged in each store, so that retention never keeps a damaged archive instead
 // of a good one, and replication repairs it. Throughout, `replica` is undefined for the main store.
 import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
-import { Fault } from '../../core/fault.ts';
+import { ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore, OnBlobBytes } from '../../ports/archive-store.ts';
 import type { State } from '../../state/state.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
@@ -61,11 +61,8 @@ export async function markAffectedArchives(
   for (const entry of entries) {
     if (digests.has(entry.id)) affected.push(entry.id);
     if (entry.kind !== 'archive') continue;
-    const stored = await store.manifest(entry.id, 'cached').catch((error: unknown) => {
-      // The archive was removed in the meantime, or the store will list it as damaged anyway.
-      if (error instanceof Fault && (error.code === 'ARCHIVE_MISSING' || error.code === 'ARCHIVE_DAMAGED')) return null;
-      throw error;
-    });
+    // The archive may have been removed in the meantime, and the store lists a damaged one anyway.
+    const stored = await store.manifest(entry.id, 'cached').catch(ignoreCodes('ARCHIVE_MISSING', 'ARCHIVE_DAMAGED'));
     const parsed = stored && readManifest(stored.bytes);
     if (parsed?.kind !== 'archive' || !listManifestBlobs(parsed).some((blob) => digests.has(blob.digest))) continue;
     affected.push(entry.id);

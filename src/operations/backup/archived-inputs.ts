@@ -1,9 +1,9 @@
 // Chooses the secrets and host files of an archive: those that the data runs with, and any newer ones that wait.
 import type { Desired } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import {
   hasInputs,
-  ignoreUnreadable,
   listUnreadRefs,
   type RunningSecret,
   readSources,
@@ -25,7 +25,7 @@ async function inferRunningInputs(ctx: OperationContext, subject: Subject, today
   const { vault, hide } = ctx.deps;
   const emptied = { ...ctx.deps, vault: vault && { ...vault, find: async () => null } };
   const index = await ctx.observer.observeFor(stack);
-  const found = await findMissingValues(emptied, stack, snapshot, index).catch(ignoreUnreadable);
+  const found = await findMissingValues(emptied, stack, snapshot, index).catch(ignoreUnresolved);
   const secrets: RunningSecret[] = [];
   for (const [{ ref }, value] of found?.secrets ?? []) {
     const secret = today.secrets.find((candidate) => candidate.ref === ref);
@@ -81,7 +81,7 @@ function listLiveMounts(deployed: Desired, today: Desired): readonly string[] {
 /** Resolves the stack again, because a source may have changed while the backup's hooks ran. */
 async function isStillDeployed(ctx: OperationContext, subject: Subject, digest: string): Promise<boolean> {
   const { stack, snapshot, resolved } = subject;
-  const now = hasInputs(subject) ? await ctx.resolver.resolve(stack, snapshot).catch(ignoreUnreadable) : resolved;
+  const now = hasInputs(subject) ? await ctx.resolver.resolve(stack, snapshot).catch(ignoreUnresolved) : resolved;
   return resolved.desired.digest === digest && now?.desired.digest === digest;
 }
 

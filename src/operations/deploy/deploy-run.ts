@@ -3,7 +3,7 @@
 import type { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import { planKey } from '../../engine/cache.ts';
-import type { StepContext } from '../../engine/step.ts';
+import type { Check, StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
 import type { VersionChange } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -89,19 +89,14 @@ export function setEvaluation(run: DeployRun, ctx: Pick<StepContext, 'cache'>, e
   ctx.cache.set(evaluationKey.at(evaluated.name), evaluated);
 }
 
-function getPlanned(run: DeployRun, stack: string): EvaluatedStack {
-  const planned = run.stacks.get(stack);
-  if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
-  return planned;
-}
-
 /** Returns the stack's latest evaluation in this run. With `ctx.fresh` it observes the engine again. */
 export async function getEvaluation(
   run: DeployRun,
   ctx: Pick<StepContext, 'cache' | 'fresh'>,
   stack: string,
 ): Promise<EvaluatedStack> {
-  const planned = getPlanned(run, stack);
+  const planned = run.stacks.get(stack);
+  if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
   const key = evaluationKey.at(stack);
   if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
   const { evaluator, observer } = run.ctx.forStack(planned.stack);
@@ -122,3 +117,7 @@ export async function refreshHealth(
   cache.set(evaluationKey.at(stack), evaluated);
   return evaluated;
 }
+
+/** The answer of a step's `check`, which is satisfied if none of its actions is left to do. */
+export const toCheckResult = (actions: readonly string[]): Check =>
+  actions.length === 0 ? { satisfied: true } : { satisfied: false, note: actions.join('\n') };

@@ -120,7 +120,8 @@ async function cleanUpFailures(run: DeployRun, history: DeployHistory, options: 
 
 /** Gives the old version its files back, and then starts what was stopped for the update. It never throws. */
 async function returnToOldVersion(run: DeployRun, stack: string, fault: Fault): Promise<void> {
-  await revertProjectFiles(run, stack);
+  // Even the warning event may fail to be stored, as on a full disk. This must not hide the deploy's own error.
+  await revertProjectFiles(run, stack).catch(() => {});
   const evaluated = run.stacks.get(stack);
   try {
     // After a cancellation, the services stay stopped for the next deploy to finish, unless the stack is suspended.

@@ -64,12 +64,7 @@ export async function canMigrate(
   if (texts.some((text) => DATABASE_SETTING.test(text))) return true;
   const { words } = readAddresses(texts);
   if (servers.some((server) => listHostNames(desired, server).some((name) => words.has(name)))) return true;
-  const used = await findUsedDatabases(
-    ctx,
-    buildAppliedRecord({ ctx, deps: ctx.deps }, evaluated, {}),
-    signal,
-    evaluated,
-  );
+  const used = await findUsedDatabases(ctx, buildAppliedRecord(ctx, evaluated, {}), signal, evaluated);
   return used.some(({ services }) => services.includes(service.name));
 }
 

@@ -48,7 +48,7 @@ function addToInventory(run: DeployRun, evaluated: EvaluatedStack): void {
   const { origin, fleet } = evaluated.snapshot;
   if (origin === 'git') recordFileRoles(state, fleet, [evaluated.name]);
   if (evaluated.applied) return;
-  markInstalling(state, buildAppliedRecord(run, evaluated, {}));
+  markInstalling(state, buildAppliedRecord(run.ctx, evaluated, {}));
   if (origin === 'archive' && !evaluated.resolved.desired.sandbox) expireAcceptedFiles(state);
 }
 

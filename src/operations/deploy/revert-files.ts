@@ -13,18 +13,10 @@ import { rewriteAppliedFiles } from './steps/materialize.ts';
 /** The most conflicting files that one event lists. */
 const MAX_FILES_SHOWN = 5;
 
-/** Writes the applied revision's files again. It never throws: a failure is reported as an event. */
+/** Writes the applied revision's files again. A failure is reported as an event. */
 export async function revertProjectFiles(run: DeployRun, name: string): Promise<void> {
   const evaluated = run.stacks.get(name);
   if (!evaluated || !run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return;
-  try {
-    await revertOrWarn(run, name, evaluated);
-  } catch {
-    // Even the warning event could not be stored, as on a full disk. This must not hide the deploy's own error.
-  }
-}
-
-async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedStack): Promise<void> {
   const ctx = run.ctx.forStack(name);
   const { deps } = ctx;
   const { store } = deps;
@@ -49,7 +41,7 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
     if (attempt?.touched && hasReplacedServers(before, evaluated)) return;
     const exposed = await listExposedSources(ctx, before, evaluated);
-    const conflicts = await rewriteAppliedFiles(run, before);
+    const conflicts = await rewriteAppliedFiles(run.ctx, before);
     const { editedFiles } = deps.state.stack;
     if (exposed.length > 0) editedFiles.put(name, [...new Set([...(editedFiles.get(name) ?? []), ...exposed])]);
     if (conflicts.length === 0) return;

@@ -3,6 +3,7 @@
 
 import { Fault, type FaultCode, ignoreFault } from '../../core/fault.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
+import { runBeside } from '../repeat-during.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, type StoppedClients } from './deploy-run.ts';
 
 type DeployStep = Step<DeployTarget>;
@@ -46,20 +47,11 @@ export function withStoppedClients(
     ...converge,
     // A one-shot that waits for a client uses up the first half.
     deadlineMs: Math.min(2 * limitMs, MAX_TIMER_MS),
-    async execute(ctx, target) {
-      const ended = new AbortController();
-      const watching = watchRows(run, ctx, target.id, clients, ended.signal, limitMs).catch((error: unknown) => ({
-        error,
-      }));
-      try {
-        await converge.execute(ctx, target);
-      } finally {
-        ended.abort();
-        await watching;
-      }
-      const failure = await watching;
-      if (failure) throw failure.error;
-    },
+    execute: (ctx, target) =>
+      runBeside(
+        (ended) => watchRows(run, ctx, target.id, clients, ended, limitMs),
+        async () => converge.execute(ctx, target),
+      ),
   };
   return [withRetry(watched), withRetry(settle)];
 }

@@ -23,7 +23,7 @@ export interface Remedy {
   readonly endsDeploys: boolean;
 }
 
-interface WaitOptions {
+export interface WaitOptions {
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
 }

@@ -1,13 +1,11 @@
-// Turns finished hook runs into history records and events, and reads their stored logs.
+// Turns finished hook runs into history records and events.
 
 import { flattenActions } from '../../core/hook/action.ts';
 import { outlineActions } from '../../core/hook/outline.ts';
-import type { HookPhase } from '../../core/hook/phase.ts';
 import { describeChangedCount, type HookState, isCleanupDue, runKey } from '../../core/hook/run-state.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
-import type { StoredActionLog } from '../../ports/hooks.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import type { OperationContext } from '../context.ts';
@@ -91,6 +89,3 @@ export function toHookRecord(state: HookState): HookRecord {
     })),
   };
 }
-
-export const readHookLogs = ({ deps }: OperationContext, stack: string, phase: HookPhase): readonly StoredActionLog[] =>
-  deps.state.hookJournal.logs(stack, phase);

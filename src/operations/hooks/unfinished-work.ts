@@ -52,8 +52,3 @@ export function findUnrestoredReplicas(
   }
   return unrestored;
 }
-
-/** Lists the stacks that have an unfinished hook run or unrestored replica counts. */
-export const listStacksWithUnfinishedHooks = ({ deps }: OperationContext): readonly string[] => [
-  ...new Set(deps.state.hookJournal.all().map((state) => state.run.stack)),
-];

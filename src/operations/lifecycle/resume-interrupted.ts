@@ -8,13 +8,12 @@ import { withStackAccess } from '../guards/with-stack-run.ts';
 import { endAbandonedPhases } from '../hooks/end-open-phases.ts';
 import { listAbandonedPhases } from '../hooks/open-phases.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
 import { listDueClients, runClientHooks } from './client-hooks.ts';
 import { unquiesceStack } from './quiesce.ts';
 
 /** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */
 export const listInterruptedStacks = (ctx: OperationContext): readonly string[] => [
-  ...new Set([...listStacksWithUnfinishedHooks(ctx), ...listUnreleasedStacks(ctx)]),
+  ...new Set([...ctx.deps.state.hookJournal.all().map(({ run }) => run.stack), ...listUnreleasedStacks(ctx)]),
 ];
 
 /** Lists the stacks that an operation left quiesced, or without its post phase. */

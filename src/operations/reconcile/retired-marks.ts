@@ -2,7 +2,7 @@
 // lost its state gets the stack's hold back from the mark, and so does not start the old stack on outdated data.
 import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRetiredLabels, toRetiredVolumeName } from '../../core/state/retired-mark.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
@@ -63,10 +63,8 @@ async function updateMark(deps: Dependencies, stack: string, signal: AbortSignal
   state.stack.retiredMarks.put(stack, { id, reason: null });
   if (!hold) return;
   const labels = formatRetiredLabels({ ...hold, id, reason: redact(hold.reason) });
-  await payloads.createVolume({ kind: 'volume', name, labels }, signal).catch((error: unknown) => {
-    // Another process has just added the mark.
-    if (!(error instanceof Fault) || error.code !== 'PAYLOAD_EXISTS') throw error;
-  });
+  // Another process may have just added the mark.
+  await payloads.createVolume({ kind: 'volume', name, labels }, signal).catch(ignoreCodes('PAYLOAD_EXISTS'));
   state.stack.retiredMarks.put(stack, { id, reason: hold.reason });
 }
 

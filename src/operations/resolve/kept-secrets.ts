@@ -1,7 +1,7 @@
 // Keeps the secret values that containers get, so that any later process can redact them while such a container exists.
 // A container's log outlives a rotation in the vault, a SOPS file, the overlay or an external store.
 
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { listServices } from '../../core/swarm/service-report.ts';
@@ -30,14 +30,8 @@ function getHiddenVersions(envelope: Envelope): Set<string> {
  * Returns null if `work` throws a Fault. An unusable encryption key must not stop a deploy that needs it only to keep
  * secrets for redaction. The stack's logs are withheld instead.
  */
-export async function ignoreFault<Result>(work: () => Promise<Result>): Promise<Result | null> {
-  try {
-    return await work();
-  } catch (error) {
-    if (error instanceof Fault) return null;
-    throw error;
-  }
-}
+export const nullOnFault = <Result>(work: () => Promise<Result>): Promise<Result | null> =>
+  Promise.try(work).catch(ignoreFault);
 
 /** Stores the secret values encrypted, and returns whether that worked. Call this before a container gets them. */
 export async function keepSecrets(
@@ -47,7 +41,7 @@ export async function keepSecrets(
 ): Promise<boolean> {
   if (!envelope || values.length === 0) return true;
   const { keptSecrets } = state.stack;
-  const version = await ignoreFault(async () => {
+  const version = await nullOnFault(async () => {
     const [recipient, text] = [await envelope.recipient(), JSON.stringify([...values].sort())];
     const id = digestParts(state.controller.salt.get() ?? '', recipient, text);
     const known = keptSecrets.get(stack)?.versions.find((candidate) => candidate.id === id);
@@ -69,7 +63,7 @@ export async function hideKeptSecrets({ state, envelope, hide }: KeepingPorts, s
   const { versions, coversDeployed } = state.stack.keptSecrets.get(stack) ?? NOTHING_KEPT;
   const hidden = getHiddenVersions(envelope);
   for (const { id, sealed } of versions) {
-    const text = hidden.has(id) ? null : await ignoreFault(() => envelope.open(sealed));
+    const text = hidden.has(id) ? null : await nullOnFault(() => envelope.open(sealed));
     if (text === null) continue;
     for (const value of JSON.parse(text) as readonly string[]) hide(value);
     hidden.add(id);
@@ -92,7 +86,7 @@ export async function pruneKeptSecrets(
   if (!envelope || (before === null && resolved.secrets.length === 0 && !hasSecretFiles(desired))) return;
   // A takeover or a changed file may have needed no new container, and then nothing has kept the values yet.
   const isKept = before?.coversDeployed === true && store.applied(name)?.desired.digest === desired.digest;
-  const coversDeployed = isKept || ((await ignoreFault(() => resolved.keepSecrets(signal))) ?? false);
+  const coversDeployed = isKept || ((await nullOnFault(() => resolved.keepSecrets(signal))) ?? false);
   // The ended tasks of a Swarm service have logs too.
   const existing = desired.swarm
     ? listServices(index.observed.swarm, desired.project).map(({ ID }) => ID)

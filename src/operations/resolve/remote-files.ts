@@ -8,7 +8,7 @@ import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { ResolveInput } from '../../ports/container-engine.ts';
 import type { Scratch } from './inputs/scratch.ts';
-import { ignoreFault } from './kept-secrets.ts';
+import { nullOnFault } from './kept-secrets.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Matches a folder in Compose's cache of remote files, which is named after the commit or the OCI digest. */
@@ -41,7 +41,7 @@ export async function resolveWithRemoteFiles(
   );
   const id = digestParts(salt, stack.sourceDigest, described);
   const entry = composeOutputs.get(stack.name)?.find((other) => other.id === id);
-  const kept = entry && (await ignoreFault<Output>(async () => JSON.parse(await envelope.open(entry.sealed))));
+  const kept = entry && (await nullOnFault<Output>(async () => JSON.parse(await envelope.open(entry.sealed))));
   const run = async (): Promise<Output> => {
     const unset: string[] = [];
     const text = await engine.resolve({ ...input, onUnset: (name) => unset.push(name) });
@@ -50,8 +50,8 @@ export async function resolveWithRemoteFiles(
   // If Compose's cache of remote files was emptied, Compose must run again to bring the files back.
   const cached = await Promise.all([...new Set(kept?.text.match(CACHE_FOLDER))].map((path) => files.exists(path)));
   const isCurrent = kept?.composeVersion === composeVersion && !cached.includes(false);
-  const output = !kept ? await run() : isCurrent ? kept : ((await ignoreFault(run)) ?? kept);
-  const sealed = await ignoreFault(async () => envelope.seal([await envelope.recipient()], JSON.stringify(output)));
+  const output = !kept ? await run() : isCurrent ? kept : ((await nullOnFault(run)) ?? kept);
+  const sealed = await nullOnFault(async () => envelope.seal([await envelope.recipient()], JSON.stringify(output)));
   if (sealed && (output !== kept || !entry?.inputDigests.includes(inputDigest))) {
     const others = composeOutputs.get(stack.name)?.filter((other) => other.id !== id) ?? [];
     const inputDigests = [...new Set(entry?.inputDigests).add(inputDigest)];

@@ -1,7 +1,7 @@
 // Records the secrets and host files that a stack was deployed with. Their sources may change long before the next
 // deploy, and an archive needs the values that its data was running with.
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
-import { Fault, ignoreFault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { HostFile } from '../../state/records/resolve.ts';
@@ -9,7 +9,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { isInNodeOverlay, leavesRepository } from '../overlay/paths.ts';
 import { MAX_PROJECT_FILE_BYTES, pathWithin } from '../stack-paths.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
-import { InvalidStack } from './invalid-stack.ts';
+import { ignoreUnresolved } from './invalid-stack.ts';
 import { openSecrets } from './secrets.ts';
 
 export type Subject = Pick<EvaluatedStack, 'stack' | 'snapshot' | 'resolved'>;
@@ -115,11 +115,6 @@ export async function readSources(deps: Dependencies, subject: Subject, model?: 
 export const listUnreadRefs = (subject: Subject, { secrets }: SecretInputs): readonly string[] =>
   listOwnSecrets(subject).flatMap(({ ref }) => (secrets.some((read) => read.ref === ref) ? [] : ref));
 
-export function ignoreUnreadable(error: unknown): null {
-  if (error instanceof InvalidStack || error instanceof Fault) return null;
-  throw error;
-}
-
 /** Records all values of the version that runs, or none. A failure stops no deploy, and the next reconcile tries again. */
 export async function recordRunningInputs(
   deps: Dependencies,
@@ -142,7 +137,7 @@ export async function recordRunningInputs(
     const sealed = await envelope.seal([await envelope.recipient()], JSON.stringify(stored));
     if (isDeployed()) state.stack.runningInputs.put(stack, { digest, sealed });
   } catch (error) {
-    ignoreUnreadable(error);
+    ignoreUnresolved(error);
   }
 }
 

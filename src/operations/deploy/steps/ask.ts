@@ -99,7 +99,7 @@ export function askAfterUpdate(run: DeployRun, getTimeout: (stack: string) => nu
       const services = (await listServices(evaluated, live.desired)).filter(
         (service) => selectAnswers(before, service).length > 0 && selectAnswers(ofCopy, service).length > 0,
       );
-      const note = (line: string): void => ctx.note(line);
+      const { note } = ctx;
       const question = { before, ofCopy, untried, timeoutMs: getTimeout(payload.stack), signal: ctx.signal, note };
       const later = await compareLaterAnswers(live, services, question);
       const fault = findAnswerFault(later.answers);

@@ -15,7 +15,7 @@ import { stopUntilReplaced } from '../../hooks/stopped-services.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
-import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, toCheckResult } from '../deploy-run.ts';
 import { excuseFailedOneShots, mayFail } from '../failed-one-shots.ts';
 import { canMigrate } from '../migrating-containers.ts';
 import { trackNewerCommit } from '../newer-commit.ts';
@@ -64,7 +64,7 @@ export async function beginChanges(
   const { store } = run.deps;
   await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, {
     signal: ctx.signal,
-    note: (line) => ctx.note(line),
+    note: ctx.note,
     stopServices: (services) => stopUntilReplaced(run.ctx, evaluated, services, ctx.signal),
   });
   await uninstallPredecessors(evaluated, ctx);
@@ -110,10 +110,7 @@ export function converge(
     async check(ctx, { payload }) {
       const evaluated = await getEvaluation(run, ctx, payload.stack);
       const { changes } = evaluated.diff;
-      return {
-        satisfied: changes.length === 0 && !hasOwnerCorrections(evaluated),
-        ...(changes.length > 0 ? { note: changes.map(formatChange).join('\n') } : {}),
-      };
+      return changes.length > 0 ? toCheckResult(changes.map(formatChange)) : !hasOwnerCorrections(evaluated);
     },
     async execute(ctx, { payload }) {
       const release = await runUntilSuperseded(ctx.signal, run.controller?.superseded.get(payload.stack), (signal) =>

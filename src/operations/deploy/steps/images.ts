@@ -12,7 +12,7 @@ import { pullImage } from '../../images/fetched-images.ts';
 import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { buildAndCompare, listForeignBuilds } from '../../takeover/compare-images.ts';
-import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation, toCheckResult } from '../deploy-run.ts';
 import type { AcquireWorker } from '../report-steps.ts';
 import { keepUnchangedBuilds, readRunningBuilds } from '../unchanged-builds.ts';
 
@@ -26,18 +26,9 @@ async function checkImages(
   stack: string,
 ): Promise<{ evaluated: EvaluatedStack; needs: RequiredImages }> {
   const evaluated = await getEvaluation(run, ctx, stack);
-  return {
-    evaluated,
-    needs: run.ctx
-      .runtimeFor(evaluated.stack)
-      .listRequiredImages(evaluated, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
-  };
+  const pulled = ctx.cache.get(pulledKey.at(stack)) ?? new Set();
+  return { evaluated, needs: run.ctx.runtimeFor(evaluated.stack).listRequiredImages(evaluated, pulled) };
 }
-
-const toCheckResult = (actions: readonly string[]) => ({
-  satisfied: actions.length === 0,
-  ...(actions.length > 0 ? { note: actions.join('\n') } : {}),
-});
 
 /** If the deployed image cannot be pulled again, another image that has its tag on the engine is a way out. */
 function addLostImageHelp(error: unknown, { applied, index }: EvaluatedStack, image: string): unknown {
@@ -70,11 +61,9 @@ export function pullImages(run: DeployRun, acquireWorker: AcquireWorker): Step<D
       try {
         for (const [image, platform] of needs.pull) {
           ctx.note(`pulling ${image}`);
-          await pullImage(deps, image, ctx.signal, { platform, note: (line) => ctx.note(line) }).catch(
-            (error: unknown) => {
-              throw addLostImageHelp(error, evaluated, image);
-            },
-          );
+          await pullImage(deps, image, ctx.signal, { platform, note: ctx.note }).catch((error: unknown) => {
+            throw addLostImageHelp(error, evaluated, image);
+          });
         }
         if (evaluated.stack.imageSchedule)
           await recordPulledImages(deps, payload.stack, [...needs.pull.keys()], ctx.signal);

@@ -107,17 +107,17 @@ const readPreexistingFiles = (state: State, stack: string): ReadonlySet<string> 
  * service has changed is skipped without blocking the others. Returns the reason for each skipped file.
  */
 export async function rewriteAppliedFiles(
-  run: Pick<DeployRun, 'deps' | 'ctx'>,
+  ctx: OperationContext,
   evaluated: EvaluatedStack,
 ): Promise<readonly string[]> {
-  const { store, state } = run.deps;
+  const { store, state } = ctx.deps;
   const { name, stack } = evaluated;
   const wanted = new Set(addGenerationCopies(stack.files, state.stack.generations.get(name)).map(({ path }) => path));
   const found = readPreexistingFiles(state, name);
   const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
   store.putWritten(name, Object.fromEntries(written));
   const conflicts: string[] = [];
-  await writeFiles(run.ctx.forStack(stack), evaluated, { onConflict: (_path, detail) => conflicts.push(detail) });
+  await writeFiles(ctx.forStack(stack), evaluated, { onConflict: (_path, detail) => conflicts.push(detail) });
   state.stack.preexistingFiles.delete(name);
   return conflicts;
 }

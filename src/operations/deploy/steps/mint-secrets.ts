@@ -1,7 +1,7 @@
 // The deploy step that generates the stack's missing secrets in the vault, and resolves the stack again with them.
 import type { Step } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
-import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation, toCheckResult } from '../deploy-run.ts';
 
 export function mintSecrets(run: DeployRun): Step<DeployTarget> {
   const { store } = run.deps;
@@ -15,8 +15,7 @@ export function mintSecrets(run: DeployRun): Step<DeployTarget> {
     applicable: async (ctx, { payload }) => (await listUnminted(ctx, payload.stack)).length > 0,
     async check(ctx, { payload }) {
       const unminted = await listUnminted(ctx, payload.stack);
-      const note = unminted.map(({ key, scopes }) => `generate ${key} of ${scopes[0] ?? 'fleet'}`).join('\n');
-      return { satisfied: unminted.length === 0, ...(note === '' ? {} : { note }) };
+      return toCheckResult(unminted.map(({ key, scopes }) => `generate ${key} of ${scopes[0] ?? 'fleet'}`));
     },
     async execute(ctx, { payload }) {
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);

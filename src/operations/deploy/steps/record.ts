@@ -8,6 +8,7 @@ import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { rememberRepairs } from '../../ask/known-answers.ts';
+import type { OperationContext } from '../../context.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { warnAboutHiddenFiles } from '../../images/hidden-files.ts';
 import { recordUnpinnedImages } from '../../images/needed-images.ts';
@@ -31,18 +32,14 @@ import { changesJobs, keepDeployedVersions, recordDeployedVersion } from '../ver
 import { removeRetainedFiles } from './materialize.ts';
 import { settledKey } from './settle.ts';
 
-export function buildAppliedRecord(
-  run: Pick<DeployRun, 'ctx' | 'deps'>,
-  evaluated: EvaluatedStack,
-  roles: Applied['roles'],
-): Applied {
+export function buildAppliedRecord(ctx: OperationContext, evaluated: EvaluatedStack, roles: Applied['roles']): Applied {
   const { desired } = evaluated.resolved;
-  const runtime = run.ctx.runtimeFor(evaluated.stack);
+  const runtime = ctx.runtimeFor(evaluated.stack);
   const images = runtime.observeImages(evaluated);
   const anonymousVolumes =
     evaluated.stack.node === LOCAL_NODE || desired.swarm ? [] : listAnonymousVolumes(evaluated.index, desired.project);
   const { commit } = evaluated.snapshot.revision;
-  const before = run.deps.store.applied(evaluated.name);
+  const before = ctx.deps.store.applied(evaluated.name);
   const firstRevision = before?.desired.digest === desired.digest ? (before.firstRevision ?? before.revision) : commit;
   return {
     stack: evaluated.name,
@@ -51,14 +48,14 @@ export function buildAppliedRecord(
     source: evaluated.snapshot.revision.source,
     revision: commit,
     ...(firstRevision === commit ? {} : { firstRevision }),
-    atMs: run.deps.clock.nowMs(),
+    atMs: ctx.deps.clock.nowMs(),
     imageIds: Object.fromEntries(desired.services.map((service) => [service.name, images[service.name]?.id ?? ''])),
     images,
     roles,
     ...(evaluated.failedOneShots?.length ? { failedOneShots: evaluated.failedOneShots } : {}),
     prune: evaluated.stack.prune,
     hooks: computeHooksDigest(evaluated.stack),
-    ...describeDeployedJobs(evaluated, before, run.deps.clock.nowMs()),
+    ...describeDeployedJobs(evaluated, before, ctx.deps.clock.nowMs()),
     ...(anonymousVolumes.length > 0 ? { anonymousVolumes } : {}),
     ...toStoredPlacement(evaluated.stack),
   };
@@ -147,7 +144,7 @@ async function storeApplied(
   const { name } = evaluated;
   const nodeDeps = run.ctx.forStack(evaluated.stack).deps;
   const health = ctx.cache.get(settledKey.at(name)) ?? evaluated.health;
-  const after = buildAppliedRecord(run, evaluated, health.roles);
+  const after = buildAppliedRecord(run.ctx, evaluated, health.roles);
   if (before) await warnAboutHiddenFiles(nodeDeps, evaluated, { before, after }, ctx);
   const isNew = isNewVersion(evaluated, before);
   const hasNewJobs = before !== null && !isNew && (await changesJobs(run.ctx, evaluated, before, after));

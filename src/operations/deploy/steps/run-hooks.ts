@@ -23,7 +23,7 @@ import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { awaitMigrations } from '../await-migrations.ts';
 import { backUpProviders, listDueProviders } from '../database-backups.ts';
-import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation, toCheckResult } from '../deploy-run.ts';
 import { findPossibleFix } from '../newer-commit.ts';
 import type { UninstallPredecessors } from '../predecessors.ts';
 import { createJobReporter } from '../report-waiting.ts';
@@ -65,7 +65,7 @@ export function createHooksStep(
           (action) => `${phase}: ${describeAction(action)}`,
         ),
       );
-      return { satisfied: lines.length === 0, ...(lines.length > 0 ? { note: lines.join('\n') } : {}) };
+      return toCheckResult(lines);
     },
     async execute(ctx, { payload }) {
       const name = payload.stack;
@@ -221,7 +221,7 @@ export function createFinishHooksStep(run: DeployRun, recordHook: RecordHook): S
     check(_ctx, { payload }) {
       const lines = [...describeUnfinishedWork(run.ctx, payload.stack)];
       if (run.controller?.interruptedHooks?.has(payload.stack)) lines.push('a hook phase that was resumed has failed');
-      return { satisfied: lines.length === 0, ...(lines.length === 0 ? {} : { note: lines.join('\n') }) };
+      return toCheckResult(lines);
     },
     async execute(ctx, { payload }) {
       const resumed = await resumeInterruptedHooks(run.ctx, [payload.stack], {

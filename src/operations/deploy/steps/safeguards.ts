@@ -63,7 +63,7 @@ export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step
     async execute(ctx, { payload }) {
       const due = await loadDue(run, ctx, payload.stack);
       const { evaluated } = due;
-      const note = (line: string): void => ctx.note(line);
+      const { note } = ctx;
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
@@ -167,9 +167,7 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
       const hadBackup = store.attempt(stack)?.backup !== undefined;
       if (takesBackup && !hadBackup) await backUpOwnData(run, ctx, evaluated);
       const providers = await loadProviders(run, ctx, stack);
-      await backUpProviders(run, stack, providers, { signal: ctx.signal, note: (line) => ctx.note(line) }).catch(
-        endUpdate,
-      );
+      await backUpProviders(run, stack, providers, { signal: ctx.signal, note: ctx.note }).catch(endUpdate);
       // The update may have waited long for the backup of a database, and the stack's files must match those rows.
       if (takesBackup && hadBackup && !hasBegunChanges(run.stacks.get(stack)!)) {
         attempts(store, stack).dropBackup();

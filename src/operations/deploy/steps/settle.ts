@@ -74,7 +74,7 @@ async function waitUntilStable(
   const window = new StabilityWindow({ ...settings, timeoutMs }, clock.nowMs());
   const sampleHealth = createSampler(run, ctx, planned, clients, window);
   ctx.note('waiting until the services are stable');
-  const reportWaiting = createWaitReporter(run.deps, planned.name, (line) => ctx.note(line));
+  const reportWaiting = createWaitReporter(run.deps, planned.name, ctx.note);
   for (;;) {
     const { evaluated, health } = await sampleHealth();
     if (health.state === 'failed') {

@@ -138,7 +138,7 @@ async function listSidecars(
 export function acceptBrokenCopy(ctx: OperationContext, evaluated: EvaluatedStack, fault: Fault): void {
   const { store, state } = ctx.deps;
   if (!store.attempt(evaluated.name)?.touched) throw fault;
-  store.putApplied(buildAppliedRecord({ ctx, deps: ctx.deps }, evaluated, evaluated.health.roles));
+  store.putApplied(buildAppliedRecord(ctx, evaluated, evaluated.health.roles));
   attempts(store, evaluated.name).finish();
   state.stack.installing.delete(evaluated.name);
 }

@@ -7,7 +7,8 @@ import { readRunningInputs } from '../../backup/archived-inputs.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
-import { hasInputs, ignoreUnreadable, type RunningSecret, recallRunningInputs } from '../../resolve/running-inputs.ts';
+import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
+import { hasInputs, type RunningSecret, recallRunningInputs } from '../../resolve/running-inputs.ts';
 import { withSecretRedirects } from '../first-boot-secrets.ts';
 
 /** Returns a context in which the stack's own references keep their running values, whatever their sources say later. */
@@ -22,7 +23,7 @@ export async function withRunningSecrets(
   if (!applied) return ctx;
   const read = await loadDeployedSubject(ctx, applied, signal)
     .then((subject) => readRunningInputs(ctx, subject, () => {}))
-    .catch(ignoreUnreadable);
+    .catch(ignoreUnresolved);
   const { secrets = [] } = read ?? (await recallRunningInputs(ctx.deps, stack)) ?? {};
   if (secrets.length === 0) return ctx;
   const pinned = Object.entries(providers).map(([scheme, provider]) => {

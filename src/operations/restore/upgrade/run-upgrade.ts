@@ -167,7 +167,7 @@ async function rollBackUpgrade(journal: UpgradeJournal): Promise<void> {
   attempts(store, plan.target).abandon();
   try {
     const evaluated = await evaluateWithImages(ctx, plan.target, applied.revision);
-    await rewriteAppliedFiles({ ctx, deps: ctx.deps }, evaluated);
+    await rewriteAppliedFiles(ctx, evaluated);
     if (evaluated.diff.changes.length > 0) await deployForRestore(ctx, evaluated, 'heal', new AbortController().signal);
   } catch (error) {
     // The old files are back, so a failed heal here must not keep the stack from its next heal or commit.

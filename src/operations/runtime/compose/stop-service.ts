@@ -3,6 +3,7 @@
 //
 // The hooks cannot be left to Compose, which skips them when it recreates a container.
 
+import { awaitAll } from '../../../core/async/concurrency.ts';
 import { type ComposeHook, parseProject } from '../../../core/compose/project.ts';
 import { hasPreStopHooks } from '../../../core/diff/compose-hooks.ts';
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
@@ -96,8 +97,8 @@ export async function stopService(
   for (const container of spent)
     if (isRemoved(container) && !isDraining(container))
       await engine.rename(container.id, `${container.name}${DRAINING_SUFFIX}`, scope.signal);
-  await runForEach(running, (container) => drainContainer(scope, container, findDrain(container)));
-  await runForEach(containers, async (container) => {
+  await awaitAll(running.map((container) => drainContainer(scope, container, findDrain(container))));
+  const stop = async (container: ObservedContainer): Promise<void> => {
     const timeoutMs = scope.stopSettings?.timeoutMs ?? scope.deps.settings.timeoutMs;
     if (running.includes(container))
       for (const hook of hooks.get(container.service) ?? [])
@@ -107,7 +108,8 @@ export async function stopService(
     if (isRemoved(container)) await engine.remove(container.id, scope.signal);
     else if (reason === 'halt') await engine.stop(container.id, scope.signal);
     else if (end === 'stop') await finishIfCancelled(scope.signal, (signal) => engine.stop(container.id, signal));
-  });
+  };
+  await awaitAll(containers.map(stop));
   return containers.filter(isRemoved);
 }
 
@@ -127,15 +129,6 @@ export async function finishIfCancelled(
     if (signal.aborted) await repeat().catch(() => {});
     throw error;
   }
-}
-
-/** Throws the first failure only after every call has ended, so that none outlives the stop. */
-async function runForEach(
-  containers: readonly ObservedContainer[],
-  work: (container: ObservedContainer) => Promise<void>,
-): Promise<void> {
-  for (const result of await Promise.allSettled(containers.map(work)))
-    if (result.status === 'rejected') throw result.reason;
 }
 
 async function drainContainer(scope: StopScope, container: ObservedContainer, drain: Drain | null): Promise<void> {

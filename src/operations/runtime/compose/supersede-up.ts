@@ -5,6 +5,7 @@ import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import { listDependencies } from '../../../core/diff/stages.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
+import { runBeside } from '../../repeat-during.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
 import { mustFinish } from './wait.ts';
@@ -16,23 +17,17 @@ export async function upUntilSuperseded(run: ConvergeRun, input: UpInput): Promi
   const { newer } = run;
   if (needsPreStartJobs(run, input)) return upWithPreStartJobs(run, input);
   if (!newer || input.noStart) return engine.up(input);
-  const ended = new AbortController();
   const abandoned = new AbortController();
-  const watch = async (): Promise<void> => {
+  const watch = async (ended: AbortSignal): Promise<void> => {
     for (;;) {
-      await clock.sleep(POLL_MS, ended.signal);
+      await clock.sleep(POLL_MS, ended);
       // If the engine does not answer, Compose reports that itself.
       if (newer.signal.aborted && (await isOnlyWaiting(run, input.services).catch(() => false)))
         return abandoned.abort();
     }
   };
-  const watching = watch().catch(() => {});
-  try {
-    await runUntilSuperseded(input.signal, abandoned.signal, (signal) => engine.up({ ...input, signal }));
-  } finally {
-    ended.abort();
-    await watching;
-  }
+  const up = () => runUntilSuperseded(input.signal, abandoned.signal, (signal) => engine.up({ ...input, signal }));
+  await runBeside((ended) => watch(ended).catch(() => {}), up);
 }
 
 /** Whether Compose has created all containers, and has started all but those that wait for another service. */
