@@ -27,7 +27,7 @@ interface JobCommon {
 }
 
 export interface ContainerSettings {
-  /** The service, if any, that supplies the defaults for the null fields below. */
+  /** The service from which the job inherits the settings that it omits. */
   readonly service: string | null;
   readonly image: string | null;
   /** An empty list clears the image's entrypoint. */
@@ -41,7 +41,7 @@ export interface ContainerSettings {
   readonly volumes: readonly string[] | null;
 }
 
-export interface ContainerJob extends JobCommon, ContainerSettings {
+export interface ContainerJob extends ContainerSettings, JobCommon {
   readonly context: 'container';
   /**
    * When to remove the finished container. A container from an earlier run is always removed before a new one starts.
