@@ -28,9 +28,8 @@ export function warnAboutIgnoredVars(resolution: Resolution, vars: Readonly<Reco
 
 /** The names of unset variables as they may be printed. A name that may be a part of a secret is replaced with its place. */
 export function describeUnset({ interpolatedFiles, unsetPlaces }: Resolution, names: Iterable<string>): string[] {
-  const secretParts = locateSecretParts(interpolatedFiles.values());
-  const describe = (name: string): string =>
-    secretParts.has(name) ? `a $variable in ${unsetPlaces.get(name) ?? secretParts.get(name)}` : name;
+  const secretParts = locateSecretParts(interpolatedFiles.values(), unsetPlaces);
+  const describe = (name: string): string => (secretParts.has(name) ? `a $variable in ${secretParts.get(name)}` : name);
   return [...new Set(Array.from(names, describe))].sort();
 }
 

@@ -73,10 +73,18 @@ it.each<[string, boolean, readonly string[]]>([
   ['DATABASE_URL=postgres://app:${DB_PASSWORD}@db', true, []],
   ['TOKEN: $ADMIN_TOKEN\nKEY: x${key}\nimage: app:v$TAG\ncommand: echo $name', false, []],
   ['DB_PASSWORD: $ecret\nTOKEN: ab$CD9', false, ['ecret', 'CD9']],
+  ['AUTH_URL: https://auth.$DOMAIN/x\nKEY: ab.$C9', false, ['C9']],
+  ['- Xk9$GITPART1', false, ['GITPART1']],
+  ['FOLDER=${data_dir}/x', true, []],
   ['USERS: admin:$2y$10$N9.abc', false, ['N9']],
   ['STORE: postgres://app:P4$SW0RD@db', false, ['SW0RD']],
 ])('finds the parts of secrets in %j', (text, isPrivate, parts) => {
   expect([...locateSecretParts([{ path: 'file', text, isPrivate }]).keys()]).toEqual(parts);
+});
+
+it('hides a name from a private value whose escapes the search misreads', () => {
+  const file = { path: '.env', text: 'PASSWORD="ab\\$$part"', isPrivate: true };
+  expect([...locateSecretParts([file], new Map([['part', 'PASSWORD of .env']])).keys()]).toEqual(['part']);
 });
 
 it("shows the name of another stack's service that a .env has as a value, unless it is a secret there", async () => {

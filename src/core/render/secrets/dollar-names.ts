@@ -14,32 +14,44 @@ const CAPITALS = /^[A-Z][A-Z0-9_]+$/;
 /** Matches what may stand in front of a secret: a telling name, the user in a URL, or the start of a password hash. */
 const SECRET_START = new RegExp(String.raw`${MAYBE_SECRET.source}|(?:\b|_)(?:pw|pin)\b|hash|://[^/\s]*:|\$\d`, 'i');
 
+/** A generated password rarely has such a part. */
+const WORDS = /^[A-Z]{3,}(?:_[A-Z0-9]+)*$/;
+
 interface Use {
   readonly name: string;
   readonly hasBraces: boolean;
-  readonly startsWord: boolean;
+  /** The two characters in front of the `$`. */
+  readonly before: string;
   readonly isInSecret: boolean;
 }
 
-function isMeantAsVariable({ name, hasBraces, startsWord, isInSecret }: Use, isPrivate: boolean): boolean {
+function isMeantAsVariable({ name, hasBraces, before, isInSecret }: Use, isPrivate: boolean): boolean {
+  const startsWord = /(?:^|[\s=:"'@[])$/.test(before);
   // Any value of a private file may be a secret, whatever its name.
-  if (isPrivate) return hasBraces && CAPITALS.test(name) && (startsWord || !isInSecret);
+  if (isPrivate) return hasBraces && (startsWord || (CAPITALS.test(name) && !isInSecret));
   if (hasBraces) return true;
-  return isInSecret ? CAPITALS.test(name) && startsWord : CAPITALS.test(name) || startsWord;
+  if (isInSecret) return startsWord ? CAPITALS.test(name) : WORDS.test(name) && /[./]$/.test(before);
+  return startsWord || (CAPITALS.test(name) && !/[A-Za-z0-9]{2}$/.test(before));
 }
 
 function listUses(line: string): readonly Use[] {
   // The names of the variables that a line uses do not say what its value is.
   const secretAt = line.replace(USE, (use) => ' '.repeat(use.length)).search(SECRET_START);
   return [...line.matchAll(USE)].flatMap(({ 1: brace, 2: name, index }) => {
-    const startsWord = /^[\s=:"'@[]?$/.test(line[index - 1] ?? '');
-    return name ? { name, hasBraces: brace !== '', startsWord, isInSecret: secretAt >= 0 && secretAt < index } : [];
+    const isInSecret = secretAt >= 0 && secretAt < index;
+    return name ? { name, hasBraces: brace !== '', before: line.slice(Math.max(0, index - 2), index), isInSecret } : [];
   });
 }
 
-/** Maps each name that occurs only where it may be a part of a secret to the first such place. */
-export function locateSecretParts(files: Iterable<InterpolatedFile>): ReadonlyMap<string, string> {
-  const places = new Map<string, string>();
+/**
+ * Maps each name that occurs only where it may be a part of a secret to the first such place.
+ * `suspects` are the names and places that the values of private files use. Each counts unless it is seen to be a variable.
+ */
+export function locateSecretParts(
+  files: Iterable<InterpolatedFile>,
+  suspects: ReadonlyMap<string, string> = new Map(),
+): ReadonlyMap<string, string> {
+  const places = new Map(suspects);
   const variables = new Set<string>();
   for (const { path, text, isPrivate } of files)
     for (const [position, line] of text.split('\n').entries())
