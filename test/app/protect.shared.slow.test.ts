@@ -560,6 +560,12 @@ describe('the guard against bad updates', () => {
       'client/compose.yaml': service('environment: { STORE: "postgres://app:secret@elsewhere/app" }'),
       'filed/compose.yaml': service('volumes: ["./app.ini:/app.ini:ro"]'),
       'filed/app.ini': '[database]\nHOST = elsewhere\n',
+      'json/compose.yaml': service('volumes: ["./app.json:/app.json:ro"]'),
+      'json/app.json': '{ "lease-database": { "host": "elsewhere" } }',
+      'php/compose.yaml': service('volumes: ["./config.php:/config.php:ro"]'),
+      'php/config.php': "<?php define( 'DB_HOST', 'elsewhere' );",
+      'seeded/compose.yaml': service('volumes: ["./app.db:/app.db"]'),
+      'seeded/app.db': '',
       'hooked/compose.yaml': service(''),
       'hooked/stack.yaml': `${STACK}hooks: { post_update: [{ exec: { service: web, command: up } }] }\n`,
       'gated/compose.yaml': service('environment: { DB_HOST: elsewhere }'),
@@ -574,6 +580,9 @@ describe('the guard against bad updates', () => {
       { stack: 'filed', hazards: ['database'] },
       { stack: 'held', hazards: [] },
       { stack: 'hooked', hazards: ['migration'] },
+      { stack: 'json', hazards: ['database'] },
+      { stack: 'php', hazards: ['database'] },
+      { stack: 'seeded', hazards: ['mount'] },
     ]);
     await commit();
     expect(await protect()).toMatchObject({ changes: [], unguarded: first.unguarded, unsafeRollbacks: [] });

@@ -32,9 +32,10 @@ const DATABASE_NAME = new RegExp(
 );
 /** Matches a database's URL, its usual port, a flag such as --db-host, and a key or section in a configuration file. */
 const DATABASE_TEXT = new RegExp(
-  String.raw`\b(?:${PRODUCT})(?:\+\w+|s)?://|\bjdbc:|\w:(?:5432|3306|27017|6379|1433)\b|--(?:db|database)\b|^[ \t]*["'[$]?(?:db|database)(?:[_.-]?(?:host|name|url|type))?["']?[ \t]*[:=\]]`,
+  String.raw`\b(?:${PRODUCT})(?:\+\w+|s)?://|\bjdbc:|\w:(?:5432|3306|27017|6379|1433)\b|["'](?:${PRODUCT})["']|\bdb_?(?:host|name|user)\b|database["']?[ \t]*[:=]|--(?:db|database)\b|^[ \t]*["'[$]?(?:db|database)(?:[_.-]?(?:host|name|url|type))?["']?[ \t]*[:=\]]`,
   'im',
 );
+const DATABASE_FILE = /\.(?:r?db|sqlite3?|bolt)$/i;
 const MIGRATION = /\b(?:migrat(?:e|ions?)|alembic|flyway|liquibase)\b/i;
 
 const namesDatabase = (service: DesiredService): boolean =>
@@ -59,7 +60,8 @@ export function listRollbackHazards(
 ): readonly Hazard[] {
   // A single file from git is configuration even if it is writable, because `:ro` is often forgotten.
   const holdsNoData = (path: string): boolean =>
-    isHostResource(path) || stack.files.some((file) => join(treeDir, file.path) === path);
+    isHostResource(path) ||
+    (!DATABASE_FILE.test(path) && stack.files.some((file) => join(treeDir, file.path) === path));
   const mayWrite = (service: DesiredService): boolean =>
     hasField(service, /^volumes_from\./) ||
     listServiceMounts(service).some(
