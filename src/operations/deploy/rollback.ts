@@ -19,6 +19,7 @@ import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
 import { digestDeployedJobs } from '../jobs/deployed-jobs.ts';
+import { findLastDeploy } from '../reconcile/deploy-causes.ts';
 import { isRestoredHold } from '../reconcile/request-holds.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import { concernsCommit } from '../reconcile/stack-versions.ts';
@@ -27,6 +28,13 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
+
+/** No rollback brings back the earlier value of a secret or host file. Only those change a stack that is rolled back. */
+function isCausedOutsideGit({ deps }: OperationContext, { name, rolledBackFrom, images }: EvaluatedStack): boolean {
+  if (rolledBackFrom && !hasImageUpdates(images)) return true;
+  const causes = findLastDeploy(deps, name)?.causes ?? [];
+  return causes.length > 0 && causes.every(({ kind }) => kind === 'host-file' || kind === 'secret');
+}
 
 /**
  * Records the rollback of a failed deploy. Returns false if there is nothing to undo or no revision to return to, or if
@@ -41,8 +49,7 @@ export async function recordAutomaticRollback(
   const { applied, images } = evaluated;
   if (isOutageCode(fault.code) || !applied || hasChangedNothing(store.attempt(evaluated.name), fault.code))
     return false;
-  // The stack is rolled back already, and no rollback brings back the earlier value of a secret or host file.
-  if (evaluated.rolledBackFrom && !hasImageUpdates(images)) return false;
+  if (isCausedOutsideGit(ctx, evaluated)) return false;
   const isImageOnly = applied.desired.digest === evaluated.resolved.desired.digest;
   if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
   // A registry outage says nothing about the new image.
