@@ -166,6 +166,14 @@ it('counts no heal of a container that a failed deploy has stopped', async () =>
   expect(listHeals()[0]?.message).not.toContain('stack stop');
 });
 
+it('starts no rollback for an edit of a host file, which no commit can undo', async () => {
+  await fleet.install(shop(1, 'onFailure: rollback'));
+  fleet.sim.world.engine.behaviours.set('shop/web', CRASH);
+  writeFileSync(dotenv, 'MODE=bad\n');
+  await fleet.until(() => listRuns().filter(({ outcome }) => outcome === 'failed').length > 1);
+  expect(fleet.sim.deps.state.stack.rollbacks.get('shop')).toBeNull();
+});
+
 describe('a `docker compose up` from another folder', () => {
   /** Does what Compose does first when it recreates a container. */
   function createReplacement() {
@@ -184,16 +192,14 @@ describe('a `docker compose up` from another folder', () => {
     const { world } = fleet.sim;
     const { id } = createReplacement();
     await fleet.pass(2_000);
-    world.stop('shop-web-1');
     world.crash('shop-side-1');
     await fleet.pass(2_000);
     expect(world.container('shop-side-1').state).toBe('running');
     await fleet.pass(30_000);
-    expect(world.container('shop-web-1').state).toBe('exited');
+    expect(exists(id)).toBe(true);
+    world.stop('shop-web-1');
     world.remove('shop-web-1');
     world.rename(id, 'shop-web-1');
-    await fleet.pass(2_000);
-    expect(exists(id)).toBe(true);
     world.start(id);
     await fleet.until(() => !exists(id), 3_000);
   });
@@ -202,6 +208,14 @@ describe('a `docker compose up` from another folder', () => {
     const container = createReplacement();
     container.error = 'port is already allocated';
     await fleet.until(() => !exists(container.id), 3_000);
+  });
+
+  it('gets only a short time if it has left the service down with nothing to wait for', async () => {
+    const { id } = createReplacement();
+    fleet.sim.world.stop('shop-web-1');
+    await fleet.pass(12_000);
+    expect(exists(id)).toBe(true);
+    await fleet.until(() => !exists(id), 8_000);
   });
 
   it('gets no more than a minute', async () => {

@@ -3,6 +3,8 @@
 import type { ObservedContainer } from '../state/observed.ts';
 
 const OUTSIDE_UP_WAIT_MS = 60_000;
+/** Applies while Compose has nothing to wait for, as after `--no-start` or Ctrl-C. It covers the default stop timeout. */
+const IDLE_WAIT_MS = 15_000;
 /** How far the clock of a node may be ahead. */
 const CLOCK_SKEW_MS = 5_000;
 
@@ -17,9 +19,13 @@ export function findOutsideUp(
   // The command ends at the first container that the engine cannot start, as when its port is taken.
   if (unstarted.some(({ detail }) => detail?.error)) return null;
   const sinceMs = Math.min(...unstarted.map(({ createdAtMs }) => createdAtMs));
-  const untilMs = sinceMs + OUTSIDE_UP_WAIT_MS;
-  if (sinceMs > nowMs + CLOCK_SKEW_MS || untilMs <= nowMs) return null;
   // A project that was taken over keeps its old containers, which come from another folder too.
   const replaced = outside.filter(({ createdAtMs }) => createdAtMs > sinceMs - OUTSIDE_UP_WAIT_MS);
-  return { services: [...new Set(replaced.map(({ service }) => service))], untilMs };
+  const services = [...new Set(replaced.map(({ service }) => service))];
+  const hasWork = containers.some(
+    ({ state, health, service }) => state === 'running' && (health === 'starting' || services.includes(service)),
+  );
+  const idleAtMs = Math.max(...unstarted.map(({ createdAtMs }) => createdAtMs)) + IDLE_WAIT_MS;
+  const untilMs = Math.min(sinceMs + OUTSIDE_UP_WAIT_MS, hasWork ? Infinity : idleAtMs);
+  return sinceMs > nowMs + CLOCK_SKEW_MS || untilMs <= nowMs ? null : { services, untilMs };
 }

@@ -278,7 +278,7 @@ function describeDelayedHeal({ stopped, awaitsUp }: OutcomeOf<'drift-found'>, at
   if (!stopped) return 'drift recurred; the next heal is delayed';
   const [services, time] = [stopped.join(', '), new Date(atMs).toISOString()];
   return awaitsUp
-    ? `Docker Compose was run from another folder, and has not finished; the heal of ${services} waits until ${time} at most`
+    ? `Docker Compose was run from another folder, and may still be running; the heal of ${services} waits until ${time} at most`
     : `stopped or paused: ${services}; because of \`healStoppedAfter\`, the heal waits until ${time}`;
 }
 
