@@ -88,6 +88,18 @@ export async function writePolicyDraft(
   return { result, details };
 }
 
+/** Whether the clone has a signature tag for this version, although the checkout lacks the version itself. */
+export async function hasUnmergedVersion(
+  { clone }: CloneService,
+  { commit }: CloneAuthority,
+  number: number,
+): Promise<boolean> {
+  const header = `\ntag windlass/policy/${number}/`;
+  return (await clone.statements(commit)).some(
+    ({ type, bytes }) => type === 'tag' && Buffer.from(bytes).includes(header),
+  );
+}
+
 /** Throws UsageError unless the version directly follows the one in effect. */
 async function loadNextVersion(
   service: CloneService,

@@ -107,6 +107,11 @@ describe('windlass trust policy new with --admin and --threshold', () => {
     expect(readDraft().rules[0]?.requesters).toEqual(['anna', 'bert', 'cleo']);
   });
 
+  it('warns of a rule that needs fewer people than now', async () => {
+    expect((await amend('--threshold=3')).err).not.toContain('fewer people');
+    expect((await amend('--threshold=1')).err).toContain('rule 1 needs fewer people');
+  });
+
   it("writes nothing for an impossible threshold, another person's key or no change", async () => {
     for (const flag of ['--threshold=4', '--threshold=0', admin('dora', people.file('anna.pub')), admin('anna')])
       expect((await amend(flag)).code, flag).toBe(3);

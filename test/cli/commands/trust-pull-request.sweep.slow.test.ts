@@ -160,6 +160,11 @@ describe('windlass trust policy sign', () => {
     },
   );
 
+  it('warns that a second draft lacks the changes of the unmerged one', async () => {
+    await propose();
+    expect((await people.windlass(['trust', 'policy', 'new'])).err).toContain('another version 2 has been signed');
+  });
+
   it('asks which of two proposals to sign', async () => {
     const bert = cloneAs('bert');
     const { sha256 } = (await propose('3d')).json;

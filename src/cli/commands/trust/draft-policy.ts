@@ -1,6 +1,6 @@
 // `windlass trust policy new`: drafts the next policy version, and shows what its flags have changed.
 import { isDeepStrictEqual } from 'node:util';
-import { writePolicyDraft } from '../../../app/clone/next-policy.ts';
+import { hasUnmergedVersion, writePolicyDraft } from '../../../app/clone/next-policy.ts';
 import type { Policy } from '../../../core/spec/kinds/policy.ts';
 import { countPeople, describePolicyRule, diffPolicies } from '../../../core/trust/policy/describe-policy.ts';
 import { UsageError } from '../../../core/usage-error.ts';
@@ -48,8 +48,24 @@ export async function draftPolicy(context: CommandContext): Promise<number> {
       ];
   const quorums = new Set([current, next].map(({ admins }) => `${admins.threshold} of ${admins.members.join(', ')}`));
   const sign = `windlass trust policy sign ${version}, by ${[...quorums].join(' and by ')}`;
-  io.log([...lines, formatDetailRow('then', `${sign}; add --pr to open a pull request`)].join('\n'));
+  const warnings = listWeakenedRules(current, next);
+  if (await hasUnmergedVersion(service, authority, version))
+    warnings.push(
+      `another version ${version} has been signed, and this draft lacks its changes; unless you have given that one up, delete ${path}, merge that version, and run \`git pull\` first`,
+    );
+  const warned = warnings.map((warning) => `${io.stderrPainter.paint('yellow', 'warning')}: ${warning}`);
+  io.log([...lines, ...warned, formatDetailRow('then', `${sign}; add --pr to open a pull request`)].join('\n'));
   return EXIT.done;
+}
+
+function listWeakenedRules(current: Policy, next: Policy): string[] {
+  return next.rules.flatMap((rule, index) => {
+    const former = current.rules.find(
+      ({ operation, stacks }) => operation === rule.operation && isDeepStrictEqual(stacks, rule.stacks),
+    );
+    if (!former || countPeople(rule) >= countPeople(former)) return [];
+    return `rule ${index + 1} needs fewer people than now: ${countPeople(rule)} instead of ${countPeople(former)}`;
+  });
 }
 
 /** Lists the rules that stay while others change, and says how many people a request needs. */
