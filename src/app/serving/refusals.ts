@@ -60,9 +60,9 @@ export async function listRefusals(ctx: OperationContext, { stack }: StackInput)
     // A backup waits for running jobs, and a restart cancels a running backup.
     const ignored = { ignoresJobs: true, ignoresActivities: operation === 'start' };
     assertUnblocked(deps, operation, { stack, ...ignored, ...(desired && { desired }) });
-    if (operation === 'job') assertNotHalfDeployed(deps, stack, 'a job');
     if (isLeaseHeld(deps, stack))
       throw new Fault('LOCK_HELD', `another run is working on stack ${stack}`, { data: { cure: 'wait for that run' } });
+    if (operation === 'job') assertNotHalfDeployed(deps, stack, 'a job');
   };
   return {
     resume: await findRefusal(() => {
