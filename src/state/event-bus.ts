@@ -2,12 +2,15 @@
 import type { NewEvent, StackEvent } from '../core/status/event.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Store } from '../ports/store.ts';
+import { nameRestoredVersions } from './restored-revisions.ts';
+import type { State } from './state.ts';
 
 const POLL_MS = 200;
 const PAGE_SIZE = 500;
 
 export interface EventDependencies {
   readonly store: Store;
+  readonly state: State;
   readonly clock: Clock;
   readonly redact: (text: string) => string;
   readonly isCopy?: true;
@@ -22,8 +25,8 @@ export type EventDelivery =
  * Stores an event, unless it concerns the temporary stack of a drill or rehearsal (`isCopy`), which reports its result
  * for the live stack instead.
  */
-export function publishEvent({ store, clock, redact, isCopy }: EventDependencies, event: NewEvent): StackEvent {
-  const dated = { ...event, atMs: clock.nowMs(), message: redact(event.message) };
+export function publishEvent({ store, state, clock, redact, isCopy }: EventDependencies, event: NewEvent): StackEvent {
+  const dated = { ...event, atMs: clock.nowMs(), message: redact(nameRestoredVersions(state, event.message)) };
   return isCopy ? { ...dated, seq: 0 } : store.appendEvent(dated);
 }
 

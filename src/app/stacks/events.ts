@@ -5,7 +5,7 @@ import type { RestoredVersion } from '../../core/state/revision.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
-import { nameRestoredVersions, withRestoredVersion } from '../../state/restored-revisions.ts';
+import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import type { StreamCall } from '../call.ts';
 import type { HistoryInput } from './history.ts';
 import { requireStack } from './lookup.ts';
@@ -16,7 +16,7 @@ export interface ShownEvent extends StackEvent {
 }
 
 export const showEvent = ({ deps: { state } }: OperationContext, event: StackEvent): ShownEvent =>
-  withRestoredVersion(state, { ...event, message: nameRestoredVersions(state, event.message) });
+  withRestoredVersion(state, event);
 
 /** Returns the most recent events, oldest first. An unknown stack is an error, not an empty list. */
 export async function listEvents(
