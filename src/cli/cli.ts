@@ -8,6 +8,7 @@ import { getErrorMessage } from '../core/fault.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
 import { UsageError } from '../core/usage-error.ts';
+import { runWithCloneHint } from './clone-hint.ts';
 import {
   type Command,
   type CommandContext,
@@ -85,7 +86,7 @@ async function runCommand(options: CliOptions): Promise<number> {
     // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
     const stop = command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]);
     const remote = server === null ? null : await connect(options, server, flags, stop);
-    const code = await command.run({
+    const code = await runWithCloneHint(command, {
       io,
       ...(await resolveStackArguments(command, { flags, args }, options, remote)),
       json: flags['output'] === 'json',

@@ -153,6 +153,8 @@ export interface Command {
   readonly stopNotice?: string;
   /** Set for commands that work with `--server`, through `openServices`. All others refuse it. */
   readonly remote?: boolean;
+  /** Set for commands that only show what the controller has recorded. In a mere clone, they advise `--server`. */
+  readonly readsController?: boolean;
   /** The command's flags that are refused with `--server`. */
   readonly localFlags?: readonly string[];
   /** Whether an argument in the place of a stack is a file, which is then passed on as written. */

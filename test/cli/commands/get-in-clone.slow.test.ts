@@ -12,8 +12,10 @@ beforeEach(() => {
 });
 afterEach(() => people.close());
 
-async function get(...args: readonly string[]): Promise<readonly string[]> {
-  const { out, err } = await people.windlass(['get', '--state', people.file('state'), ...args], {
+const get = (...args: readonly string[]) => listAdvice('get', ...args);
+
+async function listAdvice(...args: readonly string[]): Promise<readonly string[]> {
+  const { out, err } = await people.windlass([...args, '--state', people.file('state')], {
     installation: { open: (flags, needs) => openApp(flags, needs, false, () => {}) },
   });
   return (out + err).match(/--server|windlass apply|--source/g) ?? [];
@@ -24,6 +26,13 @@ it('advises only --server in a clone', async () => {
   expect(await get('shop')).toEqual(['--server']);
   expect(await get('--source', people.fleet)).toEqual(['--server']);
 });
+
+it.each(['history', 'history shop', 'events', 'events shop', 'logs shop'])(
+  'advises only --server for %s',
+  async (line) => {
+    expect(await listAdvice(...line.split(' '))).toEqual(['--server']);
+  },
+);
 
 it('advises apply if this machine has settings of its own, and not for committed ones', async () => {
   const [inside, outside] = [people.pathInClone('windlass.yaml'), people.file('windlass.yaml')];

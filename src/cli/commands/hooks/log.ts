@@ -13,6 +13,7 @@ export const log: Command = {
   example: 'windlass hooks log sso post_update 1',
   arity: [2, 3],
   remote: true,
+  readsController: true,
   async run({ io, json, args, openServices }) {
     const [stack = '', phaseName = '', action] = args;
     const phase = parseHookPhase(phaseName);

@@ -15,6 +15,7 @@ export const command: Command = {
   example: 'windlass events --follow',
   arity: [0, 1],
   remote: true,
+  readsController: true,
   flags: {
     follow: { type: 'boolean', short: 'f', help: 'keep printing new events' },
     limit: { type: 'string', value: '50', help: 'number of recent events to show' },

@@ -1,16 +1,9 @@
 // `windlass get`: shows the conditions of all stacks, or the details of one.
-import { relative } from 'node:path';
-import type { HostFacts } from '../../../app/published/inspect-host.ts';
-import { ignoreFault } from '../../../core/fault.ts';
-import { isStrictlyWithin } from '../../../core/paths.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, type CommandContext, textFlag } from '../../command.ts';
+import { CLONE_HINT, createCloneError, isOnlyAClone } from '../../clone-hint.ts';
+import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatStatus, formatStatuses } from '../../views/status.ts';
-
-const ONLY_A_CLONE = 'no stack is deployed from this machine';
-const ASK_THE_SERVER =
-  "to see the fleet's stacks, pass --server URL with the address of its dashboard, or run this on the controller's host";
 
 export const command: Command = {
   path: ['get'],
@@ -49,28 +42,14 @@ export const command: Command = {
       else if (isRemote) io.log('the controller has no stacks yet');
       else if (!isClone) io.log('no stacks yet; run `windlass apply` or `windlass run`');
     } else {
-      if (isClone && !host.hasSource) throw new UsageError(`${ONLY_A_CLONE}\n  help     ${ASK_THE_SERVER}`);
+      if (isClone && !host.hasSource) throw createCloneError();
       const status = await app.stacks.get({ stack, removed });
       if (json) io.json(status);
       else io.print(formatStatus(io, status, app.system.nowMs()));
     }
-    if (isClone) io.log(`${ONLY_A_CLONE}; ${ASK_THE_SERVER}`);
+    if (isClone) io.log(CLONE_HINT);
     else if (!(await app.system.controller()))
       io.log('no controller is running on this state directory; showing the last recorded status');
     return EXIT.done;
   },
 };
-
-/**
- * Whether this looks like a laptop: the working directory is in a clone, and nothing has made this machine a server. A
- * windlass.yaml that is committed came with the clone, so it does not count.
- */
-async function isOnlyAClone(context: CommandContext, { isUsed, hasSource, settingsPath }: HostFacts): Promise<boolean> {
-  const clone = isUsed ? null : await context.clone?.().catch(ignoreFault);
-  // A clone with several remotes and no origin throws.
-  if (!clone || (await clone.remote().catch(() => true)) === null) return false;
-  if (!hasSource || settingsPath === null) return true;
-  if (!isStrictlyWithin(settingsPath, clone.folder)) return false;
-  const { commit } = await clone.head();
-  return commit !== null && (await clone.file(commit, relative(clone.folder, settingsPath))) !== null;
-}

@@ -23,6 +23,7 @@ export const command: Command = {
   example: 'windlass history shop --limit 5',
   arity: [0, 1],
   remote: true,
+  readsController: true,
   flags: { limit: { type: 'string', value: '20', help: 'maximum number of runs to show' } },
   async run({ io, json, flags, args, openServices }) {
     const limit = countFlag(flags, 'limit', 20);

@@ -12,6 +12,7 @@ export const command: Command = {
   example: 'windlass logs shop web --tail 100',
   arity: [1, 2],
   remote: true,
+  readsController: true,
   flags: {
     tail: { type: 'string', value: '50', help: 'number of lines to show per container; 10000 with --since' },
     since: { type: 'string', value: 'TIME', help: 'only lines since an ISO time, or a duration ago such as 10m' },

@@ -16,6 +16,7 @@ export const command: Command = {
   example: 'windlass wait shop-staging shop --revision head --fail-fast',
   arity: [1, Number.POSITIVE_INFINITY],
   remote: true,
+  readsController: true,
   flags: {
     for: { type: 'string', value: 'CONDITION', help: `one of ${CONDITION_TYPES.join(', ')}; default Ready` },
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
