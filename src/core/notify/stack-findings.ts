@@ -8,6 +8,7 @@ import { REJECTION_REASONS } from '../status/rejection.ts';
 import { isFailure } from '../status/status-events.ts';
 import { clear, type Failing, type Finding, failing, type Problem } from './problem.ts';
 
+const DOWN_STAGE = 'services down';
 const DRIFT_DELAY_MS = 30_000;
 /** How long a failure waits for its rollback, so that one message reports both. */
 const ROLLBACK_DELAY_MS = 60_000;
@@ -87,7 +88,21 @@ export function findStackFinding(
   if (kind === 'repair' || ((kind === 'idle' || isRunning) && HEALTH_REASONS.includes(ready.reason))) return null;
   // For a moment after a repair has succeeded, Ready still shows its last failure.
   const delayMs = kind === 'rollback' ? ROLLBACK_DELAY_MS : kind === 'idle' ? EVENT_DELAY_MS : 0;
-  return describeFailure(stack, 'deploy failed', ready, delayMs);
+  const finding = describeFailure(stack, 'deploy failed', ready, delayMs);
+  const healthy = findCondition(conditions, 'Healthy');
+  const hasBrokenServices = healthy?.status === 'False' && healthy.reason !== 'Stopped' && !health.outage;
+  return hasBrokenServices || HEALTH_REASONS.includes(ready.reason)
+    ? { ...finding, stage: nameDownStage(open) }
+    : finding;
+}
+
+/**
+ * Services that a deploy has broken get no alert of their own, so they are announced even to receivers who were told of
+ * a failed rehearsal or an invalid commit. After each rollback they are announced anew.
+ */
+function nameDownStage(open: Problem | undefined): string {
+  const rollbacks = open?.stages?.filter((stage) => !stage.startsWith(DOWN_STAGE)) ?? [];
+  return `${DOWN_STAGE} ${rollbacks.length}`;
 }
 
 /**
