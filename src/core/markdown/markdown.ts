@@ -47,7 +47,9 @@ export function text(value: string): string {
       if (quoted) return `${toSpan(quoted[1] ?? '')}${quoted[2]}`;
       const startsList = index === 0 && /^\d+[.)]/.test(word);
       if (PLAIN_WORD.test(word) && !REFERENCE.test(word) && !ISSUE_KEY.test(word) && !startsList) return word;
-      const [, body = word, punctuation = ''] = /^(.+?)([.,;:]?)$/.exec(word) ?? [];
+      // A parenthesis that an earlier word has opened is no part of this one.
+      const ending = word.includes('(') ? /^(.+?)([.,;:]?)$/ : /^(.+?)(\)?[.,;:]?)$/;
+      const [, body = word, punctuation = ''] = ending.exec(word) ?? [];
       return `${toSpan(body)}${punctuation}`;
     })
     .join(' ');

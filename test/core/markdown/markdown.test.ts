@@ -48,3 +48,7 @@ describe('Markdown', () => {
     expect(limitSize(document, 10_000)).toBe(document);
   });
 });
+
+it('keeps a closing parenthesis out of the span of a commit ID', () => {
+  expect(text('(commit 5096b4294d0e), f(x)')).toBe('(commit `5096b4294d0e`), `f(x)`');
+});
