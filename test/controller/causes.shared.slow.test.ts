@@ -3,6 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createFileSecretProvider } from '../../src/adapters/secrets/file.ts';
+import { describeProblem } from '../../src/app/stacks/problem.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { OutageFleet } from './notifications/outage-fleet.ts';
@@ -120,6 +121,42 @@ describe('an alert', () => {
     const recovery = fleet.take().find(({ status }) => status === 'resolved');
     expect(recovery?.causes).toEqual([getHostFile()]);
     expect(recovery?.commit).toBeUndefined();
+  });
+
+  it('names the host file that broke a rolled back stack, as do the event and the next step', async () => {
+    const { world, deps } = fleet.sim;
+    await fleet.install(shop(1, 'onFailure: rollback'));
+    world.setBehaviour('windlass-test/web:2', CRASH);
+    await fleet.change(shop(2, 'onFailure: rollback'), 'RolledBack');
+    await fleet.pass(10_000);
+    fleet.take();
+    world.engine.behaviours.set('shop/web', CRASH);
+    writeFileSync(dotenv, 'MODE=bad\n');
+    await fleet.pass(40_000);
+    const [failure] = fleet.take();
+    expect(failure).toMatchObject({ status: 'firing', causes: [getHostFile()] });
+    expect(failure?.commit).toBeUndefined();
+    expect(deps.store.events({ stack: 'shop', limit: 100 }).some(({ message }) => message.includes(dotenv))).toBe(true);
+    const help = describeProblem(deps, 'shop', {
+      conditions: deps.store.conditions('shop'),
+      holds: [],
+      revision: null,
+    })?.help;
+    expect(help).toContain(dotenv);
+    expect(help).not.toMatch(/push|windlass rollback/);
+  });
+
+  it('reports a service that a deploy breaks while an earlier failure is still open, once', async () => {
+    await fleet.install(shop());
+    await fleet.change(shop(1, 'unknown: setting'), 'InvalidSpec');
+    await fleet.pass(10_000);
+    fleet.sim.world.setBehaviour('windlass-test/web:2', CRASH);
+    fleet.push(shop(2));
+    await fleet.pass(120_000);
+    expect(fleet.take()).toMatchObject([
+      { status: 'firing', reason: 'InvalidSpec' },
+      { status: 'firing', topic: 'deploy', causes: [COMMIT] },
+    ]);
   });
 
   it('names no commit if a host file has made the stack invalid', async () => {

@@ -7,12 +7,14 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import { describeClosedWindow, selectWindows } from '../../core/status/deploy-window.ts';
 import { isAncestryFault } from '../../core/status/rejection.ts';
+import { formatCauses, isByValues } from '../../core/status/run-cause.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
 import { findPostponingHold } from '../../operations/deploy/rollback.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import { digestDeclaration, digestDeployHooks } from '../../operations/hooks/hooks-digest.ts';
 import { hasImageUpdates } from '../../operations/images/stack-images.ts';
+import { findLastDeploy } from '../../operations/reconcile/deploy-causes.ts';
 import { isRecorded } from '../../operations/reconcile/needs-work.ts';
 import { findRestoredHold, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
@@ -55,6 +57,8 @@ export interface RollbackPlan extends StackInput {
    * deployed.
    */
   readonly isInPlace?: true;
+  /** The host files and secrets whose change caused the last deploy. They keep their present values. */
+  readonly keptValues?: string;
   /** Set if the rollback changes no container, but only the stack's jobs or hooks. */
   readonly keepsContainers?: true;
   /** Set if the stack's last rollback lasts until the stack is resumed, which then applies to this one too. */
@@ -96,6 +100,8 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
     selectWindows(declared.windows, ctx.deps.settings.windows),
     ctx.deps.clock.nowMs(),
   );
+  const causes = findLastDeploy(ctx.deps, stack)?.causes ?? [];
+  const keptValues = formatCauses(causes.filter((cause) => isByValues([cause])));
   const plan: RollbackPlan = {
     stack,
     from: await describeChange(leaves),
@@ -110,6 +116,7 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
     ...(isInPlace && { isInPlace }),
     ...(isJobOnly && { keepsContainers: true }),
     ...(readRollback(ctx.deps, stack)?.isHeld && { staysHeld: true }),
+    ...(keptValues && { keptValues }),
     ...(closedWindow && { closedWindow }),
     digest: digestRollback(evaluation, newest),
   };

@@ -3,6 +3,7 @@
 import type { FieldChange } from '../../core/diff/change.ts';
 import { diffFields } from '../../core/diff/fields.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
@@ -13,7 +14,8 @@ import type { OperationContext } from '../../operations/context.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { listDeployedVersions } from '../../operations/deploy/version-history.ts';
 import { isRolledBack, readRollback } from '../../operations/reconcile/wanted-version.ts';
-import { formatImageChanges } from '../../operations/source/last-change.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
@@ -57,8 +59,9 @@ function selectFailingVersions(deps: Dependencies, stack: string): [FailingChang
   if (!applied || attempt?.operation === 'restore') return null;
   const [, older] = listDeployedVersions(deps, stack);
   const deployed = { ...applied, digest: applied.desired.digest };
-  const isUpdate = attempt !== null && attempt.operation !== 'heal' && attempt.operation !== 'rollback';
-  if (isUpdate) {
+  // A rolled back stack gets a new host file or secret by a heal, so that no hooks run.
+  const isRepair = attempt?.operation === 'heal' && (attempt.digest === deployed.digest || !readRollback(deps, stack));
+  if (attempt && !isRepair && attempt.operation !== 'rollback') {
     // A retry starts without a fault.
     const hasFailed = attempt.lastFault !== null || attempt.count > 1;
     return hasFailed ? ['undeployed', deployed, { ...attempt, images: attempt.imageUpdates }] : null;
@@ -112,6 +115,19 @@ export function findFailingDeploy(deps: Dependencies, stack: string): Pick<RunRe
   return failing ? (findFirstRun(deps, stack, failing) ?? {}) : null;
 }
 
+/** Reads the stack as it was just before the failing commit. A commit that changes only settings is never deployed. */
+async function readLastGood(
+  ctx: OperationContext,
+  stack: string,
+  good: Version,
+  { snapshot }: { readonly snapshot: FleetSnapshot },
+) {
+  const change = await findLastChange(ctx, snapshot.fleet, stack, snapshot.revision.commit);
+  const parent = change && (await ctx.deps.source.commit(change.id).catch(ignoreFault))?.parents[0];
+  if (!parent || (await ctx.versions.compare(stack, good.revision, parent)) !== 'same') return undefined;
+  return (await ctx.versions.readFleet(parent)).fleet.stacks.get(stack);
+}
+
 /** Returns null if the stack does not fail, or has no earlier version. */
 export async function findFailingChange(
   parent: OperationContext,
@@ -142,7 +158,7 @@ export async function findFailingChange(
   return {
     ...known,
     services: diffServices(desired, after.resolved.desired),
-    settings: listSettingChanges(before.stack, after.stack),
+    settings: listSettingChanges((await readLastGood(ctx, stack, good, after)) ?? before.stack, after.stack),
     files: await diffMountedFiles(ctx, { ...after, name: stack, applied: { revision: good.revision, desired } }),
   };
 }

@@ -90,6 +90,10 @@ export function formatStatuses(
       ...formatJobProblems(io, status, nowMs),
     ].map((line) => `${isRemoved(status) ? 'removed stack ' : ''}${status.name}: ${line}`),
   );
+  const refused = listed
+    .flatMap(({ conditions }) => findCondition(conditions, 'Verified') ?? [])
+    .find(({ reason }) => reason === 'HistoryRewritten');
+  if (refused) notes.push(findProblem('', [refused])?.help ?? '');
   notes.push(...formatProtectionWarnings(io, statuses, nowMs));
   return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
 }
@@ -197,7 +201,8 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   if (lastRun?.causes && listOutsideCauses(lastRun.causes).length > 0)
     rows.push(['changed', oneLine(formatCauses(lastRun.causes))]);
   // The messages of the other problems have their own advice.
-  if (nextStep && isServiceFailure(nextStep.reason)) rows.push(['next', oneLine(nextStep.help)]);
+  if (nextStep && (isServiceFailure(nextStep.reason) || nextStep.reason === 'HistoryRewritten'))
+    rows.push(['next', oneLine(nextStep.help)]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),

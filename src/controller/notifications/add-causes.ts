@@ -5,9 +5,17 @@ import { ignoreFault } from '../../core/fault.ts';
 import type { Draft, Problem } from '../../core/notify/problem.ts';
 import type { Dispatch } from '../../core/notify/track-problems.ts';
 import { type CommitSummary, formatCommit, formatRestored } from '../../core/state/revision.ts';
+import type { Reason } from '../../core/status/condition.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
-import { formatCauses, listOutsideCauses, mayBeByCommit, type RunCause } from '../../core/status/run-cause.ts';
+import { isServiceFailure } from '../../core/status/next-step.ts';
+import {
+  formatCauses,
+  isByValues,
+  listOutsideCauses,
+  mayBeByCommit,
+  type RunCause,
+} from '../../core/status/run-cause.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { findLastDeploy } from '../../operations/reconcile/deploy-causes.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
@@ -55,9 +63,13 @@ function findReportedDeploy(deps: Dependencies, draft: Draft, problem: Problem |
   if (stack === undefined) return undefined;
   const run = findLastDeploy(deps, stack);
   const hasSucceeded = run?.outcome === 'succeeded';
+  // A rolled back stack gets new values at its old commit, and their failure is reported as an outage.
+  if (isByValues(run?.causes) && (topic === 'health' || topic === 'drift')) return run;
   if (topic === 'health') return status === 'firing' && hasSucceeded ? run : undefined;
   if (topic !== 'deploy' || !run) return undefined;
-  if (status === 'firing') return !hasSucceeded && run.revision === revision ? run : undefined;
+  const followsFailure = isServiceFailure(reason as Reason) || reason === 'RolledBack' || reason === 'RollbackFailed';
+  const isSameFailure = run.revision === revision || (followsFailure && isByValues(run.causes));
+  if (status === 'firing') return !hasSucceeded && isSameFailure ? run : undefined;
   const endsProblem = problem !== undefined && run.endedAtMs >= problem.sinceMs;
   return hasSucceeded && (reason === 'Deployed' || endsProblem) ? run : undefined;
 }

@@ -1,11 +1,13 @@
 // Finds the problems that many stacks share: those of the source, the vault and the nodes, and a prune that waits for
 // confirmation.
+import { FAULTS } from '../../core/fault.ts';
 import { type Content, clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
 import { OUTAGE_REASONS } from '../../core/notify/stack-findings.ts';
 import { plural } from '../../core/plural.ts';
 import { FLEET, getNodeName, isPseudoStack } from '../../core/state/stack-id.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import { listNodeStacks, listNodesInUse } from '../../operations/nodes/nodes-in-use.ts';
+import { readRewrittenTip } from '../../operations/source/accept-revision.ts';
 import { listFleetErrors } from '../fleet-diagnostics.ts';
 import type { Nodes } from '../nodes.ts';
 import type { Observation } from './observation.ts';
@@ -50,10 +52,12 @@ function observeSource({ scope, findings }: Observation, pollMs: number | null):
   }
   const recovered = { topic: 'source', reason: 'SourceRecovered', message: '' };
   findings.set(source, clear({ ...recovered, title: 'the source is reachable again' }));
+  const tip = reason === 'HistoryRewritten' ? readRewrittenTip(scope.deps) : null;
+  const advice = tip ? `\n${FAULTS.HISTORY_REWRITTEN.help.replace('TIP', tip.slice(0, 12))}` : '';
   findings.set(
     commit,
     status === 'False' && reason !== 'InvalidSpec'
-      ? failing({ ...error, title: 'the newest commit is refused' })
+      ? failing({ ...error, message: message + advice, title: 'the newest commit is refused' })
       : clear({ ...recovered, title: 'the newest commit is accepted' }),
   );
 }

@@ -4,7 +4,7 @@ import { FAULTS, type FaultCode } from '../fault.ts';
 import type { Attempt } from '../state/applied.ts';
 import type { Condition, ConditionType, Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
-import { describeFix, mayBeByCommit, type RunCause } from './run-cause.ts';
+import { describeFix, isByValues, mayBeByCommit, type RunCause } from './run-cause.ts';
 import { WAITING_REASONS } from './status-events.ts';
 
 export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'sinceMs'> {
@@ -66,6 +66,8 @@ function findServiceHelp({ attempt, causes }: ProblemFacts): string | null {
   return canGoBack ? 'push a fix, or go back with `windlass rollback STACK`' : 'push a fix';
 }
 
+const ROLLBACK_ADVICE = /, [a-z ]+ `windlass rollback STACK`,/;
+
 function findHelp(reason: Reason, facts: ProblemFacts): string {
   const serviceHelp = isServiceFailure(reason) && findServiceHelp(facts);
   if (serviceHelp) return serviceHelp;
@@ -100,6 +102,7 @@ export function findProblem(
     (drifted?.reason === 'DriftIgnored' ? undefined : drifted);
   if (!cause) return null;
   const { type, reason, message, sinceMs } = cause;
+  const isRefusedTip = reason === 'HistoryRewritten' || reason === 'CommitNotPushed';
   const isWarning = (type !== 'Ready' && type !== 'Healthy') || reason === 'DependencyNotReady';
   return {
     condition: type,
@@ -108,6 +111,9 @@ export function findProblem(
     message,
     sinceMs,
     help: findHelp(reason, facts)
+      // The condition Verified describes the commit that was refused.
+      .replace(/\bTIP\b/, (word) => (type === 'Verified' && isRefusedTip ? cause.revision.slice(0, 12) : word))
+      .replace(ROLLBACK_ADVICE, (advice) => (isByValues(facts.causes) ? ',' : advice))
       .replace(/\bSTACK\b/g, () => stack)
       .replace('push a fix', () => describeFix(facts.causes)),
     isRetrying: find('Reconciling', 'True')?.reason === 'Retrying',

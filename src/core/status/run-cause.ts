@@ -42,6 +42,10 @@ export const hasOutsideInputs = (inputs: OutsideInputs): boolean =>
 export const listOutsideCauses = (causes: readonly RunCause[] = []): readonly RunCause[] =>
   causes.filter(({ kind }) => kind === 'host-file' || kind === 'secret' || kind === 'image');
 
+/** Whether only host files and secrets are the causes. No rollback brings back their earlier values. */
+export const isByValues = (causes: readonly RunCause[] = []): boolean =>
+  causes.length > 0 && causes.every(({ kind }) => kind === 'host-file' || kind === 'secret');
+
 /** Formats causes as in `commit, host file /srv/fleet/web/.env`. */
 export const formatCauses = (causes: readonly RunCause[]): string =>
   causes.map(({ kind, name }) => [kind.replace('-', ' '), name].filter(Boolean).join(' ')).join(', ');

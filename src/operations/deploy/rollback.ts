@@ -8,6 +8,7 @@ import { withoutInheritedDigests } from '../../core/render/desired-digest.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
+import { isByValues } from '../../core/status/run-cause.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { State } from '../../state/state.ts';
@@ -32,8 +33,7 @@ import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
 /** No rollback brings back the earlier value of a secret or host file. Only those change a stack that is rolled back. */
 function isCausedOutsideGit({ deps }: OperationContext, { name, rolledBackFrom, images }: EvaluatedStack): boolean {
   if (rolledBackFrom && !hasImageUpdates(images)) return true;
-  const causes = findLastDeploy(deps, name)?.causes ?? [];
-  return causes.length > 0 && causes.every(({ kind }) => kind === 'host-file' || kind === 'secret');
+  return isByValues(findLastDeploy(deps, name)?.causes);
 }
 
 /**

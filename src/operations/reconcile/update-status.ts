@@ -8,6 +8,7 @@ import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
 import { summarizeHealth } from '../../core/status/health.ts';
 import type { HealthSummary, Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import { formatCauses, isByValues } from '../../core/status/run-cause.ts';
 import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
 import { CONVERGED } from '../../core/status/status-rules.ts';
 import { describeUnplanned } from '../../core/storage/record.ts';
@@ -104,10 +105,18 @@ export function updateStackStatus(
       owesRecovery: (defersRecovery && isReady && outcome.kind !== 'deployed') || undefined,
     });
   if (!status.event) return { requeue: status.requeue, event: null };
-  return {
-    requeue: status.requeue,
-    event: publishEvent(deps, { ...nameArchives(status.event), stack, revision }),
-  };
+  const event = nameArchives(status.event);
+  const message =
+    outcome.kind === 'failed' && !outcome.gaveUpAfter ? withValues(deps, stack, event.message) : event.message;
+  return { requeue: status.requeue, event: publishEvent(deps, { ...event, message, stack, revision }) };
+}
+
+/** Names the host files and secrets whose change the stack is failing to deploy. */
+function withValues(deps: Dependencies, stack: string, message: string): string {
+  const { causes = [], digest } = findLastDeploy(deps, stack) ?? {};
+  const isFailing =
+    digest === deps.store.attempt(stack)?.digest && digest !== deps.store.applied(stack)?.desired.digest;
+  return isFailing && isByValues(causes) ? `${message}; changed: ${formatCauses(causes)}` : message;
 }
 
 /** Stores the condition Drifted and the event that result from a partial heal. `heal` is its plan. */

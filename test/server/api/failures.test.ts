@@ -77,6 +77,9 @@ it('names the variable of a host file whose edit fails, although no commit has c
   expect(causes).toMatchObject([{ kind: 'host-file' }]);
   expect(problem.help).toContain(causes[0].name);
   expect(problem.help).not.toContain('windlass rollback');
+  expect((await windlass(sim, ['rollback', 'shop'])).err).toContain(
+    `does not undo the change of the host file ${dotenv}`,
+  );
 });
 
 it('foretells the refusals of the actions, with their cures', async () => {
@@ -118,4 +121,17 @@ it("names the source, and the time of the controller's last fetch", async () => 
   const { body } = await get('/source');
   expect(body.tip.id).toBe(id);
   expect(body.fetchedAtMs).toBeGreaterThanOrEqual(startedAtMs);
+});
+
+it('leaves out the settings that an earlier, good commit has changed', async () => {
+  const { sim, get } = await serveFleet((sim) => {
+    sim.source.push(declareShop(80));
+  });
+  sim.source.push({ 'stacks/shop/stack.yaml': `${HEADER}drift: warn\n` });
+  sim.source.push({
+    ...declareShop(81, CRASH),
+    'stacks/shop/stack.yaml': `${HEADER}drift: warn\noneShotAttempts: 7\n`,
+  });
+  await windlass(sim, ['apply', '--yes']);
+  expect((await sim.run(get(FAILURE))).body.settings).toMatchObject([{ path: 'oneShotAttempts' }]);
 });

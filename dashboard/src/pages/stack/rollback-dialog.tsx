@@ -45,7 +45,18 @@ export function RollbackDialog({ stack, to, actions: { propose, run } }: Props) 
   );
 }
 
-function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, hold, closedWindow }: RollbackPlan) {
+function Plan({
+  from,
+  to,
+  toChange,
+  isUndeployed,
+  replacesImages,
+  diff,
+  hooks,
+  hold,
+  closedWindow,
+  keptValues,
+}: RollbackPlan) {
   return (
     <>
       <dl className="field-list">
@@ -77,6 +88,7 @@ function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, h
       <DueHooks hooks={hooks} />
       <Text size="sm">
         <b>A rollback does not bring back data.</b> It lasts until the stack changes in git or is resumed.
+        {keptValues && ` It does not undo the change of the ${keptValues}.`}
         {replacesImages && ' The images that it leaves are skipped until that resume.'}
       </Text>
       <Checkbox name="hold" label="Hold this version until the stack is resumed, even if it changes in git" />

@@ -65,6 +65,7 @@ export const command: Command = {
           const changes = shown.keepsContainers ? [`${stack}: only its jobs or hooks change`] : formatStackDiff(diff);
           io.log([...paintDiff(painter, changes), ...formatPhases(painter, hooks)].join('\n'));
           if (shown.replacesRestore) io.log('this replaces the restored version; the restored data stays');
+          if (shown.keptValues) io.log(`a rollback does not undo the change of the ${oneLine(shown.keptValues)}`);
           if (shown.closedWindow) io.log(`${shown.closedWindow}; the rollback goes ahead`);
         },
       },
