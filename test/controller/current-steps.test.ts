@@ -84,10 +84,10 @@ it('counts down a place in the queue, and shows no warning and no step of a dead
   const fleet = await SlowWorkFleet.deploy();
   const { deps } = fleet.sim;
   const read = (name: string) => listCurrentSteps(deps).get(name)?.[0].text;
-  const { worker, observer } = reportDeploySteps(deps, new Semaphore(1));
+  const { acquireWorker, observer } = reportDeploySteps(deps, new Semaphore(1));
   const [first] = ['a', 'b', 'c'].map((name) => {
     observer.onTargetStart('', name, 0);
-    return worker.acquire(new AbortController().signal, name);
+    return acquireWorker(new AbortController().signal, name);
   });
   await fleet.until(() => read('c')?.includes('place 2'));
   (await first)();
