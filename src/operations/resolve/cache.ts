@@ -112,8 +112,7 @@ export class ResolveCache {
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
     if (desired.services.some(hasUnknownSettings) || mayLackAbsoluteFiles(metadata)) return null;
     if (!desired.swarm && desired.networks.some(lacksClaims)) return null;
-    // An older version may have kept a part of a password as the name of an unset variable.
-    if (desired.unset && !state.stack.unsetVariables.get(name)) return null;
+    if (desired.unset && !metadata.hasSafeUnsetNames) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
     if (desired.hasPrivateEnv) {

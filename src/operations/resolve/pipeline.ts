@@ -129,6 +129,7 @@ export async function runPipeline(
       absoluteFiles: [...resolution.absoluteFiles.values()],
       diagnostics: resolution.diagnostics,
       hasInputDigests: true,
+      hasSafeUnsetNames: true,
       ...toStoredScan(resolution.scan),
     },
   };

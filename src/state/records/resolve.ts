@@ -38,6 +38,8 @@ export interface ResolveMetadata {
   readonly scan?: FileScan;
   /** Absent if the stack was last resolved by a release that digested fewer inputs. */
   readonly hasInputDigests?: true;
+  /** Absent if it was resolved by a release that could keep a part of a password as the name of an unset variable. */
+  readonly hasSafeUnsetNames?: true;
 }
 
 /** What Compose made of a project with remote files, encrypted. */

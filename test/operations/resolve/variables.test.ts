@@ -61,6 +61,8 @@ it('does not show a part of a password that an older version has stored as a nam
   store.putApplied({ ...applied, desired: { ...applied.desired, unset: ['horse'] } });
   store.putResolved({ ...store.resolved('shop')!, unset: ['horse'] });
   state.stack.unsetVariables.delete('shop');
+  const { hasSafeUnsetNames: _, ...metadata } = state.stack.resolveMetadata.get('shop')!;
+  state.stack.resolveMetadata.put('shop', metadata);
   for (const args of [['get'], ['plan'], ['apply', '--yes'], ['events']])
     expect((await windlass(sim, args)).out).not.toContain('horse');
   expect((await windlass(sim, ['get'])).out).toContain('line 4');
