@@ -126,13 +126,13 @@ export class SigningFixture {
   }
 
   /** Creates the first commit and a policy that requires two of anna, bert and cleo. */
-  async initTrust(): Promise<void> {
+  async initTrust(admins: readonly string[] = ['anna', 'bert', 'cleo']): Promise<void> {
     this.commitFile('stacks/shop/compose.yaml', 'services: { web: { image: "nginx:1" } }\n', 'Begin');
     const result = await this.runAs(
       'anna',
       'trust',
       'init',
-      ...(['anna', 'bert', 'cleo'] as const).flatMap((name) => ['--admin', `${name}=${this.file(`${name}.pub`)}`]),
+      ...admins.flatMap((name) => ['--admin', `${name}=${this.file(`${name}.pub`)}`]),
       '--threshold',
       '2',
     );

@@ -120,14 +120,21 @@ describe.each(sweep(Object.keys(SOURCES) as (keyof typeof SOURCES)[], ['fleet se
       expect(shop.readState('shop')).toBe(READY);
     });
 
-    it('ends a rollback that undid only such a value', async () => {
+    it.each([
+      ['starts no rollback if it fails', false],
+      ['ends the rollback that an earlier release recorded for such a value', true],
+    ])('%s', async (_, isRolledBack) => {
       const shop = new Shop(source);
+      const { store, state } = shop.sim.deps;
       await shop.setValue('true');
       shop.declare(1, AUTOMATIC, { image: 'windlass-test/busybox:1', command: ['sh', '-c', '$SMTP; sleep 99999'] });
       expect(await shop.apply()).toMatchObject({ code: 0 });
       await shop.setValue('exit 1');
       expect(await shop.apply()).toMatchObject({ code: 1 });
-      expect(shop.sim.deps.state.stack.rollbacks.get('shop')).not.toBeNull();
+      expect(state.stack.rollbacks.get('shop')).toBeNull();
+      const { digest, revision } = store.attempt('shop')!;
+      if (isRolledBack)
+        state.stack.rollbacks.put('shop', { digest, revision, instead: revision, reason: 'app exited' });
       await shop.setValue('echo fixed');
       await shop.apply();
       expect(shop.readState('shop')).toBe(READY);

@@ -8,6 +8,7 @@ import { readSteps } from '../../integration/guides/steps.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 
 const SERVER = 'windlass-trial/server.git';
+const TEAM = ['anna', 'bert'];
 let people: SigningFixture;
 
 const readSection = (heading: string): string[] =>
@@ -29,9 +30,9 @@ async function evaluate() {
 
 beforeEach(async () => {
   people = new SigningFixture();
-  await people.initTrust();
+  await people.initTrust(TEAM);
   people.sh('git', 'clone', '--bare', people.fleet, SERVER);
-  for (const name of ['anna', 'bert', 'cleo']) {
+  for (const name of TEAM) {
     const settings = [
       `user.name=${name}`,
       `user.email=${name}@example.org`,
@@ -50,7 +51,7 @@ it("authorises a request with the guide's commands", async () => {
   const { state, requester, approvals } = await evaluate();
   expect(state).toBe('ready');
   expect(requester?.principal).toBe('anna');
-  expect(approvals.map(({ principal }) => principal).sort()).toEqual(['bert', 'cleo']);
+  expect(approvals.map(({ principal }) => principal).sort()).toEqual(TEAM);
 });
 
 it('does not count a signed commit without a statement, and gives a git command that counts', async () => {

@@ -228,7 +228,10 @@ describe('the views', () => {
       expect(new Set((await read(world, command)).map(({ stack }) => stack))).toEqual(new Set(['shop']));
     expect(await read(world, 'get shop')).toMatchObject({ lastRun: { operation: 'deploy' }, lastRehearsal: result });
     expect((await print(world, 'get shop')).out).toMatch(
-      new RegExp(`^rehearsal ${commit.slice(0, 12)} on a copy, .* ago: failed at pre_update$`, 'm'),
+      new RegExp(
+        `^rehearsal ${commit.slice(0, 12)} on a copy, .* ago: failed at pre_update; it holds no update now$`,
+        'm',
+      ),
     );
     const { out } = await print(world, 'history shop');
     expect(out).toMatch(/rehearsal failed at pre_update: .*\n {2}commit .*\n {2}archive .* old\n/);
