@@ -12,6 +12,7 @@ import { listServiceMounts } from '../../src/core/state/service-mounts.ts';
 import { listDefinedUses } from '../../src/core/storage/stack-uses.ts';
 import { SettleWatch } from '../../src/operations/runtime/compose/settle-watch.ts';
 import { deployNodes, stack } from '../operations/reconcile/node-fleet.ts';
+import { forgetResultVersion } from '../operations/resolve/earlier-release.ts';
 import { bySuite } from '../sweep.ts';
 
 const SERVICE = {
@@ -129,6 +130,7 @@ async function decide({ change, mount, hasData, isDown, isOldRecord }, secret: s
     const services = applied.desired.services.map(({ exact: _exact, ...service }) => service);
     sim.deps.store.putApplied({ ...applied, desired: { ...applied.desired, services } });
     sim.deps.store.putResolved({ ...applied.desired, services });
+    forgetResultVersion(sim.deps, 'shop@attic');
     sim.deps.state.stack.storage.delete('shop@attic');
   }
   attic.setReachable(!(isDown && change.node));

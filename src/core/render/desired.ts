@@ -213,7 +213,8 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
       hash: definition?.external ? '' : (hashes.networks.get(key) ?? ''),
       internal: Boolean(definition?.internal),
     };
-    return lacksClaims(network) ? { ...network, claims: readDeclaredClaims(definition ?? {}) } : network;
+    const mayClaim = !network.external && hasOptions('network', network);
+    return mayClaim ? { ...network, claims: readDeclaredClaims(definition ?? {}) } : network;
   });
   const volumes: DesiredVolume[] = Object.entries(model.volumes ?? {}).map(([key, volume]) => ({
     key,
@@ -246,7 +247,3 @@ function readPullPolicy(service: ComposeService): DesiredService['pullPolicy'] {
   if (policy === 'always' || policy === 'never' || policy === 'build') return policy;
   return 'missing';
 }
-
-/** Whether the network may name a subnet or bridge that it does not list, as in a record of an earlier release. */
-export const lacksClaims = (network: DesiredNetwork): boolean =>
-  !network.external && !network.claims && hasOptions('network', network);

@@ -73,9 +73,6 @@ export const showsValue = ({ fields }: Definition, path: RegExp, value: RegExp):
 
 export const readPlatform = (service: Definition): string | undefined => readSetting(service, 'platform') ?? undefined;
 
-export const hasUnknownSettings = (service: Definition): boolean =>
-  Object.keys(service.fields).some((path) => isSetting(path) && readSetting(service, path) === null);
-
 export const hasField = ({ fields }: Definition, path: string | RegExp): boolean =>
   typeof path === 'string' ? path in fields : Object.keys(fields).some((other) => path.test(other));
 

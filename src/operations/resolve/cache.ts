@@ -6,11 +6,9 @@ import { sharePending } from '../../core/async/concurrency.ts';
 import { isConfined, listGrants } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
-import { lacksClaims } from '../../core/render/desired.ts';
 import { countKeptServices } from '../../core/render/desired-digest.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
-import { hasUnknownSettings } from '../../core/state/service-fields.ts';
-import type { ResolveMetadata } from '../../state/records/resolve.ts';
+import { RESULT_VERSION, type ResolveMetadata } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
 import { requireOverlay } from '../overlay/setting.ts';
@@ -22,7 +20,7 @@ import { stageInputs } from './inputs/stage-inputs.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import { fingerprintSecrets, hideSecrets } from './secrets.ts';
 
-/** Increase this when the same input resolves to a different result. */
+/** Part of every input digest. To discard only the cached results, increase `RESULT_VERSION` instead. */
 const RESOLVE_VERSION = 10;
 /** About this many bytes of models stay in memory, so that a deploy need not resolve again what its plan has resolved. */
 const MAX_MODEL_BYTES = 4 * 1024 * 1024;
@@ -110,9 +108,7 @@ export class ResolveCache {
     const desired = store.resolved(name);
     const metadata = state.stack.resolveMetadata.get(name);
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
-    if (desired.services.some(hasUnknownSettings) || mayLackAbsoluteFiles(metadata)) return null;
-    if (!desired.swarm && desired.networks.some(lacksClaims)) return null;
-    if (desired.unset && !metadata.hasSafeUnsetNames) return null;
+    if (metadata.resultVersion !== RESULT_VERSION) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
     if (desired.hasPrivateEnv) {
@@ -201,11 +197,6 @@ export class ResolveCache {
     return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);
   }
 }
-
-/** An earlier release kept only the fingerprints of secrets and configs with an absolute path. */
-const mayLackAbsoluteFiles = ({ absoluteFiles, fingerprints, hostFiles }: ResolveMetadata): boolean =>
-  absoluteFiles === undefined &&
-  Object.entries(fingerprints).some(([path, found]) => found !== null && !hostFiles.some((file) => file.path === path));
 
 const measureModel = ({ text, swarm }: Model): number =>
   [text, ...(swarm?.contents.values() ?? [])].reduce((sum, { length }) => sum + length, 0);

@@ -16,7 +16,7 @@ import { encodeToken, findTokens, replaceTokens } from '../../core/render/secret
 import type { Model } from '../../core/state/desired.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
-import type { SecretFingerprints } from '../../state/records/resolve.ts';
+import { RESULT_VERSION, type SecretFingerprints } from '../../state/records/resolve.ts';
 import { requireOverlay } from '../overlay/setting.ts';
 import { getProjectDir } from '../stack-paths.ts';
 import type { ResolveResult } from './cache.ts';
@@ -129,7 +129,7 @@ export async function runPipeline(
       absoluteFiles: [...resolution.absoluteFiles.values()],
       diagnostics: resolution.diagnostics,
       hasInputDigests: true,
-      hasSafeUnsetNames: true,
+      resultVersion: RESULT_VERSION,
       ...toStoredScan(resolution.scan),
     },
   };

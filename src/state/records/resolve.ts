@@ -24,6 +24,9 @@ export interface FileScan {
   readonly paths: readonly string[];
 }
 
+/** Increase this when the same input resolves to a different result, so that an upgrade uses no cached one. */
+export const RESULT_VERSION = 1;
+
 /** Stored as JSON beside `Desired`. It holds no secret value. */
 export interface ResolveMetadata {
   readonly inputDigest: string;
@@ -38,8 +41,8 @@ export interface ResolveMetadata {
   readonly scan?: FileScan;
   /** Absent if the stack was last resolved by a release that digested fewer inputs. */
   readonly hasInputDigests?: true;
-  /** Absent if it was resolved by a release that could keep a part of a password as the name of an unset variable. */
-  readonly hasSafeUnsetNames?: true;
+  /** Absent in the results of releases before 0.8.0. */
+  readonly resultVersion?: number;
 }
 
 /** What Compose made of a project with remote files, encrypted. */

@@ -119,7 +119,7 @@ it("does not overwrite the host's newer file", async () => {
 it('finds the file of a stack that an earlier release has resolved', async () => {
   await deploy('allowed/key');
   const { resolveMetadata } = world.ctx.deps.state.stack;
-  const { absoluteFiles: _, ...earlier } = resolveMetadata.get('shop')!;
+  const { absoluteFiles: _files, resultVersion: _version, ...earlier } = resolveMetadata.get('shop')!;
   resolveMetadata.put('shop', earlier);
   world.restart();
   expect((await backUp()).hostFiles).toHaveLength(1);

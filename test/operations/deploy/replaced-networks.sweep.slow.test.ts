@@ -4,6 +4,7 @@ import { findFormerNetwork } from '../../../src/core/diff/networks.ts';
 import { claimsCollide, readClaims } from '../../../src/core/state/network-claims.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { countTo, everyNth, sweep } from '../../sweep.ts';
+import { forgetResultVersion } from '../resolve/earlier-release.ts';
 
 let sim: SimEnvironment;
 beforeEach(() => {
@@ -63,6 +64,7 @@ it('finds the subnets that a result stored by an earlier release lacks', async (
     ...stored,
     networks: stored.networks.map(({ claims: _claims, ...network }) => network),
   });
+  forgetResultVersion(sim.deps, 'shop');
   sim.crash();
   await sim.apply();
   await expectRunning({ lan: net(ONE) });

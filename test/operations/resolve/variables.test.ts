@@ -10,6 +10,7 @@ import { createSpecSection } from '../../../src/operations/pull-requests/spec-se
 import { windlass } from '../../cli/fake-terminal.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
 import { compose, deployFleet, IMAGE } from '../preview/preview-fixture.ts';
+import { forgetResultVersion } from './earlier-release.ts';
 
 const SHOP = 'stacks/shop/compose.yaml';
 
@@ -61,8 +62,7 @@ it('does not show a part of a password that an older version has stored as a nam
   store.putApplied({ ...applied, desired: { ...applied.desired, unset: ['horse'] } });
   store.putResolved({ ...store.resolved('shop')!, unset: ['horse'] });
   state.stack.unsetVariables.delete('shop');
-  const { hasSafeUnsetNames: _, ...metadata } = state.stack.resolveMetadata.get('shop')!;
-  state.stack.resolveMetadata.put('shop', metadata);
+  forgetResultVersion(sim.deps, 'shop');
   for (const args of [['get'], ['plan'], ['apply', '--yes'], ['events']])
     expect((await windlass(sim, args)).out).not.toContain('horse');
   expect((await windlass(sim, ['get'])).out).toContain('line 4');
