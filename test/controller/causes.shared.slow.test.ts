@@ -123,6 +123,20 @@ describe('an alert', () => {
     expect(recovery?.commit).toBeUndefined();
   });
 
+  it('names the last change of a stack that goes down after a deploy whose cause is unknown', async () => {
+    await fleet.install(shop());
+    const run = await runAfter(() => {
+      fleet.sim.deps.state.stack.appliedInputs.delete('shop');
+      writeFileSync(dotenv, 'MODE=other\n');
+    });
+    expect(run?.causes).toEqual([]);
+    fleet.take();
+    fleet.sim.world.setBehaviour('shop/web', CRASH);
+    fleet.sim.world.kill('shop-web-1');
+    await fleet.pass(300_000);
+    expect(fleet.take().find(({ topic }) => topic === 'health')?.commit).toBeDefined();
+  });
+
   it('names the host file that broke a rolled back stack, as do the event and the next step', async () => {
     const { world, deps } = fleet.sim;
     await fleet.install(shop(1, 'onFailure: rollback'));

@@ -85,7 +85,7 @@ async function findOrigin(
   const run = findReportedDeploy(deps, draft, problem);
   const causes = run?.causes;
   keep({ causes });
-  if (causes && listOutsideCauses(causes).length === causes.length) return;
+  if (causes?.length && listOutsideCauses(causes).length === causes.length) return;
   const commit = await findLastChange(ctx, active.snapshot?.fleet, stack, revision, (commit) =>
     keep({ causes, commit }),
   );
