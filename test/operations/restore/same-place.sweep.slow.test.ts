@@ -4,11 +4,12 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { listRequestDiscards } from '../../../src/operations/requests/request-discards.ts';
 import { computeRestoreDigest } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { getRetainedDir } from '../../../src/operations/stack-paths.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { everyNth, sweep } from '../../sweep.ts';
-import { restoreOnly } from './partial-fixture.ts';
+import { restoreOnly, toRequest } from './partial-fixture.ts';
 import { apply, getRecord, plan, readFile, resume, run, volumes, worlds } from './switch-fixture.ts';
 
 const render = (mounts: readonly string[], declared = {}) => ({
@@ -71,6 +72,9 @@ it('restores a volume in place whose key was renamed after the backup', async ()
   world.data.set('mail', 'later');
   const planned = await plan(world, { archive });
   expect(planned.effects?.replaced).toEqual([{ kind: 'volume', name: 'mail' }]);
+  expect(await world.sim.run(listRequestDiscards(world.ctx, toRequest({ archive }), never))).toMatchObject([
+    { name: 'mail' },
+  ]);
   await run(world, planned);
   expect(listSources(world, 'shop')).toEqual(['mail']);
   expect(volumes(world).map((name) => world.data.get(name))).toEqual(['archived', 'later']);

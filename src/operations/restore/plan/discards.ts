@@ -44,11 +44,17 @@ export function listDataReplacedByArchive(
   applied: Applied | null,
   manifest: Manifest,
 ): readonly ReplacedData[] {
+  const isSameStack = applied?.stack === manifest.stack;
+  const archived = listVolumesToCreate(manifest);
+  // Git may have given a volume another key since the backup.
+  const sameNamed = applied?.desired.volumes.filter(
+    ({ name }) => isSameStack && archived.some((one) => one.name === name),
+  );
   const own = listReplacedData(deps, applied, {
-    volumes: listVolumesToCreate(manifest).map(({ key }) => key),
+    volumes: [...archived, ...(sameNamed ?? [])].map(({ key }) => key),
     folders: manifest.payloads.filter((payload) => isPathPayload(payload) && payload.kind !== 'host').map(toTreePath),
   });
-  if (applied?.stack !== manifest.stack) return own;
+  if (!isSameStack) return own;
   return [
     ...own,
     ...manifest.volumes.flatMap(({ name, external, payload }) =>
