@@ -5,7 +5,7 @@ import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { listRestoreTargets } from '../../state/request-subjects.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { findUnfinishedRestore, listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
@@ -47,11 +47,14 @@ export function abandonStack(ctx: OperationContext, applied: Applied, signal: Ab
     if (data.length > 0) state.stack.leftData.put(stack, data.map(redact));
     await recordRemovedData(ctx.deps, applied);
     const switching = state.request.switchLocks.list().find((lock) => lock.stack === stack);
+    const restore = findUnfinishedRestore(ctx.deps, stack);
+    const secretRemarks = restore?.secretRemarks ?? [];
+    const halfDone = switching?.restore ?? (secretRemarks.length > 0 ? restore?.id : undefined);
     giveUpWork(ctx.deps, stack);
     state.clearStack(stack, 'uninstall');
     // The node may return after all.
-    if (switching) store.putHold(stack, createGivenUpHold(switching.restore, stack, clock.nowMs()));
+    if (halfDone) store.putHold(stack, createGivenUpHold(halfDone, stack, clock.nowMs()));
     const message = `only its record was deleted, because node ${getNodeName(stack)} is not configured; its containers were not touched`;
-    return run.finish('succeeded', message);
+    return run.finish('succeeded', [message, ...secretRemarks].join('; '));
   });
 }

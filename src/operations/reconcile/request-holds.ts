@@ -45,7 +45,7 @@ export const createLostHold = (
 export const createGivenUpHold = (restore: string, stack: string, sinceMs: number): Hold =>
   createHold(
     'unrestored',
-    `restore ${restore} was given up while it replaced the data; restore an archive, or check the data and run \`windlass resume ${stack}\``,
+    `restore ${restore} was given up while it replaced the data or secrets; restore an archive, or check them and run \`windlass resume ${stack}\``,
     sinceMs,
   );
 

@@ -11,7 +11,7 @@ import { isInInventory, listInventory } from '../../../src/state/inventory.ts';
 import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
 import type { RestorePhase } from '../../../src/state/records/restore.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
-import { faultOf, never } from '../../sim/restore-world.ts';
+import { CrashingProcess, faultOf, never } from '../../sim/restore-world.ts';
 import { backUp, Fleet, MOVE } from './move-to-node-fixture.ts';
 
 /** Runs the request until its restore has reached the phase, cuts the node off, and takes it out of the settings. */
@@ -53,6 +53,33 @@ describe.each(['vault', 'booted', 'switched'] as const)('a node that dies when a
     expect(state.request.switchLocks.list()).toEqual([]);
     expect(state.request.recoveries.list().filter(({ endedAtMs }) => endedAtMs === 0)).toEqual([]);
   });
+});
+
+it.each([
+  ['holds a stack whose given-up restore has replaced a secret, and says how to get that back', true],
+  ['does not hold a stack whose restore was given up before it changed anything', false],
+])('%s', async (_name, hasNewSecret) => {
+  const fleet = await Fleet.deploy();
+  const { world } = fleet;
+  const archive = await backUp(fleet);
+  if (hasNewSecret) world.secrets.set('stack/shop@a PASSWORD', 'changed since the backup');
+  const work = await fleet.plan({ kind: 'Restore', stack: 'shop@a', safety: 'none', archive });
+  // The controller goes down with the node, so no rollback puts the secret back.
+  const process = new CrashingProcess();
+  const crash = (): void => {
+    process.hasCrashed = listUnfinishedRestores(world.sim.deps).some(({ phase }) => phase === 'vault');
+  };
+  await fleet.run(work, process, crash).catch(() => {});
+  world.sim.otherWorlds.delete('a');
+  await faultOf(fleet.run(work));
+  const { ctx, sim } = world;
+  sim.source.push({ 'stacks/shop': null });
+  await sim.run(acceptRevision(ctx.deps, await sim.source.fetch()));
+  const { prunePlan } = await sim.run(previewPrune(ctx, ['shop@a']));
+  await sim.run(pruneStacks(ctx, prunePlan.digest, never, never, ['shop@a']));
+  expect(ctx.deps.store.holds('shop@a').map(({ because }) => because)).toEqual(hasNewSecret ? ['unrestored'] : []);
+  const [run] = ctx.deps.store.runs({ stack: 'shop@a', operations: ['uninstall'] });
+  expect(run!.message.includes('windlass vault get PASSWORD.replaced-')).toBe(hasNewSecret);
 });
 
 it('completes a move whose old node is removed after its archive', async () => {
