@@ -1,7 +1,6 @@
 // Lists and follows stack events.
 
 import { plural } from '../../core/plural.ts';
-import type { RestoredVersion } from '../../core/state/revision.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
@@ -10,19 +9,14 @@ import type { StreamCall } from '../call.ts';
 import type { HistoryInput } from './history.ts';
 import { requireStack } from './lookup.ts';
 
-export interface ShownEvent extends StackEvent {
-  /** Set if `revision` is that of a restore, and so no commit of the repository. */
-  readonly restored?: RestoredVersion;
-}
-
-export const showEvent = ({ deps: { state } }: OperationContext, event: StackEvent): ShownEvent =>
+export const showEvent = ({ deps: { state } }: OperationContext, event: StackEvent): StackEvent =>
   withRestoredVersion(state, event);
 
 /** Returns the most recent events, oldest first. An unknown stack is an error, not an empty list. */
 export async function listEvents(
   ctx: OperationContext,
   { stack, limit }: HistoryInput,
-): Promise<readonly ShownEvent[]> {
+): Promise<readonly StackEvent[]> {
   const events = ctx.deps.store.events({ ...(stack === undefined ? {} : { stack }), limit });
   if (events.length === 0 && stack !== undefined) await requireStack(ctx, stack);
   return events.map((event) => showEvent(ctx, event));
@@ -32,7 +26,7 @@ export async function listEvents(
 export async function followEvents(
   ctx: OperationContext,
   input: HistoryInput,
-  { stop, note, onItem }: StreamCall<ShownEvent>,
+  { stop, note, onItem }: StreamCall<StackEvent>,
 ): Promise<void> {
   // Read the cursor first, so that no event can fall between the list and the subscription.
   const latestSeq = getLatestEventSeq(ctx.deps.store);

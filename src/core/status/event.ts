@@ -1,6 +1,7 @@
 // Events and run history. Only a change of state produces an event; a reconcile that changes nothing produces none.
 
 import type { ActionOutline } from '../hook/outline.ts';
+import type { RestoredVersion } from '../state/revision.ts';
 import type { Reason } from './condition.ts';
 import type { Rehearsal } from './rehearsal.ts';
 import type { RunCause } from './run-cause.ts';
@@ -100,6 +101,8 @@ export interface StackEvent {
   readonly reason: string;
   readonly message: string;
   readonly revision: string;
+  /** Set if `revision` is that of a restore, and so no commit of the repository. It is looked up when the event is read. */
+  readonly restored?: RestoredVersion;
 }
 
 /** The redacted end of a failed container's log. It may quote data, so it is shown only where logs are. */

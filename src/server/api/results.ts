@@ -14,7 +14,6 @@ import type { ArchiveDetailsJson, DiffDetailsJson, PlanDetailsJson } from '../..
 import type { RequestView } from '../../app/requests/list.ts';
 import type { RequestReviews } from '../../app/requests/review.ts';
 import type { StackStatus } from '../../app/stacks/details.ts';
-import type { ShownEvent } from '../../app/stacks/events.ts';
 import type { RunSummary } from '../../app/stacks/history.ts';
 import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
 import type { JobOutput } from '../../app/stacks/jobs.ts';
@@ -23,6 +22,7 @@ import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import type { Permission } from '../../core/sign-in/permission.ts';
 import type { Condition } from '../../core/status/condition.ts';
+import type { StackEvent } from '../../core/status/event.ts';
 import type { ErrorBody } from '../errors.ts';
 
 type ResultOf<Method extends (...args: never[]) => unknown> = Awaited<ReturnType<Method>>;
@@ -71,7 +71,7 @@ export interface ApiResults {
   reviewRequests: RequestReviews;
   countRequests: ResultOf<App['requests']['count']>;
   getRequest: RequestView;
-  listEvents: readonly ShownEvent[];
+  listEvents: readonly StackEvent[];
   /** This route answers only with a stream of events, so it has no JSON body. */
   streamEvents?: never;
   reconcileFleet: ReconcileNowResult;
@@ -107,7 +107,7 @@ export interface StreamMessages {
   /** The first message of the event stream. Every event after `seq` and every later change of a stack follows. */
   ready: { readonly seq: number };
   /** An event of a stack. The ID of the server-sent message is the event's `seq`. */
-  event: ShownEvent;
+  event: StackEvent;
   stacks: { readonly changed: readonly StackSummary[]; readonly removed: readonly string[] };
   /** Events were skipped. `missed` is 0 if their number is unknown. */
   gap: { readonly missed: number };
