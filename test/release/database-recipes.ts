@@ -141,7 +141,7 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
 
     it('names the session whose lock a dump waits for', async () => {
       expect(await source.listLockHolders()).toEqual([]);
-      const client = `${data.client} -h 127.0.0.1`;
+      const client = `${data.client} -h 127.0.0.1${kind === 'mysql' ? ' --commands --system-command' : ''}`;
       const session = spawn('docker', ['exec', '-i', source.containerId, 'sh', '-c', client], { stdio: ['pipe'] });
       onTestFinished(() => void session.stdin?.end());
       const lock = kind === 'postgres' ? 'BEGIN; LOCK TABLE orders;' : 'LOCK TABLES orders WRITE;';
@@ -164,6 +164,15 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
             void query(source, "ALTER TABLE mysql.proc ADD aggregate enum('NONE', 'GROUP') NOT NULL DEFAULT 'NONE'"),
         );
         expect(await source.inspect()).toEqual({ obstacle: expect.stringContaining('MARIADB_AUTO_UPGRADE=1') });
+      });
+
+    if (kind !== 'postgres')
+      it('refuses a dump that would lack a table in the database of the system', async () => {
+        expect(await source.findInexactValues()).toBeNull();
+        query(source, 'CREATE TABLE mysql.users (name text)');
+        onTestFinished(() => void query(source, 'DROP TABLE mysql.users'));
+        expect(await source.findInexactValues()).toContain('your own tables in the database mysql');
+        await expect(readDump()).rejects.toMatchObject({ code: 'DUMP_FAILED' });
       });
 
     it('does not crash the server, whenever a dump is cancelled', async () => {

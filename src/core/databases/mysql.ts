@@ -75,6 +75,14 @@ queries=$(sql -e "SELECT CONCAT('SELECT ''', $hex, ' ', $hex, ''', COUNT(*) FROM
 printf '%s\n' "$queries" | sql
 `;
 
+// The tables that the servers and their plugins keep in the database `mysql`. Nothing but its name marks such a table.
+const SYSTEM_TABLES = [
+  'user|db|host|global_priv|global_grants|(tables|columns|procs|proxies)_priv|roles_mapping|role_edges|default_roles',
+  'event|proc|func|plugin|component|servers|transaction_registry|(general|slow)_log|(engine|server)_cost',
+  '(innodb_)?(table|index|column)_stats|backup_(history|progress|sbt_history)|masking_dictionaries',
+  '(time_zone|(help|password|gtid|slave|replication|wsrep|spider|ndb|audit_log|firewall)_).*',
+].join('|');
+
 // Looks for values that a dump would change. The tools dump each value as the text that a client sees, which is not
 // always exact, and no option helps. `find_changed` takes a condition that selects columns, and an SQL expression that
 // builds the test for one column, with `?` for its name. If the server cannot cast to FLOAT, every FLOAT column counts
@@ -94,6 +102,9 @@ find_changed() {
   if [ "$3" = needs-cast ] && ! sql -e 'DO CAST(1 AS FLOAT)' 2>/dev/null; then echo 1; return; fi
   printf '%s\n' "$queries" | sql
 }
+misplaced=$(sql -e "SELECT 1 FROM information_schema.tables
+  WHERE table_schema = 'mysql' AND table_type <> 'VIEW' AND table_name NOT REGEXP '^(${SYSTEM_TABLES})$'")
+if [ -n "$misplaced" ]; then echo 'a dump would lack your own tables in the database mysql; move them to another database'; exit; fi
 rounded=$(find_changed "data_type = 'float'" "'CAST(CONCAT(?) AS FLOAT) <> ?'" needs-cast)
 if [ -n "$rounded" ]; then echo 'a dump would round its FLOAT values to six digits; a DOUBLE column is dumped exactly'; exit; fi
 garbled=$(find_changed "character_set_name NOT LIKE 'utf%' AND character_set_name NOT IN ('latin1', 'binary')"   "CONCAT('CAST(CONVERT(CONVERT(? USING utf8mb4) USING ', character_set_name, ') AS BINARY) <> CAST(? AS BINARY)')" -)

@@ -90,7 +90,7 @@ export interface Recipe {
     readonly replay: string;
     /** Runs the statements on standard input. Only a recipe whose editor defers statements has it. */
     readonly execute?: string;
-    /** Prints why a dump would change some value, or nothing. A recipe whose dumps are always exact lacks it. */
+    /** Prints why a dump would change or lack some value, or nothing. A recipe whose dumps are always exact lacks it. */
     readonly inexact?: string;
     /** Prints what `parseExtendedDatabases` reads. A recipe for a server without extensions lacks it. */
     readonly listExtensionTables?: string;

@@ -166,7 +166,7 @@ export class DatabaseServer {
     }
   }
 
-  /** Says why a dump would change some of the server's values, or returns null. It may read whole tables. */
+  /** Says why a dump would change or lack some of the server's values, or returns null. It may read whole tables. */
   async findInexactValues(): Promise<string | null> {
     const script = this.#recipe.scripts.inexact;
     if (script === undefined) return null;
