@@ -162,7 +162,7 @@ it("turns running projects into a protected fleet with the README's commands", {
   let screen = '';
   for (const step of steps)
     screen += await follow(step, step.command.startsWith('sudo') ? dialogues.shift() : undefined);
-  expect(screen.match(ANSWERED)).toHaveLength(12);
+  expect(screen.match(ANSWERED)).toHaveLength(14);
 
   for (const step of readGuide('Check the result')) await follow(step);
   expect(await listDatabases()).toBe(containers);
