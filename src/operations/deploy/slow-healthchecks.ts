@@ -26,8 +26,11 @@ export const explainSlowHealthchecks = (run: DeployRun, step: Step<DeployTarget>
   ...step,
   async execute(ctx, target) {
     const planned = run.stacks.get(target.id)!;
-    if (planned.resolved.desired.sandbox) return step.execute(ctx, target);
-    const explained = new Set<string>();
+    const { sandbox, services } = planned.resolved.desired;
+    if (sandbox && !run.ctx.readiness) return step.execute(ctx, target);
+    // A copy waits only for the checks of the services that its update changes.
+    const unchanged = services.filter(({ name }) => !planned.diff.changes.some(({ service }) => service === name));
+    const explained = new Set(sandbox ? unchanged.map(({ name }) => name) : []);
     const check = async (ended: AbortSignal): Promise<void> => {
       for (const container of (await listStarting(run, planned).catch(ignoreFault)) ?? []) {
         if (explained.has(container.service)) continue;

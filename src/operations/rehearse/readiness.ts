@@ -16,8 +16,6 @@ import { listRunningContainers } from '../runtime/running-containers.ts';
 /** Looking for readiness starts helper containers, which would take about as long as this settle time. */
 const SHORT_SETTLE_MS = 2_000;
 const PROBE_TIMEOUT_MS = 10_000;
-/** How long a container that the update has started waits for the engine's own check. A crash often shows in that time. */
-const FIRST_CHECK_WAIT_MS = 60_000;
 
 export class ReadinessWatch implements Readiness {
   /** Set once a stage has ended before its settle time. */
@@ -79,19 +77,18 @@ export class ReadinessWatch implements Readiness {
   }
 
   /**
-   * Whether the update has waited long enough for the first check of the `awaited` containers. If it has left them running,
-   * the settle time is enough. Otherwise, the time that the earlier stages have saved would be spent on the update.
+   * Whether the update has waited the settle time for the first check of the `awaited` containers, and has left them running.
+   * One that it has started must pass the engine's own check, because the live deploy fails on a crash before that.
    */
   #hasSettled(containers: readonly ObservedContainer[], awaited: readonly ObservedContainer[]): boolean {
     const { clock, settings } = this.#ctx.deps;
-    if (awaited.length === 0) {
+    if (awaited.length === 0 || awaited.some((container) => !this.#ready.has(toStartKey(container)))) {
       this.#stable = null;
       return false;
     }
     const starts = containers.map(toStartKey).sort().join();
     if (this.#stable?.starts !== starts) this.#stable = { starts, sinceMs: clock.nowMs() };
-    const hasNew = awaited.some((container) => !this.#ready.has(toStartKey(container)));
-    return clock.nowMs() - this.#stable.sinceMs >= Math.max(settings.settleMs, hasNew ? FIRST_CHECK_WAIT_MS : 0);
+    return clock.nowMs() - this.#stable.sinceMs >= settings.settleMs;
   }
 
   #findVariant({ snapshot }: EvaluatedStack) {

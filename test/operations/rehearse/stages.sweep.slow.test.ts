@@ -79,22 +79,28 @@ describe('the stages before the update', () => {
     expect((await tryUpdate({}, { version: 4, note: breakCheck })).updateMs).toBeGreaterThan(250_000);
   });
 
-  it('run a rare healthcheck of a recreated container after a minute, within its timeout', async () => {
+  it('wait for the rare healthcheck of a recreated container, say so, and hold a crash before it', async () => {
     const { sim, tryUpdate } = await deployShop({ healthcheck: { interval: '5m' } });
+    sim.world.serve = () => answer(200);
     sim.world.engine.behaviours.set('shop-drill/app', { kind: 'serve', readyMs: 300_000 });
     const container = { healthcheck: { test: ['CMD', 'true'] } };
-    const others = { healthcheck: { interval: 300e9, timeout: 2e9 } };
+    const others = { healthcheck: { interval: 300e9 } };
     vi.spyOn(sim.deps.engine, 'readSettings').mockResolvedValue({ container, image: container, others });
-    const { outcome, updateMs } = await tryUpdate();
+    const note = vi.fn();
+    const { outcome, durationMs, updateMs } = await tryUpdate({}, { note });
     expect(outcome).toBe('passed');
-    expect(updateMs).toBeGreaterThanOrEqual(60_000);
-    expect(updateMs).toBeLessThan(90_000);
+    expect(updateMs).toBeGreaterThanOrEqual(300_000);
+    expect(durationMs - updateMs).toBeLessThan(SETTLE_MS);
+    expect(note).toHaveBeenCalledWith(expect.stringMatching(/^on the copy: waiting .* app, whose interval is 5m/));
 
-    const exec = sim.deps.engine.exec.bind(sim.deps.engine);
-    vi.spyOn(sim.deps.engine, 'exec').mockImplementation((id, options) =>
-      sim.clock.sleep(4_000).then(() => exec(id, options)),
-    );
-    expect((await tryUpdate({}, { version: 4 })).updateMs).toBeGreaterThan(250_000);
+    const crashLate = (line) => {
+      if (line.startsWith('updating shop-drill to') && !line.includes('deployed'))
+        void sim.clock.sleep(120_000).then(() => sim.world.crash('shop-drill-app-1'));
+    };
+    expect(await tryUpdate({}, { version: 4, note: crashLate })).toMatchObject({
+      outcome: 'failed',
+      code: 'SERVICE_CRASHED',
+    });
   });
 
   it('blame a crash after 8 s on the update, unless the version before it never answered and does the same', async () => {
