@@ -19,6 +19,10 @@ const SET_UP_MS = 60_000;
 const START_MS = 2_000;
 /** A service that saves by replacing all of its files has only a few. */
 const MAX_REPLACED_FILES = 2;
+/** How long such a service takes to write one file. */
+const SAVE_MS = 10_000;
+/** Redis and its forks replace this file and its neighbour at every save, however soon after their start. */
+const SNAPSHOT = /\.rdb$/;
 const NO_DATA = /^(?:lost\+found|\.(?:git)?(?:keep|ignore))$|\.(?:pid|lock)$/;
 const EMPTIED: Sighting = { state: 'replaced', identity: null, isUncertain: true, isEmptied: true };
 
@@ -149,12 +153,20 @@ async function examineFolder(
     mountedAtMs,
   });
   // A service may replace all files of a copy, as Redis does when it saves. So in a folder that a person made while the
-  // service was down, new files prove a loss only if there are many.
+  // service was down, new files prove a loss only if they cannot come from such a save.
   const { bornAtMs = 0 } = root!;
   const isMadeByHand = bornAtMs > usedAtMs && bornAtMs < mountedAtMs - START_MS;
-  const fileCount = entries.filter(({ kind, path }) => kind === 'file' && !NO_DATA.test(path)).length;
-  const mayBeCopy = use.filledAtMs === null || (isMadeByHand && fileCount <= MAX_REPLACED_FILES);
-  return origin === 'fresh' && mayBeCopy ? 'unknown' : origin;
+  const files = entries.filter(({ kind, path }) => kind === 'file' && !NO_DATA.test(path));
+  const maySave =
+    files.length <= MAX_REPLACED_FILES &&
+    (files.some(({ path }) => SNAPSHOT.test(path)) || files.every((file) => mayBeSaved(file, use, mountedAtMs)));
+  return origin === 'fresh' && (use.filledAtMs === null || (isMadeByHand && maySave)) ? 'unknown' : origin;
+}
+
+/** A save writes its file in one go. A service that had files after an earlier start sets them up at a fresh one. */
+function mayBeSaved({ bornAtMs = 0, modifiedAtMs }: HostEntry, use: WatchedUse, startedAtMs: number): boolean {
+  const isSetUp = use.filledAtMs !== undefined && bornAtMs < startedAtMs + SET_UP_MS;
+  return !isSetUp && modifiedAtMs < bornAtMs + SAVE_MS;
 }
 
 /** Returns null if the volume has only new files, or cannot be read, as in a container or without root. */

@@ -238,7 +238,11 @@ it.each([
   ['refuses if the service has set up many files in it', 10_000, ['a', 'b', 'c'], true],
   ['refuses also if its subfolder was made with it', 10_000, ['sub/', 'sub/a', 'sub/b', 'sub/c'], true],
   ['refuses if the engine has made it for the start', 300, ['dump.rdb'], true],
-])('finds a new folder with only new files, and %s', async (_name, leadMs, names, isUnplanned) => {
+  ['refuses if the service has set up its one file at the start', 10_000, ['app.db'], true],
+  ['only warns if its one file was saved later', 10_000, ['state.json'], false, 90_000],
+  ['refuses if that file was then changed in place', 10_000, ['app.db'], true, 90_000, 30_000],
+])('finds a new folder with only new files, and %s', async (_name, leadMs, names, isUnplanned, ...later) => {
+  const [createdAfterMs = 0, changedAfterMs = 0] = later;
   const shop = await deployShop('./data:/data', REFUSE);
   const { clock, world, deps } = shop.sim;
   const { hostFiles } = deps;
@@ -255,7 +259,8 @@ it.each([
     if (path !== shop.folder) return yield* walk(path);
     for (const name of ['', ...names]) {
       const isFolder = name === '' || name.endsWith('/');
-      const times = { modifiedAtMs: startedAtMs, bornAtMs: startedAtMs - (isFolder ? leadMs : 0) };
+      const bornAtMs = startedAtMs + (isFolder ? -leadMs : createdAfterMs);
+      const times = { modifiedAtMs: startedAtMs + createdAfterMs + changedAfterMs, bornAtMs };
       yield { path: name, kind: isFolder ? 'directory' : 'file', blobId: async () => null, ...times };
     }
   });
