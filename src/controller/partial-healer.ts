@@ -6,7 +6,7 @@ import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs } from '../core/status/heal-backoff.ts';
-import { findOutsideUp } from '../core/status/outside-up.ts';
+import { findOutsideUp, type OutsideUp } from '../core/status/outside-up.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
 import { runPartialHeal } from '../operations/deploy/conclude-deploy.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
@@ -28,6 +28,7 @@ import { type ControllerScope, RETRY_MS } from './scope.ts';
 export class PartialHealer {
   readonly #scope: ControllerScope;
   readonly #deploys: ActiveDeploys;
+  readonly #outsideUps = new Map<string, OutsideUp>();
 
   constructor(scope: ControllerScope, deploys: ActiveDeploys) {
     this.#scope = scope;
@@ -44,8 +45,11 @@ export class PartialHealer {
     if (!applied) return null;
     const grace = trackStops(deps, applied, index, (this.#findSettings(name) ?? stack).healStoppedAfterMs);
     const containers = listProjectContainers(index, applied.project);
-    const up = findOutsideUp(containers, applied.desired.projectDir, deps.clock.nowMs());
-    if (!up) return grace;
+    const nowMs = deps.clock.nowMs();
+    const up = findOutsideUp(containers, applied.desired, nowMs, this.#outsideUps.get(name));
+    if (up) this.#outsideUps.set(name, up);
+    else this.#outsideUps.delete(name);
+    if (!up || up.untilMs <= nowMs) return grace;
     const services = new Set([...up.services, ...(grace?.services ?? [])]);
     return { services, untilMs: Math.min(up.untilMs, grace?.untilMs ?? up.untilMs), awaitsUp: true };
   }

@@ -264,9 +264,18 @@ describe('a `docker compose up` from another folder', () => {
   it('gets only a short time if it has left the service down with nothing to wait for', async () => {
     const { id } = createReplacement();
     fleet.sim.world.stop('shop-web-1');
-    await fleet.pass(12_000);
+    await fleet.pass(2_000);
     expect(exists(id)).toBe(true);
-    await fleet.until(() => !exists(id), 8_000);
+    await fleet.until(() => !exists(id), 3_000);
+  });
+
+  it('gets that time anew after an old container has taken long to stop', async () => {
+    const { id } = createReplacement();
+    await fleet.pass(30_000);
+    fleet.sim.world.stop('shop-web-1');
+    await fleet.pass(2_000);
+    expect(exists(id)).toBe(true);
+    await fleet.until(() => !exists(id), 3_000);
   });
 
   it('gets no more than a minute', async () => {
