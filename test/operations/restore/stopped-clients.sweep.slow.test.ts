@@ -36,8 +36,15 @@ async function deploy(world: RestoreWorld, files: Record<string, string>): Promi
   expect([...((await world.sim.apply())?.failures.values() ?? [])].map(String)).toEqual([]);
 }
 
+const toServer = ({ server = 'redis:7', services = '', login = 'http://app/login' }) => `services:
+  db: { image: "${server}", volumes: [rows:/rows] }
+  web: { ${IMAGE}, environment: { LOGIN: "${login}" }, volumes: [uploads:/uploads], healthcheck: { test: [CMD, 'true'] } }
+  ${services}
+volumes: { rows: {}, uploads: {} }`;
+
 /** The stack blog uses the server of shop. `starts` gets the release and the rows that each start of its app meets. */
-async function deployPair({ server = 'redis:7', hooks = {}, services = '' } = {}) {
+async function deployPair(options = {}) {
+  const { server = 'redis:7', hooks = {} } = options;
   const world = new RestoreWorld();
   worlds.push(world);
   world.sim.world.addImage(server);
@@ -49,11 +56,7 @@ async function deployPair({ server = 'redis:7', hooks = {}, services = '' } = {}
       hooks,
     }),
     'apps/server/fail.job.yaml': toDocument('Job', { service: 'web', script: 'exit 1' }),
-    'apps/server/compose.yaml': `services:
-  db: { image: "${server}", volumes: [rows:/rows] }
-  web: { ${IMAGE}, volumes: [uploads:/uploads], healthcheck: { test: [CMD, 'true'] } }
-  ${services}
-volumes: { rows: {}, uploads: {} }`,
+    'apps/server/compose.yaml': toServer(options),
     'stacks/shop.yaml': toDocument('Stack', { app: 'server' }),
   });
   await deploy(world, {
@@ -247,6 +250,25 @@ describe('a stack that needs its own client', () => {
     await expectReleased(world);
   });
 
+  it('is restored if it reaches the client through a public address', async () => {
+    const { world, archive } = await deployPair({ login: 'https://login.example.com' });
+    needClient(world, 'web', CRASH);
+    await run(world, { archive });
+    expect(world.data.get('shop_rows')).toBe('old');
+  });
+
+  it('gets one try if nothing names the client, and two when the request is repeated', async () => {
+    const { world, archive } = await deployPair({ login: 'http://localhost:8080' });
+    needClient(world, 'web', CRASH);
+    const fault = await faultOf(run(world, { archive }));
+    expect(fault.message).toContain('client blog was stopped for the restore: if the failed service needs it');
+    expect(world.data.get('shop_rows')).toBe('new');
+    await expectReleased(world);
+    await execute(world, await planWork(world, { archive }), 'r2');
+    expect(world.data.get('shop_rows')).toBe('old');
+    await expectReleased(world);
+  });
+
   it.each([{}, { only: ['rows', 'uploads'] }])('is restored without the hooks that load rows: %j', async (fields) => {
     const { world, archive } = await deployPair({ hooks: LOADING });
     needClient(world, 'web', CRASH);
@@ -289,7 +311,7 @@ describe('a stack that needs its own client', () => {
       'shop/stack.yaml': toDocument('Stack', { runtime: 'swarm' }),
       'shop/compose.yaml': `services:
   db: { image: "redis:7", volumes: [rows:/rows], deploy: ${pinTo('sim')} }
-  web: { ${IMAGE}, volumes: [uploads:/uploads], deploy: ${pinTo('sim')} }
+  web: { ${IMAGE}, environment: { LOGIN: app }, volumes: [uploads:/uploads], deploy: ${pinTo('sim')} }
   cache: { ${IMAGE}, environment: { DB_HOST: db } }
   static: { ${IMAGE} }
 volumes: { rows: {}, uploads: {} }`,
@@ -356,14 +378,25 @@ describe("a client in the database's own stack", () => {
   it.each([{}, { only: ['db'] }])(
     'may crash until its server has loaded the rows, in the restore %j',
     async (fields) => {
-      const { world, archive } = await deployPair({ services });
+      const { world, archive } = await deployPair({ services, login: '' });
       world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
       void world.sim.clock.sleep(20_000).then(() => world.sim.world.setBehaviour('shop/cache', null));
       await run(world, { archive, safety: 'none', ...fields });
       expect(world.data.get('shop_rows')).toBe('old');
       expect(world.sim.world.container('shop-cache-1').state).toBe('running');
+      expect(listRemarks(world)).toEqual([]);
     },
   );
+
+  it('gets little time if the archive has another version of it', async () => {
+    const { world, archive } = await deployPair({ services });
+    const fixed = services.replace('DB_HOST: db', 'DB_HOST: db, FIXED: 1');
+    await deploy(world, { 'apps/server/compose.yaml': toServer({ services: fixed }) });
+    world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
+    void world.sim.clock.sleep(45_000).then(() => world.sim.world.setBehaviour('shop/cache', null));
+    expect((await faultOf(run(world, { archive, safety: 'none' }))).code).toBe('SERVICE_CRASHED');
+    expect(world.data.get('shop_rows')).toBe('new');
+  });
 
   it('fails the restore if it keeps crashing', async () => {
     const { world, archive } = await deployPair({ services });

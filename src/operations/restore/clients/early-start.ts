@@ -17,6 +17,7 @@ import { findDatabaseClients } from '../../links/database-uses.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { isDeployedVersion } from '../partial/compare-versions.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
+import { MAY_BE_NEEDED, mayNeedClient } from './needed-clients.ts';
 import { stopOwnServices } from './own-clients.ts';
 import { findAwaitedRecovery, waitForServers } from './start-clients.ts';
 import { reportClient } from './stop-clients.ts';
@@ -30,6 +31,7 @@ export class EarlyStart implements StoppedClients {
   readonly #started = new Set<string>();
   #wasDue = false;
   #hasRetried = false;
+  #isRetryDeclined = false;
 
   constructor(journal: RestoreJournal) {
     this.#journal = journal;
@@ -63,6 +65,8 @@ export class EarlyStart implements StoppedClients {
       .map(({ server }) => server)
       .filter((server) => before.resolved.desired.services.some(({ name }) => name === server));
     if (servers.some((server) => runtime.assessService(before, server) !== 'working')) return false;
+    this.#isRetryDeclined = !(await mayNeedClient(journal, before, fault));
+    if (this.#isRetryDeclined) return false;
     const due: string[] = [];
     for (const client of this.#listDown()) if (await keepsItsVersion(journal, client)) due.push(client);
     await this.#startEach(due, before, signal);
@@ -86,6 +90,8 @@ export class EarlyStart implements StoppedClients {
     const journal = this.#journal;
     const { target } = journal.plan;
     if (journal.record.phase === 'back') return;
+    if (this.#isRetryDeclined)
+      for (const client of journal.record.clients ?? []) reportClient(journal, client, MAY_BE_NEEDED, true);
     for (const client of this.#listDown()) {
       const held = `was still stopped when ${target} failed, because`;
       if (journal.record.mayLoadRows) {

@@ -5,11 +5,13 @@ import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { catchRefusal } from '../../../core/engine-availability.ts';
 import { Fault, type FaultCode, ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
+import { isSameDefinition } from '../../../core/render/desired-digest.ts';
 import { mayMountPath } from '../../../core/state/service-mounts.ts';
 import { getLocationName } from '../../../ports/data-mover.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { evaluateForRestore } from '../deploy-restored.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
+import { MAY_BE_NEEDED } from './needed-clients.ts';
 import { findOwnClients, stopOwnServices } from './own-clients.ts';
 import { waitForServers } from './start-clients.ts';
 import { reportClient } from './stop-clients.ts';
@@ -38,7 +40,10 @@ export async function withOwnClientRetries<T>(
   let untilMs = Infinity;
   for (let delayMs = FIRST_DELAY_MS; ; delayMs *= 2)
     try {
-      return await deploy();
+      const deployed = await deploy();
+      const { clientRemarks } = journal.record;
+      if (clientRemarks) journal.save({ clientRemarks: clientRemarks.filter((text) => !text.endsWith(MAY_BE_NEEDED)) });
+      return deployed;
     } catch (error) {
       const isOfService = error instanceof Fault && (START_CODES.has(error.code) || CRASH_CODES.has(error.code));
       const clients = isOfService && !signal.aborted ? await listClientsWithoutData(journal, signal) : [];
@@ -47,7 +52,8 @@ export async function withOwnClientRetries<T>(
       const failed = listFailedClients(journal, evaluated, clients, error);
       if (START_CODES.has(error.code) && (await excuseRefusedClients(journal, evaluated, failed, signal))) continue;
       const { stack, resolved } = evaluated;
-      untilMs = Math.min(untilMs, clock.nowMs() + Math.min(PATIENCE_MS, stack.timeoutMs ?? settings.timeoutMs));
+      const patienceMs = hasOtherVersion(journal, evaluated, failed) ? READY_PATIENCE_MS : PATIENCE_MS;
+      untilMs = Math.min(untilMs, clock.nowMs() + Math.min(patienceMs, stack.timeoutMs ?? settings.timeoutMs));
       if (failed.length === 0 || clock.nowMs() + delayMs > untilMs) throw error;
       journal.note(`starting ${failed.join(', ')} again, because the database may not have been ready`);
       // A new start ends the backoff of a restart loop, and the verdict of a healthcheck.
@@ -56,6 +62,24 @@ export async function withOwnClientRetries<T>(
         untilMs = Math.min(untilMs, clock.nowMs() + READY_PATIENCE_MS);
       await clock.sleep(delayMs, signal);
     }
+}
+
+/** A client that the archive has changed may be broken by itself, so it waits only for servers that can be asked. */
+function hasOtherVersion(
+  { ctx, plan }: RestoreJournal,
+  { resolved }: EvaluatedStack,
+  failed: readonly string[],
+): boolean {
+  const deployed = ctx.deps.store.applied(plan.target)?.desired.services ?? [];
+  return resolved.desired.services
+    .filter(({ name }) => failed.includes(name))
+    .some(
+      (service) =>
+        !isSameDefinition(
+          deployed.find(({ name }) => name === service.name),
+          service,
+        ),
+    );
 }
 
 async function listClientsWithoutData(journal: RestoreJournal, signal: AbortSignal): Promise<readonly string[]> {
