@@ -29,6 +29,7 @@ export interface HostEntry extends FileTimes {
   readonly kind: HostFileStat['kind'];
   readonly uid: number;
   readonly mode: number;
+  readonly sizeBytes?: number;
   /** The id that git would give the content; null when it is unreadable or too large. */
   blobId(): Promise<string | null>;
 }

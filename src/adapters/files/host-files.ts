@@ -176,6 +176,7 @@ async function* walkBelow(root: string, path: string, isShallow = false): AsyncI
       kind: stats.isDirectory() && directory === null ? 'other' : getFileKind(stats),
       uid: Number(stats.uid),
       mode: Number(stats.mode),
+      sizeBytes: Number(stats.size),
       ...toFileTimes(stats),
       blobId: () => hashFileAsBlob(absolute, stats),
     };

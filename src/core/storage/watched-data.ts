@@ -31,6 +31,8 @@ export interface Sighting {
   readonly identity: WatchedUse['identity'];
   /** The replacement may be a copy of the data. */
   readonly isUncertain?: true;
+  /** The size of its files, if it has only new ones that the service may have saved over those of a copy. */
+  readonly savedBytes?: number;
   /** The folder is the same one, but none of its entries is. The service itself may have deleted them. */
   readonly isEmptied?: true;
 }

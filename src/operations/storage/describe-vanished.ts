@@ -44,6 +44,8 @@ interface ArchiveSearch {
   readonly replica?: string | undefined;
   readonly unreadArchives: readonly string[];
   readonly wasEmpty?: boolean;
+  /** The size of the files in the archive. */
+  readonly archivedBytes?: number;
 }
 
 export function formatLoss({ use: { service, target, location }, sighting }: Loss): string {
@@ -74,14 +76,20 @@ export async function describeVanished(
     const lastBackup = isExcluded ? null : deps.state.stack.lastBackups.get(name)?.archive;
     const guess = (loss.notice ? loss.notice.archive : lastBackup) ?? null;
     const expected = loss.unreadArchives ?? (guess ? [guess] : []);
-    const search = await raceAbort(findLastArchive(deps, name, source, loss, expected, signal), signal).catch(() => ({
+    const search: ArchiveSearch = await raceAbort(
+      findLastArchive(deps, name, source, loss, expected, signal),
+      signal,
+    ).catch(() => ({
       archive: guess,
       unreadArchives: expected,
     }));
     if (search.archive === null && isCache) continue;
     const isAmbiguous = evaluated.resolved.desired.services.some((service) => service.name === source.name);
     const part = source.kind === 'volume' && isAmbiguous ? `volume:${source.name}` : formatSourceGlob(source);
-    found.push({ ...loss, ...search, part, isCache });
+    // A save in a copy writes about as much as the old folder held.
+    const { state, identity, savedBytes = Infinity } = loss.sighting;
+    const isShrunken = !loss.notice && savedBytes < (search.archivedBytes ?? 0) / 2;
+    found.push({ ...loss, ...search, part, isCache, ...(isShrunken && { sighting: { state, identity } }) });
   }
   const advise = ({ archive, replica, unreadArchives, wasEmpty, preparation = '' }: Loss & ArchiveSearch): string => {
     if (wasEmpty) return 'it was empty in every backup, so only what was written since the last one is lost';
@@ -196,7 +204,8 @@ async function findLastArchive(
       wasEmpty ||= isEmptyIn(archive, source) && isLikelyStillEmpty(use, madeAtMs, clock.nowMs());
       continue;
     }
-    if (findDamage(state, id, replica) === null) return { archive: id, replica, unreadArchives };
+    const archivedBytes = listPayloads(archive, source).reduce((sum, { contentBytes = 0 }) => sum + contentBytes, 0);
+    if (findDamage(state, id, replica) === null) return { archive: id, replica, unreadArchives, archivedBytes };
     unreadArchives.push(id);
   }
   return { archive: null, unreadArchives, wasEmpty: wasEmpty && !notice && unreadArchives.length === 0 };

@@ -26,6 +26,8 @@ const SNAPSHOT = /\.rdb$/;
 const NO_DATA = /^(?:lost\+found|\.(?:git)?(?:keep|ignore))$|\.(?:pid|lock)$/;
 const EMPTIED: Sighting = { state: 'replaced', identity: null, isUncertain: true, isEmptied: true };
 
+type Save = Required<Pick<Sighting, 'savedBytes'>>;
+
 /** `restarted` is the ID of the container that has started in the place of `use` since that was recorded. */
 export async function examineStorage(
   deps: Dependencies,
@@ -42,7 +44,7 @@ export async function examineStorage(
   const isInDoubt = state === 'replaced' || (path !== null && restarted !== undefined);
   const holder = isInDoubt && (await createLocator(deps, stack.index)(use.location));
   if (!holder) return sighting;
-  const readOrigin = async (): Promise<ContentOrigin> => {
+  const readOrigin = async (): Promise<ContentOrigin | Save> => {
     const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
     const { containers } = use.location.swarmNode
       ? await holder.engine.observe({ inspect: 'all', signal })
@@ -56,6 +58,7 @@ export async function examineStorage(
   const origin = await readOrigin().catch(ignoreFault);
   if (!origin) return { state: 'unreadable', identity: use.identity };
   if (origin === 'copy') return { state: 'present', identity };
+  if (typeof origin === 'object') return { state: 'replaced', identity, isUncertain: true, ...origin };
   return { state: 'replaced', identity, ...(origin === 'unknown' && { isUncertain: true }) };
 }
 
@@ -138,7 +141,7 @@ async function examineFolder(
   path: string,
   use: WatchedUse,
   container: ObservedContainer | undefined,
-): Promise<ContentOrigin> {
+): Promise<ContentOrigin | Save> {
   const [root, ...entries] = await listEntries(deps, path);
   // Editors replace a single file whenever they save it.
   if (root?.kind === 'file') return 'copy';
@@ -160,7 +163,11 @@ async function examineFolder(
   const maySave =
     files.length <= MAX_REPLACED_FILES &&
     (files.some(({ path }) => SNAPSHOT.test(path)) || files.every((file) => mayBeSaved(file, use, mountedAtMs)));
-  return origin === 'fresh' && (use.filledAtMs === null || (isMadeByHand && maySave)) ? 'unknown' : origin;
+  if (origin !== 'fresh') return origin;
+  if (use.filledAtMs === null) return 'unknown';
+  return isMadeByHand && maySave
+    ? { savedBytes: files.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0) }
+    : origin;
 }
 
 /** A save writes its file in one go. A service that had files after an earlier start sets them up at a fresh one. */

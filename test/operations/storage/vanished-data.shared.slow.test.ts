@@ -239,11 +239,29 @@ it.each([
   ['refuses also if its subfolder was made with it', 10_000, ['sub/', 'sub/a', 'sub/b', 'sub/c'], true],
   ['refuses if the engine has made it for the start', 300, ['dump.rdb'], true],
   ['refuses if the service has set up its one file at the start', 10_000, ['app.db'], true],
-  ['only warns if its one file was saved later', 10_000, ['state.json'], false, 90_000],
-  ['refuses if that file was then changed in place', 10_000, ['app.db'], true, 90_000, 30_000],
-])('finds a new folder with only new files, and %s', async (_name, leadMs, names, isUnplanned, ...later) => {
-  const [createdAfterMs = 0, changedAfterMs = 0] = later;
+  ['only warns if its one file was saved later', 10_000, ['state.json'], false, { createdAfterMs: 90_000 }],
+  [
+    'refuses if that file was then changed in place',
+    10_000,
+    ['app.db'],
+    true,
+    { createdAfterMs: 90_000, changedAfterMs: 30_000 },
+  ],
+  ['only warns if a save is nearly as large as its backup', 10_000, ['dump.rdb'], false, { archivedBytes: 150 }],
+  ['refuses if a save is far smaller than its backup', 10_000, ['dump.rdb'], true, { archivedBytes: 5_000 }],
+])('finds a new folder with only new files, and %s', async (_name, leadMs, names, isUnplanned, ...more) => {
+  const { createdAfterMs = 0, changedAfterMs = 0, archivedBytes } = more[0] ?? {};
   const shop = await deployShop('./data:/data', REFUSE);
+  if (archivedBytes) {
+    new SimArchives(shop.sim).volumes.set(shop.folder, { '.': '', 'dump.rdb': 'keys' });
+    const { payloads } = shop.sim.deps;
+    const read = payloads.read.bind(payloads);
+    vi.spyOn(payloads, 'read').mockImplementation((...input) => {
+      const reading = read(...input);
+      return { ...reading, done: reading.done.then((facts) => ({ ...facts, contentBytes: archivedBytes })) };
+    });
+    expect((await shop.run('backup shop')).code).toBe(0);
+  }
   const { clock, world, deps } = shop.sim;
   const { hostFiles } = deps;
   const [inspect, walk] = [hostFiles.inspect.bind(hostFiles), hostFiles.walk.bind(hostFiles)];
@@ -260,7 +278,7 @@ it.each([
     for (const name of ['', ...names]) {
       const isFolder = name === '' || name.endsWith('/');
       const bornAtMs = startedAtMs + (isFolder ? -leadMs : createdAfterMs);
-      const times = { modifiedAtMs: startedAtMs + createdAfterMs + changedAfterMs, bornAtMs };
+      const times = { modifiedAtMs: startedAtMs + createdAfterMs + changedAfterMs, bornAtMs, sizeBytes: 100 };
       yield { path: name, kind: isFolder ? 'directory' : 'file', blobId: async () => null, ...times };
     }
   });

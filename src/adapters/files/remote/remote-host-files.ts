@@ -75,6 +75,7 @@ export class RemoteHostFiles implements HostPaths {
         kind: getFileKind(stats),
         uid: Number(stats.uid),
         mode: Number(stats.mode),
+        sizeBytes: Number(stats.size),
         ...toFileTimes(stats),
         blobId: () => reader.hash(join(root.path, entry), stats),
       });
