@@ -227,14 +227,14 @@ it('starts no rollback for an edit of a host file, which no commit can undo', as
 
 describe('a `docker compose up` from another folder', () => {
   /** Does what Compose does first when it recreates a container. */
-  function createReplacement() {
-    const { spec, id } = fleet.sim.world.container('shop-web-1');
+  function createReplacement(service = 'web') {
+    const { spec, id } = fleet.sim.world.container(`shop-${service}-1`);
     const labels = {
       ...spec.labels,
       'com.docker.compose.config-hash': 'other',
       'com.docker.compose.project.working_dir': '/srv/fleet/shop',
     };
-    return fleet.sim.world.engine.create({ ...spec, labels, name: `${id.slice(0, 12)}_shop-web-1` });
+    return fleet.sim.world.engine.create({ ...spec, labels, name: `${id.slice(0, 12)}_shop-${service}-1` });
   }
   const exists = (id: string) => fleet.sim.world.containersOf('shop').some((container) => container.id === id);
   beforeEach(() => fleet.install(shop()));
@@ -276,6 +276,15 @@ describe('a `docker compose up` from another folder', () => {
     await fleet.pass(2_000);
     expect(exists(id)).toBe(true);
     await fleet.until(() => !exists(id), 3_000);
+  });
+
+  it('gets only a short time after Ctrl-C, although a container that it has started is running', async () => {
+    const { world } = fleet.sim;
+    const [side, { id }] = [createReplacement('side'), createReplacement()];
+    world.remove('shop-side-1');
+    world.remove('shop-web-1');
+    world.start(side.id);
+    await fleet.until(() => !exists(id), 5_000);
   });
 
   it('gets no more than a minute', async () => {

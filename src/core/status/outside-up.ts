@@ -39,10 +39,12 @@ export function findOutsideUp(
   // A project that was taken over keeps its old containers, which come from another folder too.
   const replaced = outside.filter(({ createdAtMs }) => createdAtMs > sinceMs - OUTSIDE_UP_WAIT_MS);
   const services = [...new Set(replaced.map(({ service }) => service))];
-  const awaited = [...services, ...desired.services.filter(({ oneShot }) => oneShot).map(({ name }) => name)];
-  const hasWork = containers.some(
-    ({ state, health, service }) => state === 'running' && (health === 'starting' || awaited.includes(service)),
-  );
+  // Compose waits for an old container to stop, for a healthcheck, and for a one-shot.
+  const isAwaited = (container: ObservedContainer): boolean =>
+    (!replaced.includes(container) && services.includes(container.service)) ||
+    container.health === 'starting' ||
+    desired.services.some(({ name, oneShot }) => oneShot && name === container.service);
+  const hasWork = containers.some((container) => container.state === 'running' && isAwaited(container));
   const progress = containers
     .map(({ name, state, health }) => `${name} ${state} ${health}`)
     .sort()
