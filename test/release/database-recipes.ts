@@ -169,8 +169,8 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
     if (kind !== 'postgres')
       it('refuses a dump that would lack a table in the database of the system', async () => {
         expect(await source.findInexactValues()).toBeNull();
-        query(source, 'CREATE TABLE mysql.users (name text)');
-        onTestFinished(() => void query(source, 'DROP TABLE mysql.users'));
+        query(source, 'CREATE TABLE mysql.password_resets (name text)');
+        onTestFinished(() => void query(source, 'DROP TABLE mysql.password_resets'));
         expect(await source.findInexactValues()).toContain('your own tables in the database mysql');
         await expect(readDump()).rejects.toMatchObject({ code: 'DUMP_FAILED' });
       });

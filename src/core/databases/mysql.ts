@@ -80,7 +80,8 @@ const SYSTEM_TABLES = [
   'user|db|host|global_priv|global_grants|(tables|columns|procs|proxies)_priv|roles_mapping|role_edges|default_roles',
   'event|proc|func|plugin|component|servers|transaction_registry|(general|slow)_log|(engine|server)_cost',
   '(innodb_)?(table|index|column)_stats|backup_(history|progress|sbt_history)|masking_dictionaries',
-  '(time_zone|(help|password|gtid|slave|replication|wsrep|spider|ndb|audit_log|firewall)_).*',
+  'help_(category|keyword|relation|topic)|password_(history|reuse_check_history)',
+  '(time_zone|(gtid|slave|replication|wsrep|spider|ndb|audit_log|firewall)_).*',
 ].join('|');
 
 // Looks for values that a dump would change. The tools dump each value as the text that a client sees, which is not
