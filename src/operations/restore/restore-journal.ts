@@ -32,6 +32,13 @@ export class RestoreJournal {
     return this.#record;
   }
 
+  /** Whether an earlier restore of the same archive to the same stack has failed. */
+  get isRepeated(): boolean {
+    const { target, archive } = this.plan;
+    const failed = this.ctx.deps.state.request.restores.list().filter(({ phase }) => phase === 'failed');
+    return failed.some(({ plan }) => plan.target === target && plan.archive === archive);
+  }
+
   /** A change that cannot be stored is not applied, so that a rollback acts only on what a crash would leave. */
   save(change: Partial<RestoreRecord>, durability?: Durability): void {
     const record = { ...this.#record, ...change };

@@ -388,14 +388,21 @@ describe("a client in the database's own stack", () => {
     },
   );
 
-  it('gets little time if the archive has another version of it', async () => {
+  it('gets little time if the archive has another version of it, and more when the request is repeated', async () => {
     const { world, archive } = await deployPair({ services });
     const fixed = services.replace('DB_HOST: db', 'DB_HOST: db, FIXED: 1');
     await deploy(world, { 'apps/server/compose.yaml': toServer({ services: fixed }) });
     world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
-    void world.sim.clock.sleep(45_000).then(() => world.sim.world.setBehaviour('shop/cache', null));
-    expect((await faultOf(run(world, { archive, safety: 'none' }))).code).toBe('SERVICE_CRASHED');
+    const load = () => world.sim.clock.sleep(45_000).then(() => world.sim.world.setBehaviour('shop/cache', null));
+    const loaded = load();
+    const fault = await faultOf(run(world, { archive, safety: 'none' }));
+    expect(fault.message).toContain('if the database was still loading, request the same restore again');
     expect(world.data.get('shop_rows')).toBe('new');
+    await world.sim.run(loaded);
+    world.sim.world.setBehaviour('shop/cache', { kind: 'exit', code: 1, afterMs: 100 });
+    void load();
+    await execute(world, await planWork(world, { archive, safety: 'none' }), 'r2');
+    expect(world.data.get('shop_rows')).toBe('old');
   });
 
   it('fails the restore if it keeps crashing', async () => {

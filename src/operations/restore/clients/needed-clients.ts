@@ -16,18 +16,14 @@ const LOOPBACK = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0)$/;
 
 /** Any host outside the stack may lead to a client, as through a proxy or a published port. */
 export async function mayNeedClient(
-  { ctx, plan, record }: RestoreJournal,
+  journal: RestoreJournal,
   evaluated: EvaluatedStack,
   { data }: Fault,
 ): Promise<boolean> {
-  const { store, state } = ctx.deps;
+  const { ctx, record } = journal;
+  const { store } = ctx.deps;
   // An image or a volume may hold the client's name, so a repeated request goes without evidence.
-  const isRepeated = state.request.restores
-    .list()
-    .some(
-      ({ phase, plan: other }) => phase === 'failed' && other.target === plan.target && other.archive === plan.archive,
-    );
-  if (record.phase === 'back' || isRepeated) return true;
+  if (record.phase === 'back' || journal.isRepeated) return true;
   const { desired } = evaluated.resolved;
   const texts = await loadSettingTexts(ctx, evaluated).catch(ignoreUnresolved);
   if (!texts || desired.services.some((service) => readSetting(service, 'network_mode') === 'host')) return true;

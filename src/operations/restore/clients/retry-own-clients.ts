@@ -38,6 +38,7 @@ export async function withOwnClientRetries<T>(
   const { ctx, plan } = journal;
   const { clock, settings } = ctx.deps;
   let untilMs = Infinity;
+  let hasAnswered = false;
   for (let delayMs = FIRST_DELAY_MS; ; delayMs *= 2)
     try {
       const deployed = await deploy();
@@ -52,14 +53,20 @@ export async function withOwnClientRetries<T>(
       const failed = listFailedClients(journal, evaluated, clients, error);
       if (START_CODES.has(error.code) && (await excuseRefusedClients(journal, evaluated, failed, signal))) continue;
       const { stack, resolved } = evaluated;
-      const patienceMs = hasOtherVersion(journal, evaluated, failed) ? READY_PATIENCE_MS : PATIENCE_MS;
+      const isSuspect = !journal.isRepeated && hasOtherVersion(journal, evaluated, failed);
+      const patienceMs = isSuspect ? READY_PATIENCE_MS : PATIENCE_MS;
       untilMs = Math.min(untilMs, clock.nowMs() + Math.min(patienceMs, stack.timeoutMs ?? settings.timeoutMs));
-      if (failed.length === 0 || clock.nowMs() + delayMs > untilMs) throw error;
+      if (failed.length === 0 || clock.nowMs() + delayMs > untilMs) {
+        const cure = 'if the database was still loading, request the same restore again, which waits longer';
+        if (isSuspect && !hasAnswered)
+          reportClient(journal, plan.target, `failed in ${failed.join(', ')}: ${cure}`, true);
+        throw error;
+      }
       journal.note(`starting ${failed.join(', ')} again, because the database may not have been ready`);
       // A new start ends the backoff of a restart loop, and the verdict of a healthcheck.
       await stopOwnServices(journal, failed, signal);
-      if (await waitForServers(ctx.unrouted, stack, resolved.desired, signal).catch(ignoreFault))
-        untilMs = Math.min(untilMs, clock.nowMs() + READY_PATIENCE_MS);
+      hasAnswered = (await waitForServers(ctx.unrouted, stack, resolved.desired, signal).catch(ignoreFault)) === true;
+      if (hasAnswered) untilMs = Math.min(untilMs, clock.nowMs() + READY_PATIENCE_MS);
       await clock.sleep(delayMs, signal);
     }
 }
