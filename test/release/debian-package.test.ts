@@ -1,6 +1,7 @@
 // Builds a release, and takes its package through its life on Debian 12. The tests on that host build on each other.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { cpSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -30,7 +31,6 @@ const NOTES = `services:
 volumes: { data: {} }
 `;
 
-const startedAtMs = Date.now();
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-release-base-'));
 let registry: RunningServer;
 let release: BuiltRelease;
@@ -71,10 +71,15 @@ it('has an image that runs from the registry and from its file', () => {
     expect(docker('run', '--rm', '--pull=never', '--network=none', image, 'catalog', 'list')).toContain('postgres');
 });
 
-it("dates the image's files by their build, so that Docker takes none from an earlier one", () => {
-  const program = '/opt/windlass/dist/bundle/main.mjs';
-  const seconds = docker('run', '--rm', '--pull=never', '--entrypoint=stat', pushed, '-c', '%Y', program);
-  expect(Number(seconds) * 1_000).toBeGreaterThan(startedAtMs);
+// Docker may reuse a layer that has the same content, and the files then have the date of that layer's build.
+it("dates the image's files by a build, so that Docker takes no outdated one", () => {
+  const program = 'dist/bundle/main.mjs';
+  execFileSync('tar', ['-xf', join(release.folder, `windlass-${VERSION}.tgz`), '-C', scratch, `package/${program}`]);
+  const packed = join(scratch, 'package', program);
+  const inImage = (command: string, ...args: string[]) =>
+    docker('run', '--rm', '--pull=never', `--entrypoint=${command}`, pushed, ...args, `/opt/windlass/${program}`);
+  expect(Number(inImage('stat', '-c', '%Y')) * 1_000).toBeGreaterThan(statSync(packed).mtimeMs);
+  expect(inImage('sha256sum').split(' ')[0]).toBe(hash('sha256', readFileSync(packed)));
 });
 
 describe('on Debian 12', { timeout: 900_000 }, () => {
