@@ -14,7 +14,7 @@ import { planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { readHealthRecord } from '../operations/reconcile/health-record.ts';
 import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
-import { listLiveRuns } from '../state/live-runs.ts';
+import { isRepairedSince, listLiveRuns } from '../state/live-runs.ts';
 import type { ControllerScope } from './scope.ts';
 
 export interface PassProblem {
@@ -96,12 +96,7 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
-  // A deploy that failed because it needed a database upgrade no longer counts once that upgrade has succeeded.
-  const isUpgraded = (sinceMs: number): boolean =>
-    deps.store
-      .runs({ stack, operations: ['upgrade'], outcome: 'succeeded' })
-      .some((later) => later.startedAtMs > sinceMs);
-  if (run && run.startedAtMs >= startedAtMs && !isUpgraded(run.startedAtMs))
+  if (run && run.startedAtMs >= startedAtMs && !isRepairedSince(deps.store, stack, run.startedAtMs))
     return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
   return isPending ? { stack, kind: 'pending', reason, message } : null;
 }

@@ -5,8 +5,10 @@ import { openLedger } from '../../src/adapters/sqlite/ledger.ts';
 import { App } from '../../src/app/app.ts';
 import { findRequestActivity } from '../../src/app/requests/activity.ts';
 import { summarizeStacks } from '../../src/app/stacks/status.ts';
+import { runControllerOnce } from '../../src/app/system/run-controller.ts';
 import { formatStatus, formatStatuses } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
+import { Fault } from '../../src/core/fault.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
@@ -120,6 +122,13 @@ async function setUp(stage: 'planning' | 'execution') {
       return controller;
     },
     runRequests: () => sim.run(runRequests(new OperationContext({ ...sim.deps, trust }), firstTip, never)),
+    async runPass(): Promise<readonly string[]> {
+      gate.resolve();
+      await sim.clock.advance(1);
+      const call = { ...QUIET_CALL, stop: never, onItem: () => {} };
+      const problems = await sim.run(runControllerOnce(new OperationContext({ ...sim.deps, trust }), call));
+      return problems.map(({ stack, reason }) => `${stack} ${reason}`.trim());
+    },
     async crashBefore(call: string): Promise<void> {
       const process = new CrashingProcess();
       process.crashBefore = call;
@@ -237,6 +246,30 @@ describe('while a restore runs', () => {
     await until(() => blocked.count > 0);
     open();
     expect(await sim.run(ended)).toEqual([[], 'succeeded']);
+  });
+});
+
+describe.each(['COMPOSE_FAILED', 'VOLUME_CHANGED'] as const)('a single pass whose heal fails with %s', (code) => {
+  async function failHeal(stack: string) {
+    const fleet = await setUp('execution');
+    const { sim } = fleet;
+    sim.world.remove(`${stack}-web-1`);
+    sim.world.failNext('up', new Fault(code, 'no'));
+    const problems = await fleet.runPass();
+    const runs = sim.deps.store.runs({ stack }).map(({ operation, outcome }) => `${operation} ${outcome}`);
+    return { problems, runs, state: fleet.state() };
+  }
+
+  it('succeeds if it then restores that stack', async () => {
+    expect(await failHeal('shop')).toEqual({
+      problems: [],
+      runs: expect.arrayContaining(['restore succeeded', 'heal failed']),
+      state: 'succeeded',
+    });
+  });
+
+  it('fails if it only restores another stack', async () => {
+    expect(await failHeal('blog')).toMatchObject({ problems: [expect.stringMatching(/^blog /)], state: 'succeeded' });
   });
 });
 

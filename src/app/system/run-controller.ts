@@ -6,10 +6,12 @@ import type { PassProblem } from '../../controller/pass-problems.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
+import { REASONS } from '../../core/status/condition.ts';
 import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import { multiplex } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { isRepairedSince } from '../../state/live-runs.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { StreamCall } from '../call.ts';
 import { leaveBackupsToController } from '../self-backup/after-command.ts';
@@ -70,17 +72,12 @@ export async function runControllerOnce(
   ctx: OperationContext,
   { signal, stop, onItem: log }: StreamCall<LogEntry>,
 ): Promise<readonly PassProblem[]> {
-  // The first logged error of each stack is kept, because some failures, such as those of a request or a prune, leave
-  // no trace in a stack's conditions.
-  const firstErrors = new Map<string, PassProblem>();
+  // The logged errors are kept, because some failures, such as those of a request or a prune, leave no trace in a
+  // stack's conditions.
+  const errors: { readonly entry: LogEntry; readonly atMs: number }[] = [];
   const rollbacks = listUnfinishedRestores(ctx.deps);
   const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
-    const { level, reason = 'Failed', message } = entry;
-    const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
-    // UpgradeRequired is not recorded here, because an upgrade request may resolve it later in the same pass. If none
-    // does, the stack's conditions still report it.
-    if (reason !== 'UpgradeRequired' && level === 'error' && !firstErrors.has(stack))
-      firstErrors.set(stack, { stack, kind: 'failed', reason, message });
+    if (entry.level === 'error') errors.push({ entry, atMs: ctx.deps.clock.nowMs() });
     log(entry);
   });
   const abortWork = (): void => controller.abort();
@@ -95,6 +92,15 @@ export async function runControllerOnce(
   }
   controller.replaced.throwIfAborted();
   if (problems === null) throw new Fault('CANCELLED', 'the pass was stopped before it finished');
+  const firstErrors = new Map<string, PassProblem>();
+  for (const { entry, atMs } of errors) {
+    const { reason = 'Failed', message } = entry;
+    const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
+    // Such an error describes the stack's state. Others, such as a failed backup, are not undone by a repair.
+    const isCondition = REASONS.some((known) => known === entry.reason);
+    if (firstErrors.has(stack) || (isCondition && isRepairedSince(ctx.deps.store, stack, atMs))) continue;
+    firstErrors.set(stack, { stack, kind: 'failed', reason, message });
+  }
   for (const { stack, kind } of problems) if (kind === 'failed' || kind === 'refused') firstErrors.delete(stack);
   // The error of a stuck rollback advises a restore, which must not be repeated once another has taken its place.
   for (const { phase, replaces, plan } of ctx.deps.state.request.restores.list())
