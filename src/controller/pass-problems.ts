@@ -14,7 +14,8 @@ import { planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { readHealthRecord } from '../operations/reconcile/health-record.ts';
 import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
-import { isRepairedSince, listLiveRuns } from '../state/live-runs.ts';
+import { listLiveRuns } from '../state/live-runs.ts';
+import { isRepairedSince } from '../state/unfinished-restores.ts';
 import type { ControllerScope } from './scope.ts';
 
 export interface PassProblem {
@@ -96,7 +97,7 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
     return { stack, kind: 'failed', reason: healthy.reason, message: healthy.message };
   // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
   const [run] = listLiveRuns(deps.store, { stack, outcome: 'failed', limit: 1 });
-  if (run && run.startedAtMs >= startedAtMs && !isRepairedSince(deps.store, stack, run.startedAtMs))
+  if (run && run.startedAtMs >= startedAtMs && !isRepairedSince(deps, stack, run.startedAtMs))
     return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
   return isPending ? { stack, kind: 'pending', reason, message } : null;
 }

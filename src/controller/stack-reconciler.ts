@@ -43,7 +43,7 @@ import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { nameRestoredVersions } from '../state/restored-revisions.ts';
-import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
+import { isRepairedSince, listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { ActivityWatch, getLeaseRetryMs } from './activity-watch.ts';
 import { type Action, type ActionFacts, type ActivityOutcome, decideAction } from './decide-action.ts';
@@ -129,7 +129,7 @@ export class StackReconciler {
    * By stack, the failure whose retry the stack waits for. The status must keep showing that failure while the deployed
    * revision is healed.
    */
-  readonly #deferrals = new Map<string, Deferral>();
+  readonly #deferrals = new Map<string, Deferral & { readonly atMs: number }>();
 
   constructor(scope: NodeScope, parts: StackReconcilerParts) {
     this.#scope = scope;
@@ -457,6 +457,11 @@ export class StackReconciler {
     const deferral = this.#deferrals.get(run.name);
     const applied = deps.store.applied(run.name);
     if (!deferral || !applied) return DONE;
+    // A restore has replaced what failed, and its hold rules out the retry.
+    if (stack && revision.findHold(stack) && isRepairedSince(deps, run.name, deferral.atMs)) {
+      this.#scope.queue.add(run.name, run.trigger);
+      return DONE;
+    }
     const index = await this.#parts.monitor.observeStack(run.name);
     if (!index) return DONE;
     const evaluated = deferral.evaluated && (await ctx.evaluator.reevaluate(deferral.evaluated, index));
@@ -505,7 +510,8 @@ export class StackReconciler {
     if (proofMs > 0 && Number.isFinite(proofMs)) queue.hintAfter(name, proofMs, 'schedule');
     // A delayed heal has its own timer, so that it neither ends the backoff nor waits for it.
     if (healed.kind === 'after') queue.hintAfter(name, healed.ms, 'schedule');
-    if (result.kind === 'backoff' || healed.kind === 'backoff') this.#deferrals.set(name, deferral);
+    if (result.kind === 'backoff' || healed.kind === 'backoff')
+      this.#deferrals.set(name, { ...deferral, atMs: ctx.deps.clock.nowMs() });
     return healed.kind === 'backoff' ? healed : result;
   }
 
@@ -606,7 +612,7 @@ export class StackReconciler {
     // The outcome is reported even if the engine cannot be observed now.
     const result = this.#record(run, current, outcome, run.commit);
     if (result.kind === 'backoff' && current && !run.deferral)
-      this.#deferrals.set(name, { evaluated: current, outcome, commit: run.commit });
+      this.#deferrals.set(name, { evaluated: current, outcome, commit: run.commit, atMs: ctx.deps.clock.nowMs() });
     if (fault === null && !evaluated.applied) this.#parts.onInstalled(name);
     if (fault === null)
       for (const dependent of listDeclaredDependents(evaluated.snapshot.fleet, name))

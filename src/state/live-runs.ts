@@ -1,5 +1,4 @@
 // Reads the runs that say something about a live stack. A rehearsal does not: its commit may never be deployed.
-import { parseRequestTrigger } from '../core/request/run-trigger.ts';
 import type { RunRecord } from '../core/status/event.ts';
 import type { RunFilter, Store } from '../ports/store.ts';
 
@@ -17,15 +16,6 @@ export const listLiveRuns = (store: Store, filter: RunFilter): readonly RunRecor
 /** Also leaves out backups and drills, which do not change what is deployed. */
 export const listChangingRuns = (store: Store, filter: RunFilter): readonly RunRecord[] =>
   store.runs({ ...filter, exceptOperations: ['rehearsal', 'backup', 'drill'] });
-
-/**
- * Whether a request has brought the stack up after `sinceMs`, so that its earlier failures are over. The deploy inside a
- * request has a run of its own, which may succeed although the request fails.
- */
-export const isRepairedSince = (store: Store, stack: string, sinceMs: number): boolean =>
-  store
-    .runs({ stack, operations: ['restore', 'recover', 'move', 'upgrade'], outcome: 'succeeded' })
-    .some(({ trigger, endedAtMs }) => parseRequestTrigger(trigger) !== null && endedAtMs > sinceMs);
 
 /** Returns the log that the last finished deploy has kept, or a run after it. */
 export const findKeptLog = (store: Store, stack: string): RunRecord['log'] =>

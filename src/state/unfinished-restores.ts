@@ -25,6 +25,18 @@ export function listUnfinishedRestores({ state }: { readonly state: State }): re
 export const findUnfinishedRestore = (deps: { readonly state: State }, stack: string): RestoreRecord | null =>
   listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack) ?? null;
 
+/**
+ * Whether a restore has brought the whole stack up after `sinceMs`, so that its earlier failures are over. Recoveries,
+ * moves and upgrades consist of restores.
+ */
+export const isRepairedSince = ({ state }: { readonly state: State }, stack: string, sinceMs: number): boolean =>
+  state.request.restores
+    .list()
+    .some(
+      ({ plan, phase, fault, endedAtMs, brokenServices = [] }) =>
+        plan.target === stack && phase === 'done' && !fault && endedAtMs > sinceMs && brokenServices.length === 0,
+    );
+
 /** Lists the successful restores whose safety archive still lacks the writes that came just before the switch. */
 export const listDueSafetyArchives = ({ state }: { readonly state: State }): readonly RestoreRecord[] =>
   state.request.restores.list().filter(({ phase, safetyDue }) => phase === 'done' && safetyDue);

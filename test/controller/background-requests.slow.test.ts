@@ -268,9 +268,29 @@ describe.each(['COMPOSE_FAILED', 'VOLUME_CHANGED'] as const)('a single pass whos
     });
   });
 
+  it('succeeds if it then restores that stack, also while a commit waits for its window', async () => {
+    const { sim, runPass } = await setUp('execution');
+    const stack = 'apiVersion: windlass/v1\nkind: Stack\nwindows: [{ deny: "* * * * *", duration: 1h }]\n';
+    sim.source.push({ 'shop/compose.yaml': compose('web:1'), 'shop/stack.yaml': stack });
+    sim.world.remove('shop-web-1');
+    sim.world.failNext('up', new Fault(code, 'no'));
+    expect(await runPass()).toEqual([]);
+    expect(sim.deps.store.runs({ stack: 'shop', outcome: 'failed' })).toMatchObject([{ operation: 'heal' }]);
+  });
+
   it('fails if it only restores another stack', async () => {
     expect(await failHeal('blog')).toMatchObject({ problems: [expect.stringMatching(/^blog /)], state: 'succeeded' });
   });
+});
+
+it('shows the hold, and no longer the failed deploy, once a restore has replaced that deploy', async () => {
+  const { sim, runPass, image } = await setUp('execution');
+  sim.source.push({ 'shop/compose.yaml': compose('web:1') });
+  sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'));
+  expect(await runPass()).toEqual([]);
+  expect(sim.deps.store.runs({ stack: 'shop', outcome: 'failed' })).toMatchObject([{ operation: 'deploy' }]);
+  expect(sim.deps.store.conditions('shop')).toContainEqual(expect.objectContaining({ type: 'Ready', reason: 'Held' }));
+  expect(image('shop')).toBe('busybox:1');
 });
 
 describe('a claim', () => {

@@ -11,8 +11,7 @@ import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import { multiplex } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isRepairedSince } from '../../state/live-runs.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { isRepairedSince, listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { StreamCall } from '../call.ts';
 import { leaveBackupsToController } from '../self-backup/after-command.ts';
 import { findController } from './controller-link.ts';
@@ -97,8 +96,8 @@ export async function runControllerOnce(
     const { reason = 'Failed', message } = entry;
     const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
     // Such an error describes the stack's state. Others, such as a failed backup, are not undone by a repair.
-    const isCondition = REASONS.some((known) => known === entry.reason);
-    if (firstErrors.has(stack) || (isCondition && isRepairedSince(ctx.deps.store, stack, atMs))) continue;
+    const isCondition = REASONS.some((known) => known === reason);
+    if (firstErrors.has(stack) || (isCondition && isRepairedSince(ctx.deps, stack, atMs))) continue;
     firstErrors.set(stack, { stack, kind: 'failed', reason, message });
   }
   for (const { stack, kind } of problems) if (kind === 'failed' || kind === 'refused') firstErrors.delete(stack);
