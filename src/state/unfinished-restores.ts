@@ -1,5 +1,6 @@
 // Finds the restores that are running or must be resumed.
 
+import type { Clock } from '../ports/clock.ts';
 import type { RestoreRecord } from './records/restore.ts';
 import type { State } from './state.ts';
 
@@ -27,14 +28,19 @@ export const findUnfinishedRestore = (deps: { readonly state: State }, stack: st
 
 /**
  * Whether a restore has brought the whole stack up after `sinceMs`, so that its earlier failures are over. Recoveries,
- * moves and upgrades consist of restores.
+ * moves and upgrades consist of restores. One that is dated in the future ended before the clock was set back.
  */
-export const isRepairedSince = ({ state }: { readonly state: State }, stack: string, sinceMs: number): boolean =>
+export const isRepairedSince = (
+  { state, clock }: { readonly state: State; readonly clock: Clock },
+  stack: string,
+  sinceMs: number,
+): boolean =>
   state.request.restores
     .list()
+    .filter(({ endedAtMs }) => endedAtMs > sinceMs && endedAtMs <= clock.nowMs())
     .some(
-      ({ plan, phase, fault, endedAtMs, brokenServices = [] }) =>
-        plan.target === stack && phase === 'done' && !fault && endedAtMs > sinceMs && brokenServices.length === 0,
+      ({ plan, phase, fault, brokenServices = [] }) =>
+        plan.target === stack && phase === 'done' && !fault && brokenServices.length === 0,
     );
 
 /** Lists the successful restores whose safety archive still lacks the writes that came just before the switch. */

@@ -278,6 +278,18 @@ describe.each(['COMPOSE_FAILED', 'VOLUME_CHANGED'] as const)('a single pass whos
     expect(sim.deps.store.runs({ stack: 'shop', outcome: 'failed' })).toMatchObject([{ operation: 'heal' }]);
   });
 
+  it.each([0, 60_000, 86_400_000])('fails after an earlier restore, with the clock set back by %i ms', async (ms) => {
+    const { sim, runPass } = await setUp('execution');
+    expect(await runPass()).toEqual([]);
+    sim.clock.jump(sim.clock.nowMs() - ms);
+    // The conditions then describe this commit, and not the heal.
+    const stack = 'apiVersion: windlass/v1\nkind: Stack\nwindows: [{ deny: "* * * * *", duration: 1h }]\n';
+    sim.source.push({ 'shop/compose.yaml': compose('web:1'), 'shop/stack.yaml': stack });
+    sim.world.remove('shop-web-1');
+    sim.world.failNext('up', new Fault(code, 'no'));
+    expect(await runPass()).toEqual([code === 'COMPOSE_FAILED' ? 'shop Unhealthy' : 'shop Failed']);
+  });
+
   it('fails if it only restores another stack', async () => {
     expect(await failHeal('blog')).toMatchObject({ problems: [expect.stringMatching(/^blog /)], state: 'succeeded' });
   });
