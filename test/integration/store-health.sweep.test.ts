@@ -49,7 +49,10 @@ const FILES: Record<string, (store: StoreName) => string | undefined> = {
   'data pack': (store) => takePack(store, 0),
   'tree pack': (store) => takePack(store, 1),
   index: (store) => listStored(store, `${REPOSITORY}/index`)[0],
-  snapshot: (store) => listStored(store, `${REPOSITORY}/snapshots`)[0],
+  // This takes the oldest, because an archive that is sent again can leave a second file beside a rebuilt one. Neither of
+  // those two would be missed.
+  snapshot: (store) =>
+    listStored(store, `${REPOSITORY}/snapshots`).sort((a, b) => fs.statSync(a).mtimeMs - fs.statSync(b).mtimeMs)[0],
   key: (store) => listStored(store, `${REPOSITORY}/keys`)[0],
   config: (store) => listStored(store, REPOSITORY).find((path) => /\/config(\.age)?$/.test(path)),
   manifest: (store) => listStored(store, 'manifests').find((path) => path.includes('.json')),
