@@ -1,5 +1,5 @@
 // Boots a Docker engine in a QEMU guest with Debian's kernel, which has the IPVS that virtual IPs and the ingress mesh
-// need. The guest reaches nothing outside, and is reached only through forwarded ports on loopback. KVM is optional.
+// need. The guest reaches nothing outside, and is reached only through forwarded ports on loopback.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -155,8 +155,7 @@ export async function startGuest({ name, ports, link }: GuestOptions): Promise<G
   const forwards = [...outer].map(([port, onLoopback]) => `hostfwd=tcp:127.0.0.1:${onLoopback}-:${port}`);
   const boot = 'root=/dev/nvme0n1 rw rootwait init=/init console=ttyS0 mitigations=off norandmaps quiet panic=-1';
   const args = [
-    // QEMU takes the first accelerator that works.
-    ...(existsSync('/dev/kvm') ? ['-accel', 'kvm'] : []),
+    // The guest is always emulated. Inside a virtual machine, KVM can accept a guest and then halt it during its boot.
     ...['-accel', 'tcg', '-smp', '1', '-m', '2048', '-nodefaults', '-display', 'none', '-no-reboot'],
     ...['-kernel', kernel, '-append', `${boot} name=${name} address=${link?.address ?? ''}`],
     ...['-drive', 'file=disk.img,format=raw,if=none,id=disk,cache=unsafe', '-device', 'nvme,drive=disk,serial=1'],
