@@ -101,7 +101,7 @@ export class PartialHealer {
     const stack = this.#findSettings(name);
     if (stack ? revision.blocksHeal(stack) : deps.store.holds(name).length > 0) return;
     await abandonStops(ctx, name, blocked, index, abort).catch((error: unknown) =>
-      reporter.logError(name, `cannot start the stopped services: ${asFault(error, 'ENGINE_REFUSED').message}`),
+      reporter.logFailedRepair(name, `cannot start the stopped services: ${asFault(error, 'ENGINE_REFUSED').message}`),
     );
   }
 
@@ -125,7 +125,7 @@ export class PartialHealer {
       );
       if (event) reporter.logEvent(event);
       if (!fault) continue;
-      reporter.logError(name, `cannot heal drift: ${fault.message}`);
+      reporter.logFailedRepair(name, `cannot heal drift: ${fault.message}`);
       queue.hintAfter(name, RETRY_MS, 'schedule');
     }
   }

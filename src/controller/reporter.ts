@@ -33,6 +33,11 @@ export class Reporter {
     this.log(message, { level: 'error', stack });
   }
 
+  /** Logs that the stack could not be brought back to its deployed state. */
+  logFailedRepair(stack: string, message: string): void {
+    this.log(message, { level: 'error', stack, isRepairable: true });
+  }
+
   /** Logs an internal error, such as a full disk. The next poll or scheduled resync retries the work. */
   logInternalError(activity: string, error: unknown): void {
     if (this.#options.stop.aborted) return;

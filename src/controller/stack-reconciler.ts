@@ -579,7 +579,7 @@ export class StackReconciler {
     const { deps, reporter } = this.#scope;
     if (!deferral) return reporter.updateStatus(name, evaluated, outcome, commit);
     if (evaluated) updateHealth(deps, name, evaluated.index);
-    if (outcome.kind === 'failed') reporter.logError(name, `cannot heal drift: ${outcome.fault.message}`);
+    if (outcome.kind === 'failed') reporter.logFailedRepair(name, `cannot heal drift: ${outcome.fault.message}`);
     return reporter.updateStatus(name, deferral.evaluated, deferral.outcome, deferral.commit, outcome);
   }
 
@@ -606,7 +606,7 @@ export class StackReconciler {
     if (!concluded) return DONE;
     const { outcome, current, next, rollbackFault } = concluded;
     if (fault?.code === 'CANCELLED') return this.#record(run, current, outcome);
-    if (rollbackFault) reporter.logError(name, `cannot be rolled back: ${rollbackFault.message}`);
+    if (rollbackFault) reporter.logFailedRepair(name, `cannot be rolled back: ${rollbackFault.message}`);
     if (next === 'roll-back') queue.add(name, 'rollback');
     if (next === 'heal-applied' && current && !run.deferral) return this.#defer(run, current.index, current, outcome);
     // The outcome is reported even if the engine cannot be observed now.

@@ -8,6 +8,7 @@ import { summarizeStacks } from '../../src/app/stacks/status.ts';
 import { runControllerOnce } from '../../src/app/system/run-controller.ts';
 import { formatStatus, formatStatuses } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
+import { Reporter } from '../../src/controller/reporter.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -293,6 +294,20 @@ describe.each(['COMPOSE_FAILED', 'VOLUME_CHANGED'] as const)('a single pass whos
   it('fails if it only restores another stack', async () => {
     expect(await failHeal('blog')).toMatchObject({ problems: [expect.stringMatching(/^blog /)], state: 'succeeded' });
   });
+});
+
+it.each([
+  { method: 'logError', problems: ['shop Failed'] },
+  { method: 'logFailedRepair', problems: [] },
+] as const)('lets a restore make up only for a failed repair: $method', async ({ method, problems }) => {
+  const { runPass, state } = await setUp('execution');
+  // The pass's first line of log is replaced with an error, which therefore precedes the restore.
+  const spy = vi.spyOn(Reporter.prototype, 'log').mockImplementation(function () {
+    spy.mockRestore();
+    this[method]('shop', 'no');
+  });
+  expect(await runPass()).toEqual(problems);
+  expect(state()).toBe('succeeded');
 });
 
 it('shows the hold, and no longer the failed deploy, once a restore has replaced that deploy', async () => {

@@ -96,7 +96,7 @@ export async function runControllerOnce(
     const { reason = 'Failed', message } = entry;
     const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
     // Such an error describes the stack's state. Others, such as a failed backup, are not undone by a repair.
-    const isCondition = REASONS.some((known) => known === reason);
+    const isCondition = entry.isRepairable || REASONS.some((known) => known === entry.reason);
     if (firstErrors.has(stack) || (isCondition && isRepairedSince(ctx.deps, stack, atMs))) continue;
     firstErrors.set(stack, { stack, kind: 'failed', reason, message });
   }

@@ -8,6 +8,8 @@ export interface LogEntry {
   readonly reason?: string;
   /** The error code, if the entry reports why the controller exits. */
   readonly code?: string;
+  /** Set for an error without a reason that is over once the stack has been repaired. It is not printed. */
+  readonly isRepairable?: true;
   readonly message: string;
 }
 
