@@ -43,6 +43,10 @@ export const isRepairedSince = (
         plan.target === stack && phase === 'done' && !fault && brokenServices.length === 0,
     );
 
+/** Whether a successful restore has taken the place of this restore's rollback. */
+export const isReplaced = ({ state }: { readonly state: State }, id: string): boolean =>
+  state.request.restores.list().some(({ phase, replaces }) => phase === 'done' && replaces?.id === id);
+
 /** Lists the successful restores whose safety archive still lacks the writes that came just before the switch. */
 export const listDueSafetyArchives = ({ state }: { readonly state: State }): readonly RestoreRecord[] =>
   state.request.restores.list().filter(({ phase, safetyDue }) => phase === 'done' && safetyDue);

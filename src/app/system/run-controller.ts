@@ -11,7 +11,7 @@ import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import { multiplex } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isRepairedSince, listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { isRepairedSince, isReplaced } from '../../state/unfinished-restores.ts';
 import type { StreamCall } from '../call.ts';
 import { leaveBackupsToController } from '../self-backup/after-command.ts';
 import { findController } from './controller-link.ts';
@@ -74,7 +74,6 @@ export async function runControllerOnce(
   // The logged errors are kept, because some failures, such as those of a request or a prune, leave no trace in a
   // stack's conditions.
   const errors: { readonly entry: LogEntry; readonly atMs: number }[] = [];
-  const rollbacks = listUnfinishedRestores(ctx.deps);
   const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
     if (entry.level === 'error') errors.push({ entry, atMs: ctx.deps.clock.nowMs() });
     log(entry);
@@ -93,6 +92,8 @@ export async function runControllerOnce(
   if (problems === null) throw new Fault('CANCELLED', 'the pass was stopped before it finished');
   const firstErrors = new Map<string, PassProblem>();
   for (const { entry, atMs } of errors) {
+    // The error of a stuck rollback advises a restore, which must not be repeated once another has taken its place.
+    if (entry.restore !== undefined && isReplaced(ctx.deps, entry.restore)) continue;
     const { reason = 'Failed', message } = entry;
     const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
     // Such an error describes the stack's state. Others, such as a failed backup, are not undone by a repair.
@@ -101,9 +102,6 @@ export async function runControllerOnce(
     firstErrors.set(stack, { stack, kind: 'failed', reason, message });
   }
   for (const { stack, kind } of problems) if (kind === 'failed' || kind === 'refused') firstErrors.delete(stack);
-  // The error of a stuck rollback advises a restore, which must not be repeated once another has taken its place.
-  for (const { phase, replaces, plan } of ctx.deps.state.request.restores.list())
-    if (phase === 'done' && rollbacks.some(({ id }) => id === replaces?.id)) firstErrors.delete(plan.target);
   return [...problems, ...firstErrors.values()];
 }
 

@@ -10,6 +10,8 @@ export interface LogEntry {
   readonly code?: string;
   /** Set for an error without a reason that is over once the stack has been repaired. It is not printed. */
   readonly isRepairable?: true;
+  /** The ID of the restore, if the entry reports that resuming it has failed. It is not printed. */
+  readonly restore?: string;
   readonly message: string;
 }
 
