@@ -1,12 +1,16 @@
 // A signed restore takes the place of a rollback whose previous data is gone.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { doctorChecks } from '../../../src/app/system/doctor/checks.ts';
+import { runControllerOnce } from '../../../src/app/system/run-controller.ts';
+import { Controller } from '../../../src/controller/controller.ts';
+import { Reporter } from '../../../src/controller/reporter.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { findBlocker } from '../../../src/operations/guards/find-blocker.ts';
 import { findRollbackInTheWay } from '../../../src/operations/guards/stuck-rollback.ts';
-import { resumeRestore } from '../../../src/operations/restore/restore.ts';
+import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
+import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { CrashingProcess, crashPoints, faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import { everyNth, sweep } from '../../sweep.ts';
 import {
@@ -175,3 +179,24 @@ it.each([
     for (const point of sweep(points, everyNth(13))) await crashAt(point);
   },
 );
+
+it.each([
+  { isReplaced: false, errors: [], expected: [expect.stringContaining('its rollback is incomplete')] },
+  { isReplaced: true, errors: [], expected: [] },
+  { isReplaced: true, errors: ['cannot remove archives'], expected: ['cannot remove archives'] },
+])('drops only the error of a replaced rollback from a single pass: %j', async ({ isReplaced, errors, expected }) => {
+  const { world, good } = await getStuck();
+  const planned = await plan(world, { archive: good });
+  const log = vi.spyOn(Reporter.prototype, 'log');
+  const { runOnce } = Controller.prototype;
+  // The pass ends with the restore and the errors, and reports nothing but what it has logged.
+  vi.spyOn(Controller.prototype, 'runOnce').mockImplementation(async function () {
+    await runOnce.call(this);
+    if (isReplaced) await restore(world.ctx, planned, { signal: never, backup: world.backup, id: 'r2' });
+    for (const message of errors) log.mock.contexts[0].logError('shop', message);
+    return [];
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const problems = await world.sim.run(runControllerOnce(world.ctx, { ...QUIET_CALL, stop: never, onItem: () => {} }));
+  expect(problems.filter(({ stack }) => stack === 'shop').map(({ message }) => message)).toEqual(expected);
+});
