@@ -46,6 +46,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['links'],
   ['jobs'],
   ['takeover'],
+  ['start-check'],
   ['reconcile'],
   ['lifecycle'],
   ['deploy'],

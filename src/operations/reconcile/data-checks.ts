@@ -2,6 +2,7 @@
 
 import { asFault, type Fault, ignoreCodes } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { createHoldFault } from '../../core/start-check/stake.ts';
 import { formatLocation } from '../../core/storage/location.ts';
 import { findUpgradeHold, listUsesToUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -11,6 +12,7 @@ import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
+import { listStakes } from '../start-check/rules.ts';
 import { checkDeploy } from '../storage/refuse-deploy.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
 import { listNewlyVanished, refuseEmptyStart, reviewWatchedData } from '../storage/vanished-data.ts';
@@ -116,6 +118,14 @@ export async function findDataFault(
       !upgrades.includes(name) && findUpgradeHold(deps, stack).catch((error) => asFault(error, 'ENGINE_REFUSED')),
     storage: () => storageFaults.get(name),
     lostSettings: () => !acceptsLoss.includes(name) && checkLosses(deps, stack),
+    stakes: async () => {
+      const accepted = { 'without-data': startsEmpty, 'accept-loss': acceptsLoss };
+      const stakes = await listStakes(deps, stack);
+      return createHoldFault(
+        name,
+        stakes.filter(({ acceptedBy }) => !accepted[acceptedBy].includes(name)),
+      );
+    },
     // Only a deploy writes files, so a stack that is in sync is not inspected.
     fileConflict: () => !isInSync && findConflictFault(deps, stack),
   };

@@ -1,0 +1,15 @@
+// The check before a container is created or started. Each rule only reads, and lists what the changes would take away.
+
+import type { Stake } from '../../core/start-check/stake.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+
+export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promise<readonly Stake[]>;
+
+/** The order decides which error code a hold with several stakes has. */
+const RULES: readonly StartRule[] = [];
+
+export async function listStakes(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
+  if (evaluated.diff.changes.length === 0) return [];
+  return (await Promise.all(RULES.map((rule) => rule(deps, evaluated)))).flat();
+}
