@@ -65,6 +65,8 @@ const KEYS = {
     futileStops: 'futile-stop/',
     passwordChanges: 'password-change/',
     rehearsalSkips: 'rehearsal-skip/',
+    startHolds: 'start-hold/',
+    acceptances: 'acceptance/',
     backupNeeds: 'backup-needs/',
     lastBackups: 'last-backup/',
     dumpProofs: 'dump-proofs/',
@@ -359,6 +361,8 @@ describe('clearStack', () => {
         'client-stop/',
         'password-change/',
         'rehearsal-skip/',
+        'start-hold/',
+        'acceptance/',
         ...prefixes,
       ]
         .map((prefix) => toKey(prefix, 'shop'))

@@ -1,6 +1,7 @@
 // What the start of a container would take from a service, and the error that holds the change because of it.
 
 import { Fault, type FaultCode } from '../fault.ts';
+import type { FaultFacts } from '../status/outcome.ts';
 
 export interface Stake {
   readonly code: FaultCode;
@@ -16,13 +17,38 @@ export interface Stake {
   readonly endsByEdit?: boolean;
 }
 
+export type AcceptFlag = Stake['acceptedBy'];
+
+/** What an operator needs to know in order to leave a hold. */
+export interface HoldFacts {
+  readonly code: FaultCode;
+  /** The messages of the stakes. */
+  readonly stakes: readonly string[];
+  readonly cure: string;
+  /** The flags that together accept all stakes. */
+  readonly flags: readonly AcceptFlag[];
+}
+
+/** `reconcile` works with and without a controller, and from another machine. */
+export const formatAccept = (stack: string, flags: readonly AcceptFlag[]): string =>
+  ['windlass reconcile', stack, ...flags.map((flag) => `--${flag}`)].join(' ');
+
 /** Returns the error that names all stakes with their cures, or null if there are none. The first stake gives its code. */
 export function createHoldFault(stack: string, stakes: readonly Stake[]): Fault | null {
   const [first] = stakes;
   if (!first) return null;
-  const flags = [...new Set(stakes.map(({ acceptedBy }) => `--${acceptedBy}`))].join(' ');
-  const cures = [...new Set(stakes.map(({ cure }) => cure)), `to go ahead, run \`windlass apply ${stack} ${flags}\``];
-  return new Fault(first.code, `stack ${stack} is held: ${stakes.map(({ message }) => message).join('; ')}`, {
-    data: { stack, stakes: stakes.map(({ message }) => message), cure: cures.join('; ') },
+  const flags = [...new Set(stakes.map(({ acceptedBy }) => acceptedBy))];
+  const messages = stakes.map(({ message }) => message);
+  const cures = [...new Set(stakes.map(({ cure }) => cure)), `to go ahead, run \`${formatAccept(stack, flags)}\``];
+  const editable = stakes.flatMap(({ message, endsByEdit }) => (endsByEdit ? message : []));
+  return new Fault(first.code, `stack ${stack} is held: ${messages.join('; ')}`, {
+    data: { stack, stakes: messages, cure: cures.join('; '), flags, editable },
   });
+}
+
+/** Returns null if the error is no hold. */
+export function readHoldFacts({ code, data = {} }: FaultFacts): HoldFacts | null {
+  const { stakes, cure, flags } = data;
+  if (!Array.isArray(stakes) || !Array.isArray(flags) || typeof cure !== 'string') return null;
+  return { code, stakes, cure, flags };
 }

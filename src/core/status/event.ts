@@ -51,6 +51,7 @@ export type EventReason =
   | 'JobRecovered'
   | 'KeptDataRemoved'
   | 'LeaseLost'
+  | 'LossAccepted'
   | 'ProjectSkipped'
   | 'FileIgnored'
   | 'Recovered'

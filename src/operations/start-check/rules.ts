@@ -3,6 +3,7 @@
 import type { Stake } from '../../core/start-check/stake.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { dropAccepted } from './accepted-stakes.ts';
 
 export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promise<readonly Stake[]>;
 
@@ -11,5 +12,5 @@ const RULES: readonly StartRule[] = [];
 
 export async function listStakes(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
   if (evaluated.diff.changes.length === 0) return [];
-  return (await Promise.all(RULES.map((rule) => rule(deps, evaluated)))).flat();
+  return dropAccepted(deps, evaluated, (await Promise.all(RULES.map((rule) => rule(deps, evaluated)))).flat());
 }

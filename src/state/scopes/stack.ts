@@ -40,6 +40,7 @@ import type { ClientStop, MoveMarker, QuiescedContainer } from '../records/quies
 import type { RehearsalSkip, StoredRehearsal } from '../records/rehearsal.ts';
 import type { ComposeOutput, ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
+import type { Acceptance, StartHoldRecord } from '../records/start-hold.ts';
 import { StackRepository, type StackRepositoryOptions } from '../stack-repository.ts';
 
 export function defineStackScope(store: StateStore) {
@@ -222,6 +223,8 @@ export function defineStackScope(store: StateStore) {
     secretRedirects: define<string>('secrets-of/'),
     drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
     rehearsalSkips: define<RehearsalSkip>('rehearsal-skip/', { clearOn: 'always' }),
+    startHolds: define<StartHoldRecord>('start-hold/', { clearOn: 'always' }),
+    acceptances: define<Acceptance>('acceptance/', { clearOn: 'always' }),
     /** When the gate let an update through that may have changed a password. It is kept until the next update. */
     passwordChanges: define<number>('password-change/', { clearOn: 'always' }),
     /** Newest first. */
