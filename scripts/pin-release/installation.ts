@@ -125,7 +125,7 @@ async function createFleet(key: string): Promise<void> {
     'stacks/pin-notes/compose.yaml': `services: { web: { ${SERVICE}, env_file: app.env, volumes: ["./data:/data"] } }\n`,
     'stacks/pin-notes/stack.yaml': `${STACK}hooks: { post_install: [{ job: warn }] }\n`,
     'stacks/pin-notes/warn.job.yaml': `apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: 'echo "::windlass:set kept-warning=no index::"'\n`,
-    'stacks/pin-site/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["./www:/www:ro"] } }\n`,
+    'stacks/pin-site/compose.yaml': `services: { web: { ${SERVICE}, environment: { THEME: "\${THEME}" }, volumes: ["./www:/www:ro"] } }\n`,
     'stacks/pin-db/compose.yaml': composeWithPostgres(15),
     'stacks/pin-db/stack.yaml': `${STACK}databases: { db: postgres }\n`,
     'stacks/pin-jobs/compose.yaml': composeWithVolume('data'),

@@ -20,6 +20,7 @@ import {
   FOURTH_RELEASE,
   Installation,
   LATER_RELEASES,
+  NINTH_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
 } from './release.ts';
@@ -71,6 +72,6 @@ describe.each([
 
 it('has the digests of the releases since 8752a3cb for new stacks, which get the corrected templates of the bundled apps', async () => {
   const digests = await computeDeployDigests(CURRENT, SECOND_FLEET, (bundled) => bundled);
-  for (const release of [FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE])
+  for (const release of [FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE, NINTH_RELEASE])
     expect(digests).toEqual(release.readJson('digests.json').correctedDeploy);
 });

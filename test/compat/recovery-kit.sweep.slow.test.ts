@@ -8,6 +8,7 @@ import {
   FOURTH_RELEASE,
   Installation,
   KIT_PASSPHRASE,
+  NINTH_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
   THIRD_RELEASE,
@@ -15,8 +16,8 @@ import {
 
 it.each(
   sweep(
-    [THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE],
-    [THIRD_RELEASE, EIGHTH_RELEASE],
+    [THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE, NINTH_RELEASE],
+    [THIRD_RELEASE, NINTH_RELEASE],
   ),
 )('restores the controller of release $name from its kit', { timeout: 240_000 }, async (release) => {
   await using installation = await Installation.unpack(release);

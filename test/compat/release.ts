@@ -57,6 +57,7 @@ export const FIFTH_RELEASE = new Release('4423572d');
 export const SIXTH_RELEASE = new Release('8e99bf17');
 export const SEVENTH_RELEASE = new Release('3eabdf82');
 export const EIGHTH_RELEASE = new Release('ce2b481b');
+export const NINTH_RELEASE = new Release('2d889ea9');
 /** These have an overlay, an encrypted replica and the API. */
 export const LATER_RELEASES = [
   SECOND_RELEASE,
@@ -66,6 +67,7 @@ export const LATER_RELEASES = [
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
 ];
 export const RELEASES = [FIRST_RELEASE, ...LATER_RELEASES];
 /** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */

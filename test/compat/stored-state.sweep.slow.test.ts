@@ -23,6 +23,7 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   Installation,
+  NINTH_RELEASE,
   RECORDED_FOLDER,
   RELEASES,
   SECOND_RELEASE,
@@ -81,6 +82,7 @@ describe.each([
   { release: SIXTH_RELEASE, versions: [6, 6] },
   { release: SEVENTH_RELEASE, versions: [6, 6] },
   { release: EIGHTH_RELEASE, versions: [6, 6] },
+  { release: NINTH_RELEASE, versions: [6, 6] },
 ])('release $release.name', { timeout: 60_000 }, ({ release, versions }) => {
   it('has an encrypted store that gives back every archive, but only with the age key', async () => {
     await using installation = await Installation.unpack(release);
