@@ -6,7 +6,7 @@ import { windlass } from '../cli/fake-terminal.ts';
 import { RestoreWorld } from '../sim/restore-world.ts';
 import { declareFleet, SECOND_FLEET } from './digest-inputs.ts';
 
-it.each(['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'])(
+it.each(['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'])(
   'applies a plan that version %s saved, and recreates nothing that it deployed',
   async (released) => {
     const world = new RestoreWorld();
