@@ -92,6 +92,18 @@ export const FAULTS = {
     retry: 'manual',
     help: 'if a commit leaves the data behind, revert it, or stop the stack and then move the data; if the data has vanished, restore it or acknowledge the loss',
   },
+  DATABASE_IN_CONTAINER: {
+    retry: 'manual',
+    help: 'a new container would not have the database. Copy it out with `docker cp` and mount the copy, or list its path in `x-windlass.disposable` of the service; `--without-data` accepts the loss once',
+  },
+  DATABASE_IN_USE: {
+    retry: 'manual',
+    help: 'two servers on the same files destroy the database. Give the service a volume or folder of its own, or stop the other server first; if the service is no server, mount the files read-only or use `--accept-loss`',
+  },
+  DATA_IN_ARCHIVE: {
+    retry: 'manual',
+    help: 'bring the data back with `windlass bootstrap` or `windlass request recover`; `--without-data` installs the stack empty',
+  },
   DATA_NOT_ADOPTED: {
     retry: 'manual',
     help: 'to use data where it is, make the old checkout the overlay, or mount it by its absolute path; to move it, run `docker compose stop` in the old folder first; to start without it, run `docker compose down` there. For lost settings, run `windlass stack save-values STACK` or `windlass apply STACK --accept-loss`',

@@ -20,6 +20,8 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'findEqualImage',
         'readSettings',
         'readFile',
+        'listChangedPaths',
+        'readFileStart',
         'listProcesses',
         'readUsage',
         'events',

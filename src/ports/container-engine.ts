@@ -1,6 +1,7 @@
 // The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
 // ID.
 import type { Writable } from 'node:stream';
+import type { ChangedPath, FileStart } from '../core/databases/file-formats.ts';
 import type { FileDigest, FileDigests } from '../core/images/hidden-files.ts';
 import type { Endpoint } from '../core/render/endpoint.ts';
 import type { Model, Resources } from '../core/state/desired.ts';
@@ -145,6 +146,10 @@ export interface ContainerEngine {
   readSettings(id: string, signal?: AbortSignal): Promise<RunningSettings>;
   /** Reads a text file of up to 4 MiB from a container, running or not. Null if there is no such file. */
   readFile(id: string, path: string, signal?: AbortSignal): Promise<string | null>;
+  /** Lists the files and folders that a container, running or not, has added to its image or changed in it. */
+  listChangedPaths(id: string, signal: AbortSignal): Promise<readonly ChangedPath[]>;
+  /** Reads the first `maxBytes` of a file in a container, running or not. Null if there is no such regular file. */
+  readFileStart(id: string, path: string, maxBytes: number, signal: AbortSignal): Promise<FileStart | null>;
   /** Returns the command lines of a container's processes, which may hold secrets. Throws if it is not running. */
   listProcesses(id: string, signal?: AbortSignal): Promise<readonly string[]>;
   /** Measures for a second or two. Null if the container is not running. */

@@ -35,6 +35,7 @@ import { withEngine } from './api/with-engine.ts';
 import { readBuildxVersion } from './compose/buildx.ts';
 import { type ComposeLimits, openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
+import { listChangedPaths, readFileStart } from './container-layer.ts';
 import { listProcesses } from './container-processes.ts';
 import { readFile, readSettings } from './container-settings.ts';
 import { readUsage } from './container-usage.ts';
@@ -322,6 +323,8 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     observeProject,
     observeImages,
     readFile: (id, path, signal) => readFile(client, id, path, signal),
+    listChangedPaths: (id, signal) => listChangedPaths(client, id, signal),
+    readFileStart: (id, path, maxBytes, signal) => readFileStart(client, id, path, maxBytes, signal),
     listProcesses: (id, signal) => listProcesses(client, id, signal),
     readUsage: (id, signal) => readUsage(client, id, signal),
     readSettings: (id, signal) => readSettings(client, id, signal),

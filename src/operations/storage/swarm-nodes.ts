@@ -35,20 +35,38 @@ export const createLocator =
     return swarm && node ? findDependencies(deps, swarm, node) : null;
   };
 
+export interface ObservedNode {
+  readonly deps: Dependencies;
+  readonly index: ObservedIndex;
+  /** The host name of a Swarm node. */
+  readonly swarmNode?: string;
+}
+
+/** Observes the other nodes of the cluster that are wanted, as far as they answer. */
+export async function observeOtherNodes(
+  deps: Dependencies,
+  { observed: { swarm } }: ObservedIndex,
+  isWanted: (node: SwarmNode) => boolean,
+): Promise<readonly ObservedNode[]> {
+  if (!swarm) return [];
+  const observe = async (node: SwarmNode): Promise<ObservedNode[]> => {
+    const holder = await findDependencies(deps, swarm, node);
+    const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
+    const observed = await holder?.engine.observe({ inspect: 'known', signal }).catch(() => undefined);
+    return holder && observed ? [{ deps: holder, index: indexObserved(observed), swarmNode: getHostname(node) }] : [];
+  };
+  const others = swarm.nodes.filter((node) => node.ID !== swarm.localNodeId && isWanted(node));
+  return (await Promise.all(others.map(observe))).flat();
+}
+
 /** Observes the other nodes that run tasks of the stack, as far as they answer. */
 export async function observeWorkers(
   deps: Dependencies,
-  { observed: { swarm } }: ObservedIndex,
+  index: ObservedIndex,
   project: string,
 ): Promise<readonly ObservedIndex[]> {
-  if (!swarm) return [];
-  const tasks = listStackTasks(swarm, project);
-  const workers = swarm.nodes.filter(({ ID }) => ID !== swarm.localNodeId && tasks.some(({ NodeID }) => NodeID === ID));
-  const observations = await Promise.all(
-    workers.map(async (node) => {
-      const engine = (await findDependencies(deps, swarm, node))?.engine;
-      return engine?.observe({ inspect: 'known', signal: AbortSignal.timeout(NODE_TIMEOUT_MS) }).catch(() => undefined);
-    }),
-  );
-  return observations.flatMap((observed) => (observed ? [indexObserved(observed)] : []));
+  const { swarm } = index.observed;
+  const tasks = swarm ? listStackTasks(swarm, project) : [];
+  const workers = await observeOtherNodes(deps, index, ({ ID }) => tasks.some(({ NodeID }) => NodeID === ID));
+  return workers.map((worker) => worker.index);
 }

@@ -198,8 +198,21 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           ),
       ),
 
-    // The simulated containers have no files.
+    // The simulated images have no files.
     readFile: async () => null,
+
+    listChangedPaths: async (id) =>
+      Object.entries(engine.layers.get(id) ?? {}).map(([path, { isInImage }]) => ({ path, isAdded: !isInImage })),
+
+    async readFileStart(id, path, maxBytes) {
+      const file = engine.layers.get(id)?.[path];
+      if (!file) return null;
+      return {
+        bytes: file.content.subarray(0, maxBytes),
+        sizeBytes: file.content.length,
+        modifiedAtMs: file.modifiedAtMs,
+      };
+    },
 
     listProcesses: (id, signal) =>
       call({ method: 'observe', mutating: false, target: `processes of ${id}`, signal }, () => {

@@ -119,6 +119,8 @@ export class SimEngine {
   /** What every failing health check prints. */
   healthCheckOutput = 'the check failed';
   readonly behaviours = new Map<string, Behaviour>();
+  /** The files that each container has written outside its mounts, by its ID and their path. */
+  readonly layers = new Map<string, Record<string, { content: Buffer; modifiedAtMs: number; isInImage?: true }>>();
   readonly listeners = new Set<(event: SimEvent) => void>();
   readonly #clock: Clock;
   readonly #seed: string;

@@ -29,6 +29,8 @@ export interface Extension {
   readonly drain?: Drain;
   /** False keeps the old containers running beside a one-shot that mounts their storage. */
   readonly stopForOneShots?: boolean;
+  /** The files and folders in the container whose databases may be lost with it. They may have wildcards. */
+  readonly disposable?: readonly string[];
 }
 
 export interface ComposeScan {
@@ -211,7 +213,17 @@ export function parseServiceExtension(
       if (typeof item === 'boolean') value = { ...value, [key]: item };
       else reportError([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
     } else if (key === 'drain') value = { ...value, drain: parseDrain(item, reportError) };
-    else if (key === 'onFileChange') {
+    else if (key === 'disposable') {
+      if (Array.isArray(item) && item.every((path) => isText(path) && path.startsWith('/')))
+        value = { ...value, disposable: item };
+      else
+        reportError(
+          [key],
+          'value',
+          'wrong value for `x-windlass.disposable`',
+          'expected a list of absolute paths in the container, such as [/app/cache.db]',
+        );
+    } else if (key === 'onFileChange') {
       const signal = typeof item === 'string' ? /^signal:((?:SIG)?[A-Z][A-Z0-9+-]{0,15})$/.exec(item) : null;
       const kind = FILE_CHANGES.find((candidate) => candidate === item);
       if (signal) value = { ...value, onFileChange: { kind: 'signal', signal: signal[1] ?? '' } };
@@ -231,8 +243,8 @@ export function parseServiceExtension(
         [key],
         'key',
         `unknown key \`${key}\` in \`x-windlass\``,
-        'expected one of onFileChange, oneShot, decrypt, drain, stopForOneShots',
-        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt', 'drain', 'stopForOneShots']),
+        'expected one of onFileChange, oneShot, decrypt, drain, stopForOneShots, disposable',
+        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt', 'drain', 'stopForOneShots', 'disposable']),
       );
   }
   return { value, diagnostics };
