@@ -122,6 +122,7 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   DiskFull:
     'The disk of the state directory is full, so the stored status may be out of date. Run `windlass doctor` to see what takes the space.',
   SourceUnreachable: 'the repository cannot be fetched; the last good commit keeps running',
+  ImageReplaced: 'something else has started another image on the data of a service, so the deployed one is not put back',
   ImageMissing: 'an image is not on the engine and cannot be pulled',
   BuildFailed: 'an image cannot be built',
   PortConflict: 'a port that the stack publishes is already in use',

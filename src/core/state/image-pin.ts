@@ -8,6 +8,8 @@ export interface ImagePin {
   readonly id: string;
   /** `REPOSITORY@sha256:…`, by which a pruned image is pulled again. Null if the image came from no registry. */
   readonly digest: string | null;
+  /** When the image was built. It is recorded because a tool that updates a container may delete the old image. */
+  readonly builtAtMs?: number;
   /**
    * The image ID that the local tag had when the pinned image was found in the registry. The local tag's image is
    * older, so it does not count as an update.
@@ -33,6 +35,11 @@ export interface ImageSelection {
   readonly skipped: readonly string[];
   /** The deployed Swarm services that `imageUpdates` cannot update, because they have no digest. */
   readonly unfollowed?: readonly string[];
+  /**
+   * By service, an image that something else has started on its data, and that the pin must not replace unasked. Absent
+   * if the selection may replace any image, as that of a restore.
+   */
+  readonly outside?: ImagePins;
 }
 
 /** An image that a check found in the registry. */

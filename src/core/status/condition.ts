@@ -19,6 +19,7 @@ export const REASONS = [
   'SourceUnreachable',
   'DiskFull',
   'ImageMissing',
+  'ImageReplaced',
   'BuildFailed',
   'PortConflict',
   'VolumeChanged',

@@ -45,6 +45,7 @@ export type EventReason =
   | 'ImageCheckRecovered'
   | 'ImageFound'
   | 'ImageNotFollowed'
+  | 'ImageRecorded'
   | 'JobFailed'
   | 'PageFailed'
   | 'PageRecovered'

@@ -1,5 +1,5 @@
 // The stored results of a stack's registry checks, and the images that were built for it.
-import type { RegistryUpdate } from '../../core/state/image-pin.ts';
+import type { ImagePin, RegistryUpdate } from '../../core/state/image-pin.ts';
 
 export interface ImageCheck {
   /** The time of the last check, or else when the schedule was first seen. */
@@ -12,6 +12,14 @@ export interface ImageCheck {
   readonly error?: string;
   /** The IDs of the deployed images that their registry lacks. Each is reported only once. */
   readonly unfollowed?: readonly string[];
+}
+
+/** An image that something other than Windlass has started on a service's data. */
+export interface OutsideImage {
+  readonly pin: ImagePin;
+  /** The name and ID of the image that was recorded for the service at that time. */
+  readonly replaces: string;
+  readonly seenAtMs: number;
 }
 
 export interface BuiltImage {
