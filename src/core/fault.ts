@@ -65,6 +65,10 @@ export const FAULTS = {
   },
   IMAGE_MISSING: { retry: 'retry', help: 'push or load the image, or correct its name' },
   IMAGE_PULL_FAILED: { retry: 'retry', help: 'check the image name, the registry and the registry credentials' },
+  IMAGE_REPLACED: {
+    retry: 'manual',
+    help: 'to keep the image that was started, commit it; to go back to the deployed one, run `windlass reconcile STACK --accept-loss`',
+  },
   IMAGE_ROLLED_BACK: {
     retry: 'manual',
     help: 'push a fixed image, or run `windlass resume STACK` to try this one again',

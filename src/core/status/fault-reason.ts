@@ -54,6 +54,7 @@ export const FAULT_REASONS = {
   SERVICE_CRASHED: 'CrashLoop',
   ONE_SHOT_FAILED: 'OneShotFailed',
   UPDATE_ROLLED_BACK: 'RolledBack',
+  IMAGE_REPLACED: 'ImageReplaced',
   IMAGE_ROLLED_BACK: 'RolledBack',
   UPDATE_PAUSED: 'Failed',
   SETTLE_TIMEOUT: 'SettleTimeout',
