@@ -53,6 +53,6 @@ function toWaitAction(blocker: Blocker): Action {
   return { kind: 'wait-for-request', outcome: { kind: 'held', reason: blocker.reason } };
 }
 
-function getGraceOutcome({ changes }: StackFacts, { untilMs, services, awaitsUp }: Grace): Outcome {
-  return { kind: 'drift-found', policy: 'heal', changes, healAtMs: untilMs, stopped: [...services], awaitsUp };
+function getGraceOutcome({ changes }: StackFacts, { untilMs, services, awaitsUp, tools }: Grace): Outcome {
+  return { kind: 'drift-found', policy: 'heal', changes, healAtMs: untilMs, stopped: [...services], awaitsUp, tools };
 }

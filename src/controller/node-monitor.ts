@@ -52,6 +52,8 @@ export interface NodeListener {
 export class NodeMonitor {
   readonly swarm: SwarmMonitor;
   readonly health: HealthWatch;
+  /** The stacks whose heal waits for the end of a container that belongs to no stack. */
+  readonly awaitingExit = new Set<string>();
   readonly #scope: NodeScope;
   readonly #fleetStatus: FleetStatus;
   readonly #listener: NodeListener;
@@ -100,6 +102,7 @@ export class NodeMonitor {
         onEvent: (project, eventType, container) => {
           if (container && NAMESPACE_EVENTS.has(eventType))
             for (const dependent of this.#listNamespaceDependents(container)) queue.hint(dependent, 'engine');
+          if (eventType === 'container die') for (const stack of this.awaitingExit) queue.hint(stack, 'engine');
           const stack = formatStackId(project, node);
           if (project !== '' && container) this.health.noteEvent(stack, container);
           if (project !== '' && revision.isManaged(stack)) queue.hint(stack, 'engine');

@@ -25,7 +25,8 @@ const STACK_SETTINGS: Notes = {
   nodes: 'the nodes that each run a copy, in the order of deployment',
   runtime: '`compose` or [`swarm`](swarm.md)',
   drift: '`heal` repairs drift, `warn` reports it, `off` ignores it',
-  healStoppedAfter: ['how long a deliberately stopped or paused container is left alone', '0s'],
+  healStoppedAfter:
+    'how long a deliberately stopped or paused container is left alone; without it, only [while another container works on its data](healing.md#a-grace-period-for-backup-tools)',
   firstBackupAfter: [
     'how long after its deploy a scheduled stack gets its [first backup](backups.md#the-first-backup)',
     '5m',

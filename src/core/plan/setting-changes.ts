@@ -42,7 +42,7 @@ function readSettings(stack: LoadedStack): object {
     safeUpdates: stack.acceptsInconclusive ? 'when-possible' : stack.safeUpdates !== undefined,
     firstBackupAfter: stack.firstBackupAfterMs === undefined ? null : formatDuration(stack.firstBackupAfterMs),
     timeout: timeoutMs === null ? null : formatDuration(timeoutMs),
-    healStoppedAfter: formatDuration(stack.healStoppedAfterMs),
+    healStoppedAfter: stack.healStoppedAfterMs === null ? null : formatDuration(stack.healStoppedAfterMs),
     ...{ drift, prune, adopt, onFailure, onDataLeft, oneShotAttempts, dependsOn, group },
   };
 }

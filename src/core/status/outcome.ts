@@ -30,6 +30,8 @@ export type Outcome =
       readonly stopped?: readonly string[];
       /** Set if someone's `docker compose up` is still replacing those services. */
       readonly awaitsUp?: true | undefined;
+      /** Set if the heal waits for these containers, which mount the data of those services. */
+      readonly tools?: readonly string[] | undefined;
     }
   /** A deploy or heal is starting. */
   | { readonly kind: 'progressing' }

@@ -1,18 +1,26 @@
 // Finds the stops that are no outage, because the operator, an operation, a hook or a backup tool wants them.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { isHookWorking, listScaledServices } from '../../core/hook/running-hooks.ts';
 import { type Applied, listStoppedServices } from '../../core/state/applied.ts';
 import type { HealthSummary } from '../../core/status/outcome.ts';
 import type { ServiceProblem } from '../../core/status/service-problems.ts';
-import { getStopKey, isStoppedDeliberately, listStopTimes } from '../../core/status/stop-grace.ts';
+import { getStopKey, isStoppedDeliberately, listStopTimes, type StopTimes } from '../../core/status/stop-grace.ts';
 import { isLocked } from '../../state/leases.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired } from '../guards/active-holds.ts';
+import { listBackupStops } from '../guards/backup-stops.ts';
 import { findClientStopCause } from '../guards/client-stops.ts';
 import { getActiveMove } from '../guards/quiesce-records.ts';
+import { listDataUses } from '../storage/data-uses.ts';
+import { listDataTools } from './data-tools.ts';
 import { isMovedHold, outlastsDeclaration } from './request-holds.ts';
+
+/** How long a heal waits for a container that works on a stopped service's data, unless `healStoppedAfter` is set. */
+const DATA_TOOL_WAIT_MS = 30 * 60_000;
+const LIST_RETRY_MS = 5_000;
 
 /** Returns the health of a stack that a hold keeps from running, or null. A move holds its stack before it stops it. */
 export function findStoppingHold({ store, clock }: Dependencies, stack: string, isWell: boolean): HealthSummary | null {
@@ -65,6 +73,66 @@ export interface Grace {
   readonly untilMs: number;
   /** Set if the heal waits for someone's `docker compose up`, and not only for `healStoppedAfter`. */
   readonly awaitsUp?: true;
+  /** The containers that the heal waits for. Empty if the engine could not list them. */
+  readonly tools?: readonly string[];
+}
+
+/**
+ * Returns the grace period that is running, if any. It lasts for `healStoppedAfterMs`, and without that setting while
+ * another container works on the data. The engine is asked only if a service with data was stopped or removed on purpose.
+ */
+export async function findGrace(
+  deps: Dependencies,
+  applied: Applied,
+  index: ObservedIndex,
+  healStoppedAfterMs: number | null,
+): Promise<Grace | null> {
+  if (healStoppedAfterMs !== null) return trackStops(deps, applied, index, healStoppedAfterMs);
+  const { stack } = applied;
+  const nowMs = deps.clock.nowMs();
+  const known = deps.state.stack.stopTimes.get(stack) ?? {};
+  const stops = listDataStops(deps, applied, index, known);
+  const recent = stops.filter(({ stoppedAtMs }) => nowMs < stoppedAtMs + DATA_TOOL_WAIT_MS);
+  if (stops.length === 0 && Object.keys(known).length > 0) deps.state.stack.stopTimes.delete(stack);
+  if (recent.length === 0) return null;
+  const tools = await listDataTools(deps, stack, index, recent).catch(ignoreFault);
+  const waiting = recent.filter((_, position) => !tools || tools[position]?.length);
+  if (waiting.length === 0) return null;
+  if (stops.some(({ key }) => known[key] === undefined))
+    deps.state.stack.stopTimes.put(stack, Object.fromEntries(stops.map(({ key, stoppedAtMs }) => [key, stoppedAtMs])));
+  const endMs = Math.min(...waiting.map(({ stoppedAtMs }) => stoppedAtMs)) + DATA_TOOL_WAIT_MS;
+  return {
+    services: new Set(waiting.map(({ service }) => service)),
+    untilMs: tools ? endMs : nowMs + LIST_RETRY_MS,
+    tools: [...new Set(tools?.flat())],
+  };
+}
+
+/** Lists the deliberate stops of the servers that have data. A removal counts too, since no crash removes a container. */
+function listDataStops(deps: Dependencies, applied: Applied, index: ObservedIndex, known: StopTimes) {
+  const { stack, desired, roles, atMs } = applied;
+  if (desired.swarm) return [];
+  const nowMs = deps.clock.nowMs();
+  const containers = listProjectContainers(index, applied.project);
+  const times = listStopTimes(containers, known, nowMs);
+  const stops = desired.services.flatMap(({ name: service, replicas }) => {
+    if (roles[service] !== 'running' || replicas === 0) return [];
+    const own = containers.filter((container) => container.service === service);
+    const removal = `${service}/removed/${atMs}`;
+    if (own.length === 0)
+      return { service, key: removal, createdAtMs: atMs - (atMs % 1000), stoppedAtMs: known[removal] ?? nowMs };
+    return own.flatMap((container) => {
+      const key = getStopKey(container);
+      const stoppedAtMs = times[key];
+      return stoppedAtMs === undefined ? [] : { service, key, createdAtMs: container.createdAtMs, stoppedAtMs };
+    });
+  });
+  if (stops.length === 0) return [];
+  const uses = listDataUses(deps, applied, index);
+  const backedUp = listBackupStops(deps, stack);
+  return stops
+    .map((stop) => ({ ...stop, uses: uses.filter(({ service }) => service === stop.service) }))
+    .filter(({ service, uses }) => uses.length > 0 && !backedUp.has(service));
 }
 
 /** Records the stack's deliberate stops, and returns the grace period that is running, if any. */

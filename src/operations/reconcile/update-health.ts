@@ -41,7 +41,7 @@ export function assessRunningStack(
   deps: Dependencies,
   applied: Applied,
   index: ObservedIndex,
-  stopGraceMs?: number,
+  stopGraceMs?: number | null,
 ): HealthSummary | null {
   const { stack } = applied;
   const { observed } = index;
@@ -104,7 +104,7 @@ export function updateHealth(
   deps: Dependencies,
   stack: string,
   index: ObservedIndex,
-  stopGraceMs?: number,
+  stopGraceMs?: number | null,
 ): HealthSummary | null {
   const { store, clock } = deps;
   const applied = store.applied(stack);
