@@ -36,8 +36,16 @@ export function selectStackImages(
     registry: Object.fromEntries(findings),
     rejected: state.stack.rejectedImages.get(stack.name) ?? [],
   };
-  if (!desired.swarm) return selectImages(input);
-  return { ...selectSwarmImages(input), ...(stack.imageSchedule ? { unfollowed: listUnpinnedServices(input) } : {}) };
+  // A restore brings back the data of its images, and with `drift: warn` or `off`, only a command repairs drift.
+  const isUnhealed =
+    stack.drift !== 'heal' && options.updates !== 'manual' && input.applied?.desired.digest === desired.digest;
+  const guard = 'archived' in options || isUnhealed ? {} : { outside: {} };
+  if (!desired.swarm) return { ...selectImages(input), ...guard };
+  return {
+    ...selectSwarmImages(input),
+    ...guard,
+    ...(stack.imageSchedule ? { unfollowed: listUnpinnedServices(input) } : {}),
+  };
 }
 
 /** A deploy keeps the images that it was planned with, but they stop being updates once it has recorded them. */
