@@ -10,6 +10,7 @@ import { findNotPreviewed, notPreviewed } from '../../core/preview/not-previewed
 import { Placeholders } from '../../core/preview/placeholders.ts';
 import { UNCOMPARED } from '../../core/preview/rebase-desired.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import { readHoldFacts } from '../../core/start-check/stake.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../../state/inventory.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
@@ -48,7 +49,8 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   const { hostFiles, providers, guessed } = new PlaceholderPorts(ctx.deps, scope);
   const reader = new FleetReader({ ...deps, hostFiles, providers });
   // The tracked branch gets the same placeholders, so that only the pull request's own effects differ.
-  const before = (await reader.read(current.revision.commit)).fleet;
+  const tracked = await reader.read(current.revision.commit);
+  const before = tracked.fleet;
   const snapshot = await reader.read(merge.commit);
   const { fleet } = snapshot;
   const known = new Set([...current.fleet.diagnostics, ...before.diagnostics].map((item) => JSON.stringify(item)));
@@ -62,7 +64,13 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   const { evaluations, unreachable } = await nodes.evaluate(declared.slice(0, MAX_STACKS), snapshot);
   const isIncomplete = declared.length + unloadable.length > evaluations.filter(getEvaluatedStack).length;
   const isGuessed = (path: string): boolean => guessed.has(resolve(hostFiles.overlay ?? '/', path));
-  const context = { deps, nodes, placeholders, isGuessed, isIncomplete };
+  const held = evaluations.flatMap((one) =>
+    listStakes(one).length > 0 && before.stacks.has(one.name) ? one.name : [],
+  );
+  const unmerged = await new PreviewNodes(ctx, deps, reader, scope, signal).evaluate(held, tracked);
+  const listKnownStakes = (stack: string) =>
+    unmerged.evaluations.filter(({ name }) => name === stack).flatMap(listStakes);
+  const context = { deps, nodes, placeholders, isGuessed, isIncomplete, listKnownStakes };
   const stacks: readonly StackReport[] = [
     ...(await Promise.all(evaluations.map((one) => addBackupStops(input, reportStack(context, one), one)))),
     ...configured.map((name): StackReport => ({ name, outcome: 'unchanged' })),
@@ -87,6 +95,9 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   };
   return mapTexts(report, (text) => placeholders.explain(text).replaceAll(UNCOMPARED, ''));
 }
+
+const listStakes = (evaluation: StackEvaluation): readonly string[] =>
+  (evaluation.kind === 'refused' && readHoldFacts(evaluation.fault)?.stakes) || [];
 
 /**
  * Adds which services the update's backup would stop. They are found from the deployed stack, so nothing from the pull

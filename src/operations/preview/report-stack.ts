@@ -34,6 +34,8 @@ export interface ReportContext {
   readonly isGuessed: (path: string) => boolean;
   /** Whether a changed stack could not be evaluated, and so may release a port or a name. */
   readonly isIncomplete: boolean;
+  /** Lists what the start check holds the stack for on the tracked branch, without the pull request. */
+  readonly listKnownStakes: (stack: string) => readonly string[];
 }
 
 export const reportNotPreviewed = (name: string, reason: string): StackReport => ({
@@ -88,13 +90,24 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
     const note = `The values that were not read decide whether it is refused: ${describeFault(fault).summary}.`;
     return { ...report, outcome: 'not-previewed', notes: [note, ...(report.notes ?? [])] };
   }
-  const isUncertain = context.isIncomplete && (fault.code === 'PORT_TAKEN' || fault.code === 'NAME_TAKEN');
-  const diagnostic: Diagnostic = { ...describeFault(fault), severity: isUncertain ? 'warning' : 'error' };
+  const fails = failsPullRequest(context, name, fault);
+  const diagnostic: Diagnostic = { ...describeFault(fault), severity: fails ? 'error' : 'warning' };
   return {
     ...report,
-    outcome: isUncertain ? report.outcome : 'blocked',
+    outcome: fails ? 'blocked' : report.outcome,
     diagnostics: [diagnostic, ...(report.diagnostics ?? [])],
   };
+}
+
+/** A pull request fails only for what is certain, and for a hold only if an edit of that pull request can end it. */
+function failsPullRequest(
+  { isIncomplete, listKnownStakes }: ReportContext,
+  stack: string,
+  { code, data }: Fault,
+): boolean {
+  const { editable } = data;
+  if (Array.isArray(editable)) return editable.some((stake) => !listKnownStakes(stack).includes(stake));
+  return !(isIncomplete && (code === 'PORT_TAKEN' || code === 'NAME_TAKEN'));
 }
 
 function describeFault({ code, message, help, data }: Fault): Diagnostic {
