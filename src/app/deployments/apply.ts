@@ -5,7 +5,9 @@ import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordCurrentNeeds } from '../../operations/protection/record-needs.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
+import { isSameChange } from '../../operations/start-check/accepted-stakes.ts';
 import type { Call, ConfirmedCall, Detailed } from '../call.ts';
+import { type AcceptInput, type FoundHold, findHold, isCovered, storeAcceptance } from './accept-hold.ts';
 import { acceptWithoutDeploy, applyPlan } from './apply-plan.ts';
 import { createPlan, type PlanView } from './plan.ts';
 import { hasChanges, hasWork } from './plan-changes.ts';
@@ -23,7 +25,7 @@ export interface ApplyInput {
   readonly saved?: SavedPlan | null;
   /** Also deploys new stacks whose approved restore is pending, and named ones whose data is on another node. */
   readonly withoutData?: boolean;
-  /** Takes over the named stacks even if they lose settings of their running containers. */
+  /** Deploys the named stacks even if they lose values, settings or what is in their containers. */
   readonly acceptsLoss?: boolean;
   /** Deploys the named stacks without rehearsing their updates. */
   readonly skipRehearsal?: boolean;
@@ -68,13 +70,18 @@ export async function apply(
   { onPreview, confirm, ...call }: ConfirmedCall<PlanView>,
 ): Promise<Detailed<ApplyResult | null, ApplyDetails>> {
   const options = { withoutData, prune };
+  const flags = { withoutData, acceptLoss: acceptsLoss };
+  const holds = await listCoveredHolds(ctx, { ...flags, stacks, node }, call);
   const planned = saved
     ? await revalidatePlan(ctx, saved, options)
     : await createPlan(ctx, stacks, { ...options, node, acceptsLoss });
   const view: PlanView = prune ? planned : { ...planned, prunePlan: { ...planned.prunePlan, removable: [] } };
   onPreview(skipRehearsal ? withoutRehearsals(view) : view);
   if (view.rejection) return { result: null, details: { view, summary: null } };
+  const accepted = holds.filter((found) => isPlanned(view, found));
+  for (const { stack, hold } of accepted) for (const stake of hold.stakes) call.note(`${stack}: at stake: ${stake}`);
   if (hasChanges(view)) await confirm();
+  for (const found of accepted) storeAcceptance(ctx, found, call);
   if (!skipRehearsal || !skipRehearsals(ctx, view, call)) return execute(ctx, view, options, call);
   // A controller whose rehearsal has ended may deploy the commit first, so the plan is made again.
   return runWhenFree(ctx, stacks, call, async () => {
@@ -84,6 +91,26 @@ export async function apply(
     return execute(ctx, rest, options, call);
   });
 }
+
+/** Plans once without the flags, to learn what they would accept. */
+async function listCoveredHolds(
+  ctx: OperationContext,
+  { stacks, node, ...flags }: AcceptInput & Pick<ApplyInput, 'stacks' | 'node'>,
+  { note }: Call,
+): Promise<readonly FoundHold[]> {
+  if (stacks.length === 0 || !(flags.withoutData || flags.acceptLoss)) return [];
+  const { evaluations, held } = await createPlan(ctx, stacks, { node, prune: false });
+  return evaluations.flatMap((evaluation) => {
+    const found = findHold(ctx, evaluation);
+    // A takeover may yet be held after its build, and the flags of this run then cover that.
+    if (!found && evaluation.kind === 'evaluated' && evaluation.applied && !held.has(evaluation.name))
+      note(`${evaluation.name}: nothing is held, so nothing is accepted beyond this run`);
+    return found && isCovered(found, flags) ? found : [];
+  });
+}
+
+const isPlanned = ({ evaluations }: PlanView, { stack, hold }: FoundHold): boolean =>
+  evaluations.some((one) => one.name === stack && one.kind === 'evaluated' && isSameChange(hold, one));
 
 async function execute(
   ctx: OperationContext,

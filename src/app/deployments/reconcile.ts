@@ -10,6 +10,7 @@ import { checkTip, fetchFleet } from '../source.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { waitForCondition } from '../stacks/wait.ts';
 import { triggerStacks } from '../system/controller-link.ts';
+import { type AcceptInput, acceptHolds } from './accept-hold.ts';
 import { applyPlan } from './apply-plan.ts';
 import { withImageCheck } from './check-images.ts';
 import { createPlan, type PlanView } from './plan.ts';
@@ -18,7 +19,7 @@ import { skipWaitingRehearsals, withoutRehearsals } from './skip-rehearsal.ts';
 
 const ACKNOWLEDGE_TIMEOUT_MS = 30_000;
 
-export interface ReconcileInput {
+export interface ReconcileInput extends AcceptInput {
   /** By default, all stacks. */
   readonly stacks?: readonly string[];
   /** Waits until the controller has made the stacks Ready at the newest commit. */
@@ -65,6 +66,7 @@ export async function reconcileNow(
   for (const stack of stacks) await requireStack(ctx, stack);
   let busyMs = 0;
   const local = await withImageCheck(ctx, input, call, async () => {
+    await acceptHolds(ctx, { ...input, stacks }, call);
     if (input.skipRehearsal) await skipWaitingRehearsals(ctx, { stacks }, call);
     const patienceMs = wait ? timeoutMs : Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS);
     const sinceMs = ctx.deps.clock.nowMs();

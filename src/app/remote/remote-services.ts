@@ -153,17 +153,31 @@ export async function connectServices(
           (await client.call<RollbackEnd>(request, stop, note).catch(ignoreCodes('NOT_FOUND'))) ?? { outcome: 'queued' }
         );
       },
-      async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages, skipRehearsal }, call) {
+      async reconcile(input, call) {
+        const {
+          stacks: named = [],
+          wait,
+          timeoutMs,
+          failFast,
+          checkImages,
+          skipRehearsal,
+          withoutData,
+          acceptLoss,
+        } = input;
         // An older controller refuses parameters that it does not know.
         const body = checkImages ? { checkImages } : {};
         const stacks: string[] = [];
         for (const stack of named.length > 0 ? named : [undefined]) {
-          const trigger = {
-            method: 'POST',
-            path: below(stack && (await toExactAddress(stack)), skipRehearsal ? 'skip-rehearsal' : 'reconcile'),
-            body,
-          } as const;
-          stacks.push(...(await client.call<{ stacks: string[] }>(trigger, call.stop, call.note)).stacks);
+          const address = stack && (await toExactAddress(stack));
+          const post = (route: string, fields = {}) =>
+            client.call<{ stacks: string[] }>(
+              { method: 'POST', path: below(address, route), body: { ...body, ...fields } },
+              call.stop,
+              call.note,
+            );
+          let reply = withoutData || acceptLoss ? await post('accept', { withoutData, acceptLoss }) : null;
+          if (skipRehearsal) reply = await post('skip-rehearsal');
+          stacks.push(...(reply ?? (await post('reconcile'))).stacks);
         }
         call.note('reconcile triggered on the controller');
         if (!wait) return { result: { by: 'controller', stacks }, details: null };

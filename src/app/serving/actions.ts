@@ -7,6 +7,7 @@ import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Call, StackInput } from '../call.ts';
+import { type AcceptInput, acceptHolds } from '../deployments/accept-hold.ts';
 import { withImageCheck } from '../deployments/check-images.ts';
 import { type SkipInput, skipWaitingRehearsals } from '../deployments/skip-rehearsal.ts';
 import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
@@ -40,11 +41,12 @@ export function recordAction({ deps }: OperationContext, { stack, action, actor,
 /** Unlike `reconcileNow`, this never deploys by itself, which would compete with a controller that starts or stops. */
 export async function triggerController(
   ctx: OperationContext,
-  input: SkipInput & { readonly checkImages?: boolean; readonly skipRehearsal?: boolean },
+  input: SkipInput & AcceptInput & { readonly checkImages?: boolean; readonly skipRehearsal?: boolean },
   call: Call,
 ): Promise<{ readonly by: 'controller'; readonly stacks: readonly string[] }> {
   const { stacks } = input;
   await withImageCheck(ctx, input, call, async () => {
+    await acceptHolds(ctx, input, call);
     if (input.skipRehearsal) await skipWaitingRehearsals(ctx, input, call);
     if (!(await triggerStacks(ctx, stacks, { fetch: true, timeoutMs: ACKNOWLEDGE_TIMEOUT_MS, by: call.trigger })))
       throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');

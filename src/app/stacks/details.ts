@@ -20,6 +20,7 @@ import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { readStartHold, type StartHold } from '../../operations/start-check/read-hold.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { findKeptLog, listChangingRuns, listOutermostRuns } from '../../state/live-runs.ts';
@@ -59,6 +60,8 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly rehearsalNote?: string;
   /** What to do about the stack's problem. Absent if it has none. */
   readonly nextStep?: Pick<StackProblem, 'reason' | 'help'>;
+  /** Present while the start check holds the stack. */
+  readonly startHold?: StartHold;
   /** Present if the stack's copies gave no working answer, or never opened a port that the live stack has. */
   readonly blindSpot?: BlindSpot;
   /** What a failing health check printed when the outage began or the unfinished deploy failed, redacted. */
@@ -124,6 +127,7 @@ export async function getStack(
   const [rehearsed] = listRehearsals(ctx.deps, name);
   const applied = store.applied(name);
   const problem = describeProblem(ctx.deps, name, summary);
+  const startHold = readStartHold(ctx.deps, name);
   const { restoredFrom, restoredVersions } = summary;
   // A slow fetch or a full queue delays every stack.
   const steps = [...(summary.steps ?? []), ...((name !== FLEET && listCurrentSteps(ctx.deps).get(FLEET)) || [])];
@@ -152,6 +156,7 @@ export async function getStack(
     ...describeFailure(ctx, summary),
     ...(rehearsed && describeRehearsal(ctx, summary, rehearsed.result)),
     ...(problem && { nextStep: { reason: problem.reason, help: problem.help } }),
+    ...(startHold && { startHold }),
     ...(await describeBlindSpot(ctx, name)),
     ...live,
   };

@@ -241,6 +241,12 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
 
 const toRows = (key: string, lines: readonly string[]): Row[] => lines.map((line) => [key, line]);
 
+function formatStartHold(io: Painter, { startHold }: StackStatus): Row[] {
+  if (!startHold) return [];
+  const stakes = startHold.stakes.map((stake) => io.paint('yellow', oneLine(stake)));
+  return [...toRows('at stake', stakes), ['next', oneLine(startHold.cure)]];
+}
+
 /** Lists the work that is under way, and what waits for a person. */
 const formatOpenMatters = (io: Painter, status: StackStatus, nowMs: number): Row[] => [
   ...toRows('request', formatRequest(status)),
@@ -249,6 +255,7 @@ const formatOpenMatters = (io: Painter, status: StackStatus, nowMs: number): Row
   ...(status.serviceFiles ?? []).map(
     ({ path, change }): Row => ['file', `${oneLine(path)}  owned by the service (${change})`],
   ),
+  ...formatStartHold(io, status),
   ...toRows('data', formatLeftBehind(io, status)),
   ...toRows('warning', formatUnsetVariables(io, status)),
   ...toRows('include', formatDroppedIncludes(status)),

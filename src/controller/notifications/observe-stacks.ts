@@ -1,6 +1,8 @@
 // Finds the deploys and the problems of single stacks.
+
 import type { FaultCode } from '../../core/fault.ts';
-import { clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
+import { describeHoldEnd, findHoldFinding } from '../../core/notify/hold-finding.ts';
+import { clear, failing, listSubjects, type ProblemKind, toProblemKey } from '../../core/notify/problem.ts';
 import {
   type Activity,
   describeStack,
@@ -12,18 +14,24 @@ import {
 } from '../../core/notify/stack-findings.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
+import type { StackEvent } from '../../core/status/event.ts';
 import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { isRolledBack } from '../../operations/reconcile/wanted-version.ts';
+import { readStartHold } from '../../operations/start-check/read-hold.ts';
+import { listAwaitedData } from '../../operations/start-check/record-hold.ts';
 import { isInInventory } from '../../state/inventory.ts';
+import type { StartHoldRecord } from '../../state/records/start-hold.ts';
 import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 
 const MAX_SEARCHED_EVENTS = 20;
 
-export function observeStacks({ scope, problems, findings }: Observation): void {
+export function observeStacks(observation: Observation): void {
+  const { scope, problems, findings } = observation;
   const { deps } = scope;
   const records = deps.state.stack.health.entries();
+  const holds = deps.state.stack.startHolds.entries();
   const nowMs = deps.clock.nowMs();
   // Temporary stacks, such as opened backups, get no alerts. Nobody depends on them, and one may run for hours without
   // being ready.
@@ -43,6 +51,7 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
           .events({ stack, limit: MAX_SEARCHED_EVENTS })
           .findLast(({ reason, atMs }) => reason === 'RollbackEnded' && atMs >= sinceMs)?.message,
     };
+    const covered = observeHold(observation, facts, holds.get(stack));
     for (const [kind, find] of [
       ['stack', findStackFinding],
       ['services', findServicesFinding],
@@ -51,9 +60,22 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
       if (kind === 'stack' && mayBeFleetError(scope, stack, conditions)) continue;
       const key = toProblemKey(kind, stack);
       const finding = find(facts, problems.get(key));
-      if (finding) findings.set(key, finding);
+      if (finding && !(finding.state === 'failing' && covered.includes(kind))) findings.set(key, finding);
     }
   }
+}
+
+/** Returns the kinds of problems that the hold's alert stands for. */
+function observeHold(
+  { scope: { deps }, problems, findings }: Observation,
+  facts: StackFacts,
+  record: StartHoldRecord | undefined,
+): readonly ProblemKind[] {
+  const key = toProblemKey('hold', facts.stack);
+  const hold = readStartHold(deps, facts.stack);
+  if (hold) findings.set(key, findHoldFinding(facts, { ...record, ...hold }, problems.get(key)));
+  else if (!record && problems.has(key)) findings.set(key, describeHoldEnd(facts));
+  return [...(record && !record.isBehind ? ['stack' as const] : []), ...(record?.isDown ? ['services' as const] : [])];
 }
 
 /** A page that fails after a restore or a rollback is no outage of the containers, so it is a problem of its own. */
@@ -119,13 +141,21 @@ function readActivity(deps: Dependencies, stack: string, conditions: readonly Co
   return { kind: attempt && !isHeal ? 'deploy' : 'idle', isRunning };
 }
 
+/** Vanished data that the stack waits for is named in the alert of its hold. */
+const isNamedByHold = (deps: Dependencies, { stack, reason, message }: StackEvent): boolean =>
+  reason === 'DataVanished' &&
+  listAwaitedData(deps, stack).some(({ notice }) => deps.redact(notice.message) === message);
+
 export function observeEvents({ scope, problems, events, findings, notices }: Observation): void {
-  for (const { stack, level, reason, message, revision } of events) {
+  for (const { stack, level, reason, message, revision } of events.filter(
+    (event) => !isNamedByHold(scope.deps, event),
+  )) {
     const describe = (summary: string) => ({ ...describeStack(stack, summary, revision), reason, message });
     const keys = [
       toProblemKey('stack', stack),
       toProblemKey('uninstall', stack),
       toProblemKey('services', stack),
+      toProblemKey('hold', stack),
     ] as const;
     if (reason === 'Deployed' || reason === 'Uninstalled') {
       const summary = reason === 'Deployed' ? 'deployed' : 'removed';

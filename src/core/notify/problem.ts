@@ -63,6 +63,7 @@ export interface Notice {
 
 export type ProblemKind =
   | 'stack'
+  | 'hold'
   | 'services'
   | 'page'
   | 'drift'

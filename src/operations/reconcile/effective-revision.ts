@@ -13,6 +13,7 @@ import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
 import { bringsNewValues } from '../hooks/due-phases.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
+import { trackHealHold } from '../start-check/record-hold.ts';
 import { storeWatchUpdate } from '../storage/vanished-data.ts';
 import type { Slicer, StackEvaluator } from './evaluator.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
@@ -160,6 +161,7 @@ export class EffectiveRevisions {
     // No status is stored for this evaluation, although it may be the only one that finds data gone.
     const evaluated = evaluation && getEvaluatedStack(evaluation);
     if (evaluated) storeWatchUpdate(this.#deps, evaluated);
+    if (evaluation) trackHealHold(this.#deps, evaluation);
     return evaluation?.kind === 'evaluated' ? evaluation : null;
   }
 

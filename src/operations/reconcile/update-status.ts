@@ -17,6 +17,7 @@ import { nameRestoredVersions } from '../../state/restored-revisions.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordExternalNetworks } from '../runtime/external-networks.ts';
+import { trackHold } from '../start-check/record-hold.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
 import { findLastDeploy, recordAppliedInputs } from './deploy-causes.ts';
@@ -69,6 +70,7 @@ export function updateStackStatus(
   if (evaluated) recordAppliedInputs(deps, evaluated, applied);
   const previous = store.conditions(stack);
   const health = evaluated && readHealth(deps, evaluated, applied, result.newest);
+  trackHold(deps, stack, { evaluated, outcome, isDown: applied !== null && health?.state !== 'healthy' });
   const wasFailing = hasUnresolvedFailure(previous);
   const defersRecovery = wasFailing && readHealthRecord(deps, stack).isOnProbation === true;
   const status = computeStatus({

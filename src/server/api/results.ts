@@ -77,6 +77,7 @@ export interface ApiResults {
   reconcileFleet: ReconcileNowResult;
   reconcileStack: ReconcileNowResult;
   skipRehearsal: ReconcileNowResult;
+  acceptHold: ReconcileNowResult;
   suspendStack: Suspension;
   resumeStack: ResumeResult;
   planRollback: ResultOf<App['serving']['planRollback']>;

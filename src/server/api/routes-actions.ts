@@ -1,4 +1,5 @@
-// The routes that change something, and the plan that one of them needs. None of them removes or replaces data.
+// The routes that change something, and the plan that one of them needs. Only `acceptHold` can lead to a loss of data.
+import { Fault } from '../../core/fault.ts';
 import { MAX_SUSPEND_REASON_LENGTH, parseSuspendUntil } from '../../core/state/suspension.ts';
 import { flag, required, text, textList } from './parameters.ts';
 import { defineRoute, type Route } from './route.ts';
@@ -42,6 +43,25 @@ export const ACTION_ROUTES: readonly Route[] = [
     action: 'reconcile without a rehearsal',
     handle: ({ app, stacks, body, call }) =>
       app.serving.triggerController({ stacks, ...body, skipRehearsal: true }, call),
+  }),
+  defineRoute({
+    id: 'acceptHold',
+    method: 'POST',
+    path: '/stacks/{id}/accept',
+    summary: 'Let the one change that is held go ahead, like `windlass reconcile STACK --without-data --accept-loss`',
+    address: { alsoIn: 'git', selectsCopies: true },
+    takesNewStack: true,
+    body: {
+      checkImages,
+      withoutData: flag('Accept that services go on without their data.'),
+      acceptLoss: flag('Accept that services lose values, settings or what is in their containers.'),
+      digest: text("The digest of the stack's `startHold`. The request fails if the hold has changed since.", 64),
+    },
+    action: 'acceptance of a loss',
+    handle({ app, stacks, body, call }) {
+      if (!body.withoutData && !body.acceptLoss) throw new Fault('USAGE', 'set withoutData, acceptLoss or both');
+      return app.serving.triggerController({ stacks, ...body }, call);
+    },
   }),
   defineRoute({
     id: 'suspendStack',

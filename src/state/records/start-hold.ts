@@ -11,11 +11,20 @@ export interface HeldChange {
   readonly isProvisional?: boolean;
 }
 
-export interface StartHoldRecord extends HeldChange, HoldFacts {
+export interface ServiceHold extends HoldFacts {
+  /** The services whose containers wait for the hold. */
+  readonly services: readonly string[];
+}
+
+export interface StartHoldRecord extends HeldChange, ServiceHold {
   /** Set if services have been down ever since the hold began. Its alert then reports their outage too. */
   readonly isDown?: boolean;
   /** Set if the hold is of a heal, while the status is about a newer commit that is not deployed. */
   readonly isBehind?: boolean;
+  /** Set from the acceptance until the status shows what has become of the change. */
+  readonly isAccepted?: boolean;
+  /** The time of an acceptance that this hold has followed, or 0. */
+  readonly afterAcceptanceAtMs?: number;
 }
 
 export interface Acceptance extends HeldChange {

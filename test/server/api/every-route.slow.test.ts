@@ -155,6 +155,7 @@ it('guards, documents and redacts every route', async () => {
     new Set([
       'reconcile',
       'skip-rehearsal',
+      'accept',
       'suspend',
       'resume',
       'backups',

@@ -34,7 +34,7 @@ export const command: Command = {
     },
     'accept-loss': {
       type: 'boolean',
-      help: 'take over the named stacks even if their running containers lose the settings that the plan lists',
+      help: 'deploy the named stacks although they lose the values, settings or files that the plan lists',
     },
     'skip-rehearsal': {
       type: 'boolean',

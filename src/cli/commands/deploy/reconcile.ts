@@ -29,6 +29,11 @@ export const command: Command = {
       type: 'boolean',
       help: 'first ask the registry whether tags have moved, and deploy the new images',
     },
+    'without-data': { type: 'boolean', help: 'let the held change of the named stacks go ahead without their data' },
+    'accept-loss': {
+      type: 'boolean',
+      help: 'let the held change of the named stacks go ahead in spite of another loss',
+    },
     'skip-rehearsal': {
       type: 'boolean',
       help: 'deploy the waiting commit of the named stacks without its rehearsal; the backup is still taken',
@@ -43,15 +48,17 @@ export const command: Command = {
     if (stacks.length > 0 && flags['all']) throw new UsageError('specify either a stack or --all, not both');
     const failFast = flags['fail-fast'] === true;
     if (failFast && !flags['wait']) throw new UsageError('--fail-fast has no effect without --wait');
-    const skipRehearsal = flags['skip-rehearsal'] === true;
-    if (skipRehearsal && stacks.length === 0)
-      throw new UsageError(
-        '--skip-rehearsal applies only to named stacks\n  help     run `windlass reconcile STACK --skip-rehearsal`',
-      );
+    for (const flag of ['without-data', 'accept-loss', 'skip-rehearsal'])
+      if (flags[flag] && stacks.length === 0)
+        throw new UsageError(
+          `--${flag} applies only to named stacks\n  help     run \`windlass reconcile STACK --${flag}\``,
+        );
     const input = {
       stacks,
       failFast,
-      skipRehearsal,
+      skipRehearsal: flags['skip-rehearsal'] === true,
+      withoutData: flags['without-data'] === true,
+      acceptLoss: flags['accept-loss'] === true,
       checkImages: flags['check-images'] === true,
       wait: flags['wait'] === true,
       timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000),

@@ -23,6 +23,7 @@ import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { recordRunningInputs } from '../../resolve/running-inputs.ts';
+import { endAcceptance } from '../../start-check/accepted-stakes.ts';
 import { recheckWatchedData } from '../../storage/vanished-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { dropRetriedFailure } from '../report-waiting.ts';
@@ -171,6 +172,7 @@ async function closeAttempt({ ctx, deps }: DeployRun, evaluated: EvaluatedStack,
   // The new status is stored only after another observation. The old error must not show again until then.
   const retried = dropRetriedFailure(deps, name, store.conditions(name));
   if (retried) store.putConditions(name, retried);
+  endAcceptance(deps, evaluated);
   attempts(store, name).finish();
   state.stack.installing.delete(name);
   if (evaluated.images.isRollback) finishImageRollback(state, name);
