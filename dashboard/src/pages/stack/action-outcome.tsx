@@ -42,6 +42,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
   const outcomes = [
     { goal: 'reconcile the stack', call: reconcile, done: succeed('Reconcile triggered') },
     { goal: 'skip the rehearsal', call: calls.skipRehearsal, done: succeed('Deploy without a rehearsal requested') },
+    { goal: 'accept the loss', call: calls.accept, done: succeed('Accepted; the change goes ahead') },
     { goal: 'suspend the stack', call: suspend, done: succeed('Suspension recorded') },
     {
       goal: 'resume the stack',

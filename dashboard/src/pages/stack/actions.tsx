@@ -6,6 +6,7 @@ import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { findGateFailure } from '../../../../src/core/status/rehearsal.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { findCondition } from '../../status/stack-status.ts';
+import { nameAcceptance, toAcceptRequest } from '../../status/start-hold.ts';
 import { ActionButton } from './action-button.tsx';
 import { Dialog } from './dialog.tsx';
 import { RollbackDialog } from './rollback-dialog.tsx';
@@ -127,6 +128,22 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
             backup before the update, holds and deploy windows still apply. The history records your name. A newer
             commit takes its place only if it leaves this stack the same.
           </Text>
+        </Dialog>
+      );
+    case 'accept':
+      return (
+        <Dialog
+          {...describe(nameAcceptance(proposal.hold), `of ${name}`)}
+          isWide
+          onSubmit={() => run('accept', toAcceptRequest(proposal.hold))}
+        >
+          <Text size="sm">The change goes ahead in spite of this:</Text>
+          <ul className="plain-list">
+            {proposal.hold.stakes.map((stake) => (
+              <li key={stake}>{stake}</li>
+            ))}
+          </ul>
+          <Text size="sm">The events record your name. Another change or a further loss is held again.</Text>
         </Dialog>
       );
     case 'backup':

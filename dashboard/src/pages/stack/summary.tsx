@@ -7,7 +7,9 @@ import { nameChecks } from '../../../../src/core/ask/summary.ts';
 import { formatUnsetNames } from '../../../../src/core/state/desired.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
+import { FAULT_REASONS } from '../../../../src/core/status/fault-reason.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
+import type { StartHold } from '../../../../src/operations/start-check/read-hold.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
@@ -20,6 +22,7 @@ import { stackHref } from '../../frame/location.ts';
 import { formatReason, shortenIds } from '../../status/labels.ts';
 import { PROTECTION } from '../../status/protection.ts';
 import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
+import { nameAcceptance } from '../../status/start-hold.ts';
 import { requestHref } from '../requests/describe.tsx';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome, Version } from './parts.tsx';
@@ -119,6 +122,31 @@ function Fact({
   );
 }
 
+function StartHoldBanner({ hold, actions }: { readonly hold: StartHold; readonly actions: Actions }) {
+  const accept = useMayAct(actions.stack) && (
+    <Button
+      size="xs"
+      variant="default"
+      loading={actions.calls.accept.isPending}
+      onClick={() => actions.propose({ action: 'accept', hold })}
+    >
+      {nameAcceptance(hold)}
+    </Button>
+  );
+  return (
+    <Banner tone="bad" title="Held to prevent a loss" action={accept}>
+      {hold.stakes.map((stake) => (
+        <div key={stake}>
+          <Message text={stake} />
+        </div>
+      ))}
+      <div className="next-step">
+        <b>Next step:</b> <Message text={hold.cure} />
+      </div>
+    </Banner>
+  );
+}
+
 export function LeftBehindBanner({
   messages,
   actions,
@@ -159,7 +187,7 @@ function DeployedVersion({ status: { applied, restoredVersions } }: { readonly s
 }
 
 export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
-  const { name: stack, node, applied, lastRun, lastRehearsal, holds, conditions } = status;
+  const { name: stack, node, applied, lastRun, lastRehearsal, holds, conditions, startHold } = status;
   const [unprotected] = status.protection?.warnings ?? [];
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
@@ -180,7 +208,8 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
           action={<BannerLink href={requestHref(status.request.id)}>Show the request</BannerLink>}
         />
       )}
-      {problem && overview.data && (
+      {startHold && <StartHoldBanner hold={startHold} actions={actions} />}
+      {problem && overview.data && !(startHold && problem.reason === FAULT_REASONS[startHold.code]) && (
         <ProblemBanner
           stack={stack}
           hasChange={overview.data.hasFailingChange}

@@ -6,6 +6,7 @@ import type { CancelResult } from '../../../../src/app/stacks/cancel.ts';
 import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import type { AcknowledgeResult } from '../../../../src/app/stacks/left-behind.ts';
 import type { RunStateResult } from '../../../../src/app/stacks/lifecycle.ts';
+import type { StartHold } from '../../../../src/operations/start-check/read-hold.ts';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { stackPath } from '../../api/client.ts';
 import { useAction } from '../../api/queries.ts';
@@ -15,6 +16,8 @@ export type Proposal =
   | { readonly action: 'suspend' | 'resume' | 'backup' | 'cancel' }
   | { readonly action: 'rollback'; readonly to?: string }
   | { readonly action: 'skipRehearsal'; readonly commit: string }
+  /** The hold is kept as it was shown, because the status may change while the dialog is open. */
+  | { readonly action: 'accept'; readonly hold: StartHold }
   | { readonly action: 'restart'; readonly service: string }
   | { readonly action: 'acknowledge'; readonly shown: readonly string[] };
 
@@ -23,6 +26,7 @@ export function useStackActions(stack: string) {
   const calls = {
     reconcile: useAction(stackPath(stack, 'reconcile')),
     skipRehearsal: useAction(stackPath(stack, 'skip-rehearsal')),
+    accept: useAction(stackPath(stack, 'accept')),
     suspend: useAction(stackPath(stack, 'suspend')),
     resume: useAction<ResumeResult>(stackPath(stack, 'resume')),
     backup: useAction<BackupResult>(stackPath(stack, 'backups')),
