@@ -1,5 +1,6 @@
 // Lists the mounts in which a deployed stack's services keep data, from an observation and the stored records alone.
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { belongsToHost } from '../../core/protect/system-folders.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { listKnownUses } from '../../core/storage/stack-uses.ts';
 import type { Use } from '../../core/storage/uses.ts';
@@ -12,9 +13,11 @@ export function listDataUses(
   index: ObservedIndex,
 ): readonly Use[] {
   const watched = state.stack.watchedData.get(stack)?.uses ?? [];
-  const holdsNothing = ({ service, target, location }: Use): boolean =>
-    location.kind === 'path' &&
-    watched.some((use) => use.service === service && use.target === target && use.identity === null);
+  const isFromGit = ({ service, target }: Use): boolean =>
+    desired.services.some(({ name, mounts }) => name === service && mounts.some((mount) => mount.target === target)) &&
+    !watched.some((use) => use.service === service && use.target === target && use.identity);
+  const holdsNothing = (use: Use): boolean =>
+    use.location.kind === 'path' && (belongsToHost(use.location.path) || isFromGit(use));
   return listKnownUses(desired, state.stack.storage.get(stack)?.uses, index).filter(
     (use) => use.isWritable && !use.isEphemeral && !holdsNothing(use),
   );
