@@ -183,6 +183,10 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
       const content = { ...describeStack(stack, 'update available'), reason, message };
       notices.push({ content: { ...content, level: 'info', topic: 'image' }, coveredBy: [] });
     }
+    if (reason === 'ImageRecorded') {
+      const content = { ...describeStack(stack, 'updated by something else'), reason, message };
+      notices.push({ content: { ...content, level: 'warning', topic: 'image' }, coveredBy: [] });
+    }
     if (reason === 'ImageFilesHidden')
       notices.push({
         content: { ...describe('a volume hides new files'), level: 'warning', topic: 'image' },
