@@ -8,7 +8,6 @@ import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { findOutsideUp, type OutsideUp } from '../core/status/outside-up.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
-import { runPartialHeal } from '../operations/deploy/conclude-deploy.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
 import { failedBeforeHooks } from '../operations/reconcile/effective-revision.ts';
 import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
@@ -118,10 +117,8 @@ export class PartialHealer {
       return;
     }
     for (const heal of heals) {
-      const { event, fault } = await runPartialHeal(ctx, heal, () =>
-        this.#deploys.track(name, revision.snapshot ?? heal.snapshot, (superseded) =>
-          repairDrift(ctx, heal, trigger, abort, superseded),
-        ),
+      const { event, fault } = await this.#deploys.track(name, revision.snapshot ?? heal.snapshot, (superseded) =>
+        repairDrift(ctx, heal, { signal: abort, superseded, trigger }),
       );
       if (event) reporter.logEvent(event);
       if (!fault) continue;

@@ -332,7 +332,8 @@ export class StackReconciler {
   async #mayHealFirst({ name, index, attempt, rolledBackFrom }: EvaluatedStack): Promise<boolean> {
     const { deps, ctx } = this.#scope;
     const drifted = attempt || rolledBackFrom ? null : await ctx.revisions.evaluateAppliedDrift(name, index);
-    if (!drifted || decide(collectStackFacts(deps, drifted, null), CONTROLLER_POLICY).kind !== 'heal') return false;
+    if (!drifted || drifted.stakes || decide(collectStackFacts(deps, drifted, null), CONTROLLER_POLICY).kind !== 'heal')
+      return false;
     const stopped = listBackupStops(deps, name);
     return drifted.diff.changes.some(({ service }) => !stopped.has(service));
   }
@@ -434,7 +435,9 @@ export class StackReconciler {
     const restored = await ctx.revisions.evaluateApplied(run.name, declared.index);
     let result = DONE;
     let current = restored;
-    if (restored && needsHealOnly(restored) && !revision.blocksHeal(declared.stack)) {
+    if (restored?.stakes && restored.diff.situation === 'drift')
+      await this.#partialHealer.healAround(restored, [], run.trigger);
+    else if (restored && needsHealOnly(restored) && !revision.blocksHeal(declared.stack)) {
       const deferral = { evaluated: null, outcome: getHoldOutcome(hold), commit: run.commit };
       // The drift policy comes from git, because the archive has the stack's settings from the time of the backup.
       const stack = { ...restored.stack, drift: declared.stack.drift };
@@ -466,7 +469,7 @@ export class StackReconciler {
     if (!index) return DONE;
     const evaluated = deferral.evaluated && (await ctx.evaluator.reevaluate(deferral.evaluated, index));
     if (this.#isStale(run)) return DONE;
-    if (evaluated && deferral.evaluated && isAtAppliedState(evaluated)) {
+    if (evaluated && deferral.evaluated && !deferral.evaluated.stakes && isAtAppliedState(evaluated)) {
       // What failed was a heal and not an update. The services that it did not repair are left alone until its retry.
       const unrepaired = deferral.evaluated.diff.changes.map(({ service }) => service);
       // Someone else has made the repair, so the stack need not look broken until the retry.
@@ -495,7 +498,9 @@ export class StackReconciler {
     const retriesHeal = !queue.isEarly(name) && !(evaluated && isAtAppliedState(evaluated));
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
     const mayHeal = drifted && !revision.findHealHold(drifted.stack, run.restoring);
-    const healed = mayHeal ? await this.#reconcileEvaluated({ ...run, deferral }, drifted) : DONE;
+    // The start check holds some services, so only the others are healed.
+    if (mayHeal && drifted.stakes && !this.#isStale(run)) await this.#partialHealer.healAround(drifted, [], trigger);
+    const healed = mayHeal && !drifted.stakes ? await this.#reconcileEvaluated({ ...run, deferral }, drifted) : DONE;
     if (!drifted && !this.#isStale(run)) {
       await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
       await this.#partialHealer.healBeforeNewValues(name, index, trigger);

@@ -65,7 +65,6 @@ export interface InitPlan {
 }
 
 const FLEET_HEADER = `# \`discover\` lists the folders that hold stacks. \`adopt\` lets Windlass take over projects that already run.
-# \`onDataLeft\` refuses a commit that would cut a service off from its data.
 # \`windlass schema Fleet\` prints all keys.
 `;
 
@@ -126,7 +125,7 @@ export function planInit(checkout: Checkout, { singleNode = false, engines = [] 
         name,
         discover,
         ...layout.toFleetFields(),
-        defaults: { adopt: true, onDataLeft: 'refuse' },
+        defaults: { adopt: true },
         leftOut: leftOut.length > 0 ? leftOut : undefined,
       }),
   );

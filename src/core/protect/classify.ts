@@ -181,7 +181,7 @@ export function classifyPlace(place: PlaceSigns): DataKind {
 
 const isLibraryName = (name: string): boolean => [DOWNLOADS, MEDIA, MAYBE_MEDIA].some((words) => words.test(name));
 
-const isServerStorage = (use: PlaceUse): boolean =>
+export const isServerStorage = (use: PlaceUse): boolean =>
   /^\/var\/lib\/(?:postgresql|mysql)(?:\/|$)/.test(use.target) ||
   (runs(DATABASE_SERVERS, use) && /data$|^\/(?:var\/lib|bitnami)\/|^\/config$/.test(use.target));
 

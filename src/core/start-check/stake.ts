@@ -1,6 +1,6 @@
 // What the start of a container would take from a service, and the error that holds the change because of it.
 
-import { Fault, type FaultCode } from '../fault.ts';
+import { Fault, type FaultCode, type FaultData } from '../fault.ts';
 import type { FaultFacts } from '../status/outcome.ts';
 
 export interface Stake {
@@ -15,6 +15,8 @@ export interface Stake {
   readonly acceptedBy: 'without-data' | 'accept-loss';
   /** Set if the loss is certain even in a preview, and an edit in git prevents it. A pull request then fails. */
   readonly endsByEdit?: boolean;
+  /** Further fields for the data of the hold's error. */
+  readonly data?: FaultData;
 }
 
 export type AcceptFlag = Stake['acceptedBy'];
@@ -42,7 +44,14 @@ export function createHoldFault(stack: string, stakes: readonly Stake[]): Fault 
   const cures = [...new Set(stakes.map(({ cure }) => cure)), `to go ahead, run \`${formatAccept(stack, flags)}\``];
   const editable = stakes.flatMap(({ message, endsByEdit }) => (endsByEdit ? message : []));
   return new Fault(first.code, `stack ${stack} is held: ${messages.join('; ')}`, {
-    data: { stack, stakes: messages, cure: cures.join('; '), flags, editable },
+    data: {
+      ...Object.assign({}, ...stakes.map(({ data }) => data)),
+      stack,
+      stakes: messages,
+      cure: cures.join('; '),
+      flags,
+      editable,
+    },
   });
 }
 

@@ -67,6 +67,12 @@ export function describeFinding(
 export const describeMove = ({ service, target, location }: Where, from: string): string =>
   `the new image of ${service} keeps its data in a new, empty volume at ${target}, and not in ${formatLocation(location)} (${from})`;
 
+export const describeDeletion = ({ service, target, location }: Where): string =>
+  `${formatLocation(location)} (${target} of ${service})`;
+
+export const DELETION_CURE =
+  'from then on, mount a named volume there, or set `onDataLeft: allow` if the data is disposable';
+
 type Where = Pick<Use, 'service' | 'target' | 'location'>;
 
 /** Storage without a known name, such as an anonymous volume, is identified by its service and target. */

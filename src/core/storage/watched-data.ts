@@ -24,6 +24,8 @@ export interface WatchedUse extends Pick<Use, 'service' | 'target' | 'location' 
   readonly filledAtMs?: number | null | undefined;
   /** Set once a pass has seen data in the storage, so that an empty backup no longer excuses its loss. */
   readonly wasFilled?: true;
+  /** When a pass found the storage empty although its service had had time to write. Null if it could not look. */
+  readonly emptyAtMs?: number | null;
 }
 
 export interface Sighting {

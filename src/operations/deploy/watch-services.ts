@@ -23,9 +23,8 @@ import { hasServerDown, isSameSwarmSpec, planPartialHeal } from '../reconcile/pa
 import { readHealTimes } from '../reconcile/update-status.ts';
 import { repeatDuring } from '../repeat-during.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { recheckWatchedData } from '../storage/vanished-data.ts';
-import { runPartialHeal } from './conclude-deploy.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
+import { repairDrift } from './repair-drift.ts';
 
 /** How often the services are checked during a step. Most steps end sooner, and so cost no further engine call. */
 const INTERVAL_MS = 2_000;
@@ -81,7 +80,7 @@ export function healDeployedDuring(
     const index = await ctx.runtimeFor(planned.stack).observeHealth(planned);
     if (!hasServerDown(ctx.deps, { ...planned, index })) return;
     const heal = await planDeployedHeal(healer, planned, step);
-    if (heal && !ended.aborted) await applyHeal(healer, heal, progress, ended);
+    if (heal && !ended.aborted) await healBeside(healer, heal, progress, ended);
   };
   return healDuring(healer, planned.name, progress, check, work);
 }
@@ -102,7 +101,7 @@ export function healDuringResume(
     const snapshot = await ctx.reader.read(hook.revision);
     const current = await ctx.evaluator.evaluateStack(name, snapshot, await ctx.observer.observe([name]));
     const heal = current.kind === 'evaluated' && !ended.aborted && planHeal(healer, current, []);
-    if (heal) await applyHeal(healer, heal, progress, ended);
+    if (heal) await healBeside(healer, heal, progress, ended);
   };
   return healDuring(healer, name, progress, check, work);
 }
@@ -144,7 +143,7 @@ async function checkServices(
   if (SAFEGUARD_STEPS.has(step) && hasServerDown(run.deps, sampled) && !isHalfDeployed(run.deps, name)) {
     const heal = await planDeployedHeal(run, latest, step);
     if (heal && !ended.aborted) {
-      await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
+      await withLease(run, heal, ctx.signal, () => healBeside(run, heal, ctx, ended));
       return;
     }
   }
@@ -153,7 +152,7 @@ async function checkServices(
   // start of the step.
   const current = await evaluator.reevaluate(latest, await observer.observeStacks([latest.resolved.desired]));
   const heal = ended.aborted ? null : planHeal(run, current, converging);
-  if (heal) await withLease(run, heal, ctx.signal, () => applyHeal(run, heal, ctx, ended));
+  if (heal) await withLease(run, heal, ctx.signal, () => healBeside(run, heal, ctx, ended));
 }
 
 /** Plans the heal of the version that still runs. Swarm restarts its tasks by itself. */
@@ -222,12 +221,11 @@ function planHeal(run: Healer, evaluated: EvaluatedStack, converging: readonly s
   return heal.diff.changes.length > 0 ? { ...heal, diff: { ...heal.diff, situation: 'drift' } } : null;
 }
 
-async function applyHeal(run: Healer, heal: EvaluatedStack, ctx: Progress, ended: AbortSignal): Promise<void> {
-  // The step's end does not cut a repair short, only a wait for a dependency.
-  const newer = { signal: ended, endsOneShot: async () => true };
-  const { fault } = await runPartialHeal(run.ctx, heal, async () => {
-    await recheckWatchedData(run.ctx.forStack(heal.stack).deps, heal, 'changing');
-    await run.ctx.runtimeFor(heal.stack).apply(heal, { signal: ctx.signal, newer, note: (line) => ctx.note(line) });
+async function healBeside({ ctx }: Healer, heal: EvaluatedStack, step: Progress, ended: AbortSignal): Promise<void> {
+  const { fault } = await repairDrift(ctx, heal, {
+    signal: step.signal,
+    superseded: ended,
+    note: (line) => step.note(line),
   });
   if (fault) throw fault;
 }

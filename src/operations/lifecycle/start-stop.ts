@@ -10,7 +10,7 @@ import { withStackAccess } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
-import { checkDataBeforeStart } from '../storage/check-start.ts';
+import { checkManualStart } from '../storage/check-start.ts';
 import { unquiesceStack } from './quiesce.ts';
 
 /**
@@ -42,7 +42,7 @@ export async function runLifecycleAction(
       service,
       signal,
       async beforeChange(services) {
-        if (action !== 'stop') await checkDataBeforeStart(ctx, stack, services);
+        if (action !== 'stop') await checkManualStart(ctx, stack, services);
         else
           deps.store.putHold(stack, {
             kind: 'stopped',

@@ -1,10 +1,11 @@
-// The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees.
+// The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees. One of them
+// is the start check, which names all of its stakes at once.
 
-import { asFault, type Fault, ignoreCodes } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import { createHoldFault } from '../../core/start-check/stake.ts';
+import { createHoldFault, type Stake } from '../../core/start-check/stake.ts';
 import { formatLocation } from '../../core/storage/location.ts';
-import { findUpgradeHold, listUsesToUpgrade } from '../databases/version-change.ts';
+import { findUpgradeHold } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { findIndirectAccess } from '../mounted-files/indirect-access.ts';
@@ -13,10 +14,9 @@ import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
 import { listStakes } from '../start-check/rules.ts';
-import { checkDeploy } from '../storage/refuse-deploy.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
-import { listNewlyVanished, refuseEmptyStart, reviewWatchedData } from '../storage/vanished-data.ts';
-import { checkLosses } from '../takeover/check-losses.ts';
+import { reviewStorage } from '../storage/review-storage.ts';
+import { listNewlyVanished, reviewWatchedData } from '../storage/vanished-data.ts';
 import { checkNodeChange } from './node-change.ts';
 import type { FleetAccess } from './node-handover.ts';
 import { checkOtherName } from './other-name.ts';
@@ -32,10 +32,6 @@ interface NodeFindings {
   /** The stacks whose port or container name is taken. */
   readonly conflicts: ReadonlyMap<string, Fault>;
   readonly storageFaults: ReadonlyMap<string, Fault>;
-  /** The stacks that the operator allows to start without their data. */
-  readonly startsEmpty: readonly string[];
-  /** The stacks that the operator allows to lose settings of their running containers. */
-  readonly acceptsLoss: readonly string[];
   readonly upgrades: readonly string[];
   /** The evaluation plans a restore, which is how vanished data comes back. */
   readonly plansRestore: boolean;
@@ -45,7 +41,7 @@ interface NodeFindings {
 export async function checkAllStorage(
   deps: Dependencies,
   results: readonly StackEvaluation[],
-  getAllowedLoss: (stack: string) => EvaluatedStack['allowedLoss'],
+  getAllowed: (stack: string) => Pick<EvaluatedStack, 'allowedLoss' | 'acceptsLoss'>,
   readSettings: (evaluated: EvaluatedStack) => Promise<LoadedStack>,
 ): Promise<{ readonly evaluations: readonly StackEvaluation[]; readonly storageFaults: ReadonlyMap<string, Fault> }> {
   const storageFaults = new Map<string, Fault>();
@@ -53,27 +49,25 @@ export async function checkAllStorage(
     if (result.kind !== 'evaluated') return result;
     const evaluated = await withVanishedData(deps, {
       ...result,
-      allowedLoss: getAllowedLoss(result.name),
+      ...getAllowed(result.name),
       readSettings: () => readSettings(result),
     });
     const { name, diff } = evaluated;
     if (diff.changes.length === 0 || findForbiddenChange(result) || isRestoring(deps, result)) return evaluated;
     // A check that cannot run blocks the deploy too.
-    const { leftBehind, copied, fault } = await checkDeploy(deps, evaluated, {
-      listCarried: (uses) => listUsesToUpgrade(deps, evaluated, uses).catch(ignoreCodes('NOT_PREVIEWED')),
-    }).catch((error: unknown) => ({
-      leftBehind: [],
-      copied: [],
-      fault: asFault(error, 'FILES_FAILED'),
-    }));
-    if (fault) storageFaults.set(name, fault);
-    if (leftBehind.length + copied.length === 0) return evaluated;
+    const storage = await reviewStorage(deps, evaluated).catch((error: unknown) => {
+      storageFaults.set(name, asFault(error, 'FILES_FAILED'));
+    });
+    if (!storage) return evaluated;
+    const { leftBehind, copied } = storage;
+    if (leftBehind.length + copied.length === 0) return { ...evaluated, storage };
     const leaves = leftBehind.map(({ message }) => message);
     const copies = copied.map((location) =>
       deps.redact(`${formatLocation(location)} is compared with its copy once its writers have stopped`),
     );
     return {
       ...evaluated,
+      storage,
       leftBehind,
       copied,
       diff: { ...diff, warnings: [...diff.warnings, ...leaves, ...copies], leaves },
@@ -89,14 +83,20 @@ async function withVanishedData(deps: Dependencies, evaluated: EvaluatedStack): 
   return { ...evaluated, watchUpdate, diff: { ...diff, warnings } };
 }
 
-export async function findDataFault(
+/** Why a stack cannot be deployed. `stakes` is set if the start check holds it. */
+export interface DataRefusal {
+  readonly fault: Fault;
+  readonly stakes?: readonly Stake[];
+}
+
+export async function findDataRefusal(
   deps: Dependencies,
   fleet: FleetAccess,
   stack: EvaluatedStack,
-  { leaving, renames, conflicts, storageFaults, startsEmpty, acceptsLoss, upgrades, plansRestore }: NodeFindings,
-): Promise<Fault | null> {
+  { leaving, renames, conflicts, storageFaults, upgrades, plansRestore }: NodeFindings,
+): Promise<DataRefusal | null> {
   const { name, diff, attempt, applied, resolved } = stack;
-  const needsData = !startsEmpty.includes(name);
+  const needsData = stack.allowedLoss !== 'any';
   const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
   const planned = {
     ...stack,
@@ -113,25 +113,22 @@ export async function findDataFault(
     changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
     otherName: () => needsData && checkOtherName(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
-    vanishedData: () => !plansRestore && refuseEmptyStart(stack),
     majorVersion: () =>
       !upgrades.includes(name) && findUpgradeHold(deps, stack).catch((error) => asFault(error, 'ENGINE_REFUSED')),
     storage: () => storageFaults.get(name),
-    lostSettings: () => !acceptsLoss.includes(name) && checkLosses(deps, stack),
-    stakes: async () => {
-      const accepted = { 'without-data': startsEmpty, 'accept-loss': acceptsLoss };
-      const stakes = await listStakes(deps, stack);
-      return createHoldFault(
-        name,
-        stakes.filter(({ acceptedBy }) => !accepted[acceptedBy].includes(name)),
-      );
-    },
+    start: () =>
+      listStakes(deps, plansRestore ? { ...stack, watchUpdate: undefined } : stack).catch((error) =>
+        asFault(error, 'FILES_FAILED'),
+      ),
     // Only a deploy writes files, so a stack that is in sync is not inspected.
     fileConflict: () => !isInSync && findConflictFault(deps, stack),
   };
   for (const check of Object.values(checks)) {
-    const fault = await check();
-    if (fault) return fault;
+    const found = await check();
+    if (!found) continue;
+    if (found instanceof Fault) return { fault: found };
+    const fault = createHoldFault(name, found);
+    if (fault) return { fault, stakes: found };
   }
   return null;
 }

@@ -50,7 +50,7 @@ import { reviewRunningStack } from '../storage/track-storage.ts';
 import { recordLostOverlayFolder } from '../storage/vanished-data.ts';
 import { recordUnchangedContainers } from '../takeover/keep-containers.ts';
 import { TakeoverReviewer } from '../takeover/review-takeover.ts';
-import { checkAllStorage, findDataFault } from './data-checks.ts';
+import { checkAllStorage, type DataRefusal, findDataRefusal } from './data-checks.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import { findHandovers } from './handover.ts';
 import { type FleetAccess, findNodeHandovers } from './node-handover.ts';
@@ -121,11 +121,14 @@ export class StackEvaluator {
       const whole = await this.#node.observer.observe([...onlyProjects, ...names]);
       return this.evaluate(names, snapshot, whole, fleetOutgoing, isAbsent, imageOptions, slice);
     }
-    const startsEmpty = fleetOutgoing.startsEmpty ?? [];
+    const { startsEmpty = [], acceptsLoss = [] } = fleetOutgoing;
     const { evaluations, storageFaults } = await checkAllStorage(
       this.#deps,
       this.#addInferredDependencies([...results, ...rest], snapshot, index),
-      (name) => (startsEmpty.includes(name) ? 'any' : 'rollback' in imageOptions ? 'on-disk' : undefined),
+      (name) => ({
+        allowedLoss: startsEmpty.includes(name) ? 'any' : 'rollback' in imageOptions ? 'on-disk' : undefined,
+        acceptsLoss: acceptsLoss.includes(name),
+      }),
       (evaluated) => this.#readSettings(evaluated, 'rollback' in imageOptions),
     );
     const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
@@ -141,39 +144,35 @@ export class StackEvaluator {
       index,
       leaving,
     );
-    const dataFaults = new Map<string, Fault>();
+    const refusals = new Map<string, DataRefusal>();
     const facts = {
       leaving,
       renames,
       conflicts,
       storageFaults,
-      startsEmpty,
       plansRestore: 'archived' in imageOptions,
       upgrades: fleetOutgoing.upgrades ?? [],
-      acceptsLoss: fleetOutgoing.acceptsLoss ?? [],
     };
     for (const evaluation of evaluations.filter((candidate) => candidate.kind === 'evaluated')) {
-      const fault = await findDataFault(this.#deps, this.#fleet, evaluation, facts);
-      if (fault) dataFaults.set(evaluation.name, fault);
+      const refusal = await findDataRefusal(this.#deps, this.#fleet, evaluation, facts);
+      if (refusal) refusals.set(evaluation.name, refusal);
     }
     const blocked = new Set(
       evaluations.filter((evaluation) => evaluation.kind !== 'evaluated').map((evaluation) => evaluation.name),
     );
-    for (const name of [...conflicts.keys(), ...dataFaults.keys()]) blocked.add(name);
+    for (const name of [...conflicts.keys(), ...refusals.keys()]) blocked.add(name);
     return evaluations.map((evaluation) => {
-      if (evaluation.kind !== 'evaluated' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
+      if (evaluation.kind !== 'evaluated' || (evaluation.diff.changes.length === 0 && !refusals.has(evaluation.name)))
         return evaluation;
       // A stack that has moved and was replaced by its successor is never deployed, so it gets no error. Its hold says
       // what must change in git.
       if (this.#deps.store.holds(evaluation.name).some(({ replacedBy }) => replacedBy !== undefined)) return evaluation;
-      const fault =
-        findForbiddenChange(evaluation) ??
-        dataFaults.get(evaluation.name) ??
-        conflicts.get(evaluation.name) ??
-        checkDependencies(evaluation, blocked);
-      return fault
-        ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
-        : evaluation;
+      const forbidden = findForbiddenChange(evaluation);
+      const refusal = forbidden ? { fault: forbidden } : refusals.get(evaluation.name);
+      const fault = refusal?.fault ?? conflicts.get(evaluation.name) ?? checkDependencies(evaluation, blocked);
+      if (!fault) return evaluation;
+      const evaluated = refusal?.stakes ? { ...evaluation, stakes: refusal.stakes } : evaluation;
+      return { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated };
     });
   }
 
@@ -361,6 +360,7 @@ export class StackEvaluator {
       ...(await this.#compare(stack, snapshot, resolved, images, index)),
       rolledBackFrom,
       allowedLoss,
+      acceptsLoss: evaluated.acceptsLoss === true,
       readSettings: evaluated.readSettings,
       excusableOneShots,
     };

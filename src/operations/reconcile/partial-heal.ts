@@ -34,7 +34,19 @@ export function hasServerDown(
   );
 }
 
-/** Keeps the safe repairs of all services but the `excluded` ones. */
+/** A service that needs a held one could only wait for it or fail, unless that one still runs. */
+function listHeldServices({ stakes = [], resolved: { desired }, index }: EvaluatedStack): readonly string[] {
+  const held = stakes.flatMap(({ services }) => services);
+  if (held.length === 0) return [];
+  const running = listProjectContainers(index, desired.project).filter(({ state }) => state === 'running');
+  const down = held.filter((name) => !running.some(({ service }) => service === name));
+  const waiting = desired.services.filter(({ dependsOn }) =>
+    dependsOn.some(({ service, condition }) => down.includes(service) && condition !== 'service_started'),
+  );
+  return [...held, ...waiting.map(({ name }) => name)];
+}
+
+/** Keeps the safe repairs of all services but the `excluded` ones and those that the start check holds. */
 export function planPartialHeal(
   ctx: OperationContext,
   evaluated: EvaluatedStack,
@@ -63,6 +75,7 @@ export function planPartialHeal(
     excluded: new Set([
       ...excluded,
       ...superseded,
+      ...listHeldServices(evaluated),
       ...listStoppedServices(ctx.deps.store.attempt(evaluated.name)),
       ...listBackupStops(ctx.deps, evaluated.name, containers),
     ]),
@@ -94,10 +107,13 @@ export function planHealBeforeNewValues(
     return [{ repair: 'start', cause: 'stopped', service, name, id, detail, fields: [], argument: '', aliases: [] }];
   });
   const mayCreate = (service: DesiredService): boolean => {
+    if (evaluated.stakes?.some(({ services }) => services.includes(service.name))) return false;
     const before = findDeployed(service.name);
     return isSameDefinition(before, service) || (before?.image === service.image && !attempt?.lastFault);
   };
-  return planPartialHeal(ctx, { ...evaluated, diff: { ...diff, situation: 'drift', changes } }, excluded, mayCreate);
+  // The start check has judged the new values, which a stopped container does not get.
+  const heal: EvaluatedStack = { ...evaluated, stakes: [], diff: { ...diff, situation: 'drift', changes } };
+  return planPartialHeal(ctx, heal, excluded, mayCreate);
 }
 
 /**

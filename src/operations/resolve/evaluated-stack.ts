@@ -7,6 +7,7 @@ import type { Safeguards } from '../../core/hook/safeguards.ts';
 import type { Dependency } from '../../core/plan/dependencies.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Stake } from '../../core/start-check/stake.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
@@ -14,6 +15,7 @@ import type { Location } from '../../core/storage/location.ts';
 import type { LeftBehind, StorageUpdate } from '../../core/storage/record.ts';
 import type { WatchUpdate } from '../../core/storage/watched-data.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { StorageReview } from '../storage/review-storage.ts';
 import type { Resolved } from './resolved.ts';
 
 export interface EvaluatedStack {
@@ -40,6 +42,10 @@ export interface EvaluatedStack {
   readonly leftBehind?: readonly LeftBehind[];
   /** The data that seems to have been copied to its new place. Only `evaluate` sets it. */
   readonly copied?: readonly Location[];
+  /** What the changes do to the stack's storage. Only `evaluate` and the start check set it. */
+  readonly storage?: StorageReview;
+  /** What the start check holds the changes for. Only `evaluate` sets it, and then refuses the stack. */
+  readonly stakes?: readonly Stake[];
   /** The mounted files that were edited or deleted since Windlass wrote them. */
   readonly editedFiles?: readonly string[];
   /** Set if the record of the stack's storage is out of date. */
@@ -53,7 +59,7 @@ export interface EvaluatedStack {
    * rollback `on-disk`, which is data that is not deleted.
    */
   readonly allowedLoss?: 'on-disk' | 'any' | undefined;
-  /** The operator lets a takeover replace a built image with one that differs. */
+  /** Set with `--accept-loss`, which also lets a takeover replace a built image with one that differs. */
   readonly acceptsLoss?: boolean;
   /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
   readonly rolledBackFrom: {

@@ -4,13 +4,17 @@ import type { Stake } from '../../core/start-check/stake.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { dropAccepted } from './accepted-stakes.ts';
+import { listLeftData } from './left-data.ts';
+import { listMissingData } from './missing-data.ts';
+import { listLostSettings } from './takeover-settings.ts';
 
 export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promise<readonly Stake[]>;
 
 /** The order decides which error code a hold with several stakes has. */
-const RULES: readonly StartRule[] = [];
+const RULES: readonly StartRule[] = [listMissingData, listLeftData, listLostSettings];
 
 export async function listStakes(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
-  if (evaluated.diff.changes.length === 0) return [];
+  // A sandbox has only copies of data, and the live stack's own check has judged its update.
+  if (evaluated.diff.changes.length === 0 || evaluated.resolved.desired.sandbox) return [];
   return dropAccepted(deps, evaluated, (await Promise.all(RULES.map((rule) => rule(deps, evaluated)))).flat());
 }

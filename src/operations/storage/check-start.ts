@@ -1,6 +1,10 @@
-// Looks for vanished data before a manual start or restart, which runs the existing containers without an evaluation.
+// The start check of a manual start or restart, which runs the existing containers and must work without git.
+
+import type { Change } from '../../core/diff/change.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
-import { ignoreFault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
+import { createHoldFault, formatAccept, type Stake } from '../../core/start-check/stake.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { isAnonymous } from '../../core/storage/location.ts';
 import { listObservedUses } from '../../core/storage/stack-uses.ts';
@@ -16,20 +20,70 @@ import {
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { describeVanished } from './describe-vanished.ts';
+import { toMissingStakes } from '../start-check/missing-data.ts';
+import { listStakes } from '../start-check/rules.ts';
+import { describeVanished, holdsStart } from './describe-vanished.ts';
 import { examineStorage } from './examine-storage.ts';
 import { identifyStorage, readCreationTime } from './identify-storage.ts';
-import { createEmptyStartFault, hasUnwatchedVolume, readWatchedData, storeWatchUpdate } from './vanished-data.ts';
+import { hasUnwatchedVolume, readWatchedData, storeWatchUpdate } from './vanished-data.ts';
 
-/** Records the data that the services have lost. Throws DATA_LEFT_BEHIND if they must not start without it. */
-export async function checkDataBeforeStart(
+/** Throws the hold if the start of the services would take anything from them. */
+export async function checkManualStart(
   ctx: OperationContext,
   name: string,
   services: readonly string[],
 ): Promise<void> {
-  const { deps } = ctx;
-  const applied = deps.store.applied(name);
+  const applied = ctx.deps.store.applied(name);
   if (!applied || applied.desired.sandbox) return;
+  const vanished = await recordVanished(ctx, applied, services);
+  const others = (await listOtherStakes(ctx, applied, services).catch(ignoreFault)) ?? [];
+  const stakes = [...toMissingStakes({ name, desired: applied.desired }, vanished, services), ...others];
+  const hold = createHoldFault(name, stakes);
+  if (!hold) return;
+  // Only a heal can be accepted, and a stopped stack is not healed.
+  const resume = ctx.deps.store.holds(name).length > 0 ? `\`windlass resume ${name}\` and ` : '';
+  const flags = [...new Set(stakes.map(({ acceptedBy }) => acceptedBy))];
+  const goAhead = others.length > 0 ? [`to go ahead, run ${resume}\`${formatAccept(name, flags)}\``] : [];
+  const cure = [...new Set(stakes.map(({ cure }) => cure)), ...goAhead].join('; ');
+  throw new Fault(hold.code, hold.message, { data: { stack: name, cure } });
+}
+
+/** Runs the rules that need the stack's definition. No container is created, so the changes are only starts. */
+async function listOtherStakes(
+  ctx: OperationContext,
+  applied: Applied,
+  services: readonly string[],
+): Promise<readonly Stake[]> {
+  const name = applied.stack;
+  const snapshot = await ctx.reader.read(applied.revision);
+  const evaluated = await ctx.evaluator.evaluateStack(name, snapshot, await ctx.observer.observeFor(applied, [name]));
+  if (evaluated.kind !== 'evaluated') return [];
+  const changes = listProjectContainers(evaluated.index, applied.project)
+    .filter(({ service, state }) => services.includes(service) && state !== 'running')
+    .map(
+      ({ service, id, name }): Change => ({
+        repair: 'start',
+        cause: 'stopped',
+        service,
+        id,
+        name,
+        detail: '',
+        fields: [],
+        argument: '',
+        aliases: [],
+      }),
+    );
+  return listStakes(ctx.deps, { ...evaluated, diff: { ...evaluated.diff, situation: 'drift', changes } });
+}
+
+/** Records the data that the services have lost, and returns all that has vanished. */
+async function recordVanished(
+  ctx: OperationContext,
+  applied: Applied,
+  services: readonly string[],
+): Promise<readonly VanishedData[]> {
+  const { deps } = ctx;
+  const name = applied.stack;
   const { desired } = applied;
   const before = deps.state.stack.watchedData.get(name);
   const record = readWatchedData(deps, name);
@@ -38,7 +92,7 @@ export async function checkDataBeforeStart(
     use.identity !== null &&
     !isAnonymous(use.location) &&
     listDataUsers(desired, use).some((user) => services.includes(user));
-  if (!record.uses.some(isNeeded) && record.vanished.length === 0) return;
+  if (!record.uses.some(isNeeded) && record.vanished.length === 0) return [];
   const index = await ctx.observer.observeFor(applied, [name]);
   // After a failed deploy, the containers may mount other storage than the applied version.
   const mounted = desired.swarm ? record.uses : listObservedUses(desired, index);
@@ -63,19 +117,20 @@ export async function checkDataBeforeStart(
   if (losses.length + open.length > 0) {
     const declared = await readDeclaration(ctx, applied);
     // A stack must still start when git is lost.
-    if (!declared) return;
+    if (!declared) return [];
     const hasOtherData = uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(desired, index, losses);
     const added = await describeVanished(deps, declared, declared.settings, losses, hasOtherData);
     const older = open.filter((entry) => !added.some(({ notice }) => notice.message === entry.notice.message));
-    const refuses = declared.settings.onDataLeft === 'refuse';
     vanished = [...older, ...added].map((entry) => ({
       ...entry,
-      notice: { ...entry.notice, isUnplanned: refuses && entry.notice.isUnplanned },
+      notice: {
+        ...entry.notice,
+        isUnplanned: entry.notice.isUnplanned && holdsStart(declared.settings, desired, entry),
+      },
     }));
   }
   storeWatchUpdate(deps, { name, watchUpdate: { before, after: { atMs: index.observed.atMs, uses, vanished } } });
-  const awaited = vanished.filter(({ use, notice }) => notice.isUnplanned && isNeeded(use));
-  if (awaited.length > 0) throw createEmptyStartFault(name, awaited);
+  return vanished;
 }
 
 /** A new folder with content is the operator's copy only if the stack has been stopped ever since the loss. */

@@ -11,6 +11,8 @@ import { classifyPlace, findNamedKind } from '../../core/protect/classify.ts';
 import { quoteWord } from '../../core/request/commands.ts';
 import { type BackupDataSource, formatSourceGlob, isIncludedInBackup } from '../../core/spec/backup-selection.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { isExpendable } from '../../core/storage/expendable.ts';
 import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
 import { type Loss, type VanishedData, type WatchedUse, wasSeenFilled } from '../../core/storage/watched-data.ts';
@@ -46,6 +48,16 @@ interface ArchiveSearch {
   readonly wasEmpty?: boolean;
   /** The size of the files in the archive. */
   readonly archivedBytes?: number;
+}
+
+/** Whether the stack's services wait for data that has vanished. */
+export const awaitsData = ({ onDataLeft }: LoadedStack): boolean => onDataLeft !== 'warn' && onDataLeft !== 'allow';
+
+/** Whether the loss keeps its services from starting. Only `refuse` does that for storage that they can do without. */
+export function holdsStart(settings: LoadedStack, desired: Desired, { use, notice }: VanishedData): boolean {
+  if (settings.onDataLeft !== null) return awaitsData(settings);
+  const wasEmpty = typeof use.emptyAtMs === 'number' && isLikelyStillEmpty(use, use.emptyAtMs, notice.sinceMs);
+  return !isExpendable(desired, use) && !(wasEmpty && !notice.archive);
 }
 
 export function formatLoss({ use: { service, target, location }, sighting }: Loss): string {
@@ -101,7 +113,7 @@ export async function describeVanished(
     // Nor does it find a named volume that only the lost container had inherited.
     const isFindable = ({ location }: WatchedUse): boolean =>
       isAnonymous(location)
-        ? settings.onDataLeft !== 'refuse'
+        ? !awaitsData(settings)
         : !isVolume(location) || evaluated.resolved.desired.volumes.some((volume) => volume.name === location.name);
     const isNameable = found.every((other) => other.archive !== archive || isFindable(other.use));
     const only = isPartial && isNameable ? ` --only ${quoteWord(parts.join(','))}` : '';
@@ -213,8 +225,12 @@ async function findLastArchive(
 
 /** The first backup of a new application is often empty, so a backup counts only for as long as the storage had existed. */
 function isLikelyStillEmpty(use: WatchedUse, emptyAtMs: number, nowMs: number): boolean {
-  const ageMs = emptyAtMs - (readCreationTime(use.identity) ?? emptyAtMs);
-  return !wasSeenFilled(use) && nowMs - emptyAtMs < Math.min(Math.max(ageMs, MIN_EMPTY_FOR_MS), EMPTY_FOR_MS);
+  return !wasSeenFilled(use) && nowMs - emptyAtMs < getEmptyForMs(use, emptyAtMs);
+}
+
+export function getEmptyForMs({ identity }: WatchedUse, emptyAtMs: number): number {
+  const ageMs = emptyAtMs - (readCreationTime(identity) ?? emptyAtMs);
+  return Math.min(Math.max(ageMs, MIN_EMPTY_FOR_MS), EMPTY_FOR_MS);
 }
 
 /** An archive that cannot be read is no evidence that the data is in it. */

@@ -42,6 +42,8 @@ import { findCheckoutFiles, isTakenOver, needsMount } from './takeover.ts';
 export interface DeployReview {
   /** All known mounts of the stack's services before the deploy. */
   readonly uses: readonly RecordedUse[];
+  /** The mounts after the deploy. */
+  readonly after: readonly Use[];
   /** The mounts whose storage the deploy affects, including those whose storage is empty. */
   readonly findings: readonly DataFinding[];
 }
@@ -83,7 +85,7 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
   // The anonymous volumes of ended tasks are beyond the reach of a deploy.
   const uses = [...observed, ...absent.filter(({ isEphemeral }) => !isEphemeral)];
   const staying = [...observed.filter((use) => !isEnding(use) || isOfFailedDeploy(use)), ...absent.filter(isIdle)];
-  if (uses.every((use) => staying.includes(use))) return { uses, findings: [] };
+  if (uses.every((use) => staying.includes(use))) return { uses, after: uses, findings: [] };
 
   const isRemoved = ({ container }: Use): boolean =>
     ending.some(({ repair, id }) => repair === 'remove' && id === container);
@@ -105,7 +107,7 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
   );
   const before = [...uses, ...listCoveredUses(observed, mounted), ...moved];
   const after = [...mounted, ...moved.map(withEmptyVolume)];
-  if (compareStorage(before, after).length === 0) return { uses, findings: [] };
+  if (compareStorage(before, after).length === 0) return { uses, after, findings: [] };
   const hasFolderMoved = applied !== null && applied.desired.projectDir !== desired.projectDir;
   const isRelevant = (finding: Finding): boolean => {
     const { use, replacement } = finding;
@@ -127,7 +129,7 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
       isTakenOver(deps, evaluated, finding) ? findCheckoutFiles(deps, evaluated, finding) : undefined,
     guessesInPreview: true,
   });
-  return { uses, findings };
+  return { uses, after, findings };
 }
 
 export function isInOverlay({ applied }: EvaluatedStack, { location }: Use): boolean {

@@ -3,8 +3,8 @@
 
 import { join, relative } from 'node:path';
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
-import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
+import type { Stake } from '../../core/start-check/stake.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { Finding } from '../../core/storage/compare-storage.ts';
 import { formatLocation, getHostPath } from '../../core/storage/location.ts';
@@ -93,15 +93,13 @@ export function findCheckoutFiles(
   };
 }
 
-/** Returns DATA_NOT_ADOPTED, or null if none of the findings loses anything. */
-export async function refuseTakeover(
+/** Returns a stake for each of the findings that loses anything. */
+export async function listUnadoptedData(
   deps: Dependencies,
   evaluated: EvaluatedStack,
   findings: readonly DataFinding[],
-): Promise<Fault | null> {
-  const { name } = evaluated;
-  const losses: string[] = [];
-  const cures = new Set<string>();
+): Promise<readonly Stake[]> {
+  const stakes: Stake[] = [];
   let overlay: string | null = null;
   for (const finding of findings) {
     const { use, replacement } = finding;
@@ -110,19 +108,24 @@ export async function refuseTakeover(
     const fate = replacement
       ? `would be replaced by ${formatLocation(replacement.location)}`
       : `would no longer be mounted at ${use.target} of ${use.service}`;
-    losses.push(`${formatLocation(use.location)}${contents} ${fate}`);
     const [from, path] = [getHostPath(use.location), findProjectPath(deps, evaluated, finding)];
-    if (from === null || path === null) {
-      cures.add(`in git, mount ${formatLocation(use.location)} at ${use.target} of ${use.service}`);
-      cures.add(`to start without it, run \`windlass apply ${name} --without-data\``);
-    } else if (await deps.hostFiles.getSides()) cures.add(MOVE_ON_NODE);
-    else overlay ??= findCheckoutRoot(from, path);
+    let cure = `in git, mount ${formatLocation(use.location)} at ${use.target} of ${use.service}`;
+    if (from !== null && path !== null && (await deps.hostFiles.getSides())) cure = MOVE_ON_NODE;
+    else if (from !== null && path !== null) {
+      overlay ??= findCheckoutRoot(from, path);
+      if (overlay) cure = `run again with --overlay ${overlay}`;
+    }
+    stakes.push({
+      code: 'DATA_NOT_ADOPTED',
+      services: [use.service],
+      message: `${formatLocation(use.location)}${contents} ${fate}`,
+      cure,
+      acceptedBy: 'without-data',
+      endsByEdit: path === null && finding.contents.state === 'filled',
+      data: overlay ? { overlay } : {},
+    });
   }
-  if (losses.length === 0) return null;
-  const cure = [...(overlay ? [`run again with --overlay ${overlay}`] : []), ...cures].join('; ');
-  return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
-    data: { stack: name, ...(overlay ? { overlay } : {}), ...(cure ? { cure } : {}) },
-  });
+  return stakes;
 }
 
 /** Returns null if the location holds nothing that would be lost. */

@@ -1,9 +1,10 @@
 // Guards the commands that end Swarm tasks without a deploy. Swarm deletes a task's anonymous volumes with it.
+import { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { DELETION_CURE, describeDeletion } from '../../core/storage/record.ts';
 import { listObservedUses } from '../../core/storage/stack-uses.ts';
 import type { OperationContext } from '../context.ts';
 import { checkStorage } from './check-storage.ts';
-import { createDeletionFault } from './refuse-deploy.ts';
 import { createLocator, observeWorkers } from './swarm-nodes.ts';
 
 /**
@@ -26,6 +27,10 @@ export async function assertTasksHoldNoData(
     after: [],
     locate: createLocator(deps, index),
   });
-  const deleted = findings.map(({ use }) => use);
-  if (deleted.length > 0) throw createDeletionFault(applied.stack, deleted, command);
+  if (findings.length === 0) return;
+  const { stack } = applied;
+  const volumes = findings.map(({ use }) => describeDeletion(use)).join(', ');
+  throw new Fault('DATA_DELETED', `Swarm would delete data of stack ${stack} with its tasks: ${volumes}`, {
+    data: { stack, cure: `copy what you need out of the task, then run \`${command}\`; ${DELETION_CURE}` },
+  });
 }

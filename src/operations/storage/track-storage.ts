@@ -3,6 +3,7 @@
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
+import { createHoldFault } from '../../core/start-check/stake.ts';
 import { hasPartialDeploy, listStoppedServices } from '../../core/state/applied.ts';
 import { hasField } from '../../core/state/service-fields.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -31,15 +32,15 @@ import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { lookAgain } from '../start-check/look-again.ts';
 import { checkStorage, type DataFinding } from './check-storage.ts';
 import type { Confirmation } from './copied-data.ts';
 import { findMovedUses } from './image-volumes.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
-import { checkDeploy } from './refuse-deploy.ts';
 import { forgetDeletedVolumes, forgetMountedData, forgetRemovedData } from './removed-data.ts';
 import { isRestoring, toLeftBehind } from './review-deploy.ts';
 import { createLocator } from './swarm-nodes.ts';
-import { listDataNotices, recheckWatchedData } from './vanished-data.ts';
+import { listDataNotices } from './vanished-data.ts';
 
 const NO_RECORD: StorageRecord = { atMs: 0, uses: [], leftBehind: [] };
 
@@ -53,8 +54,7 @@ const listNew = (entries: readonly LeftBehind[], record: StorageRecord | null): 
 
 /**
  * Records the data that the deploy will leave behind. Call this before the first container changes. It repeats the
- * plan's storage check and throws its refusal, because the images are pulled now, and a location that was empty at
- * planning time may have been written to.
+ * start check, and throws its hold.
  */
 export async function beginStorageChange(
   deps: Dependencies,
@@ -76,8 +76,9 @@ export async function beginStorageChange(
     if (record) storage.put(name, { ...record, atMs, uses });
     return;
   }
-  await recheckWatchedData(deps, evaluated, 'changing');
-  const { uses, findings, leftBehind, copied, fault } = await checkDeploy(deps, evaluated, { confirmation });
+  const { stakes, storage: review } = await lookAgain(deps, evaluated, confirmation);
+  const { uses, findings, leftBehind, copied } = review;
+  const fault = createHoldFault(name, stakes);
   if (fault) throw fault;
   for (const { message } of leftBehind) note(message);
   for (const location of copied)

@@ -3,11 +3,11 @@
 
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { startsContainer } from '../../core/diff/stages.ts';
-import { Fault } from '../../core/fault.ts';
+import type { Fault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
-import { formatAcknowledge, isVolume, type LeftBehind } from '../../core/storage/record.ts';
+import { isVolume, type LeftBehind } from '../../core/storage/record.ts';
 import { listDefinedUses } from '../../core/storage/stack-uses.ts';
 import {
   findRestarted,
@@ -29,7 +29,15 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { describeVanished, EMPTY_FOR_MS, formatLoss, isInArchive } from './describe-vanished.ts';
+import { isAccepted } from '../start-check/accepted-stakes.ts';
+import {
+  describeVanished,
+  EMPTY_FOR_MS,
+  formatLoss,
+  getEmptyForMs,
+  holdsStart,
+  isInArchive,
+} from './describe-vanished.ts';
 import { describeStart, examineStorage } from './examine-storage.ts';
 import { identifyStorage, MISSING, readCreationTime } from './identify-storage.ts';
 import { inspectLocation } from './inspect-location.ts';
@@ -39,6 +47,9 @@ import { createLocator } from './swarm-nodes.ts';
 
 /** A point within a deploy. The deploy may itself have replaced folders, so only a volume can then count as vanished. */
 type DeployStage = 'changing' | 'deployed';
+
+/** A service writes its first files within this time after its start. Until then, empty storage proves nothing. */
+const SET_UP_MS = 60_000;
 
 /** An older release has recorded only the stack's mounts, or only its definition. */
 export function readWatchedData({ state, store }: Dependencies, stack: string): WatchedData {
@@ -95,13 +106,15 @@ export async function reviewWatchedData(
     const hasOtherData =
       uses.some(({ identity }) => identity !== null) || hasUnwatchedVolume(evaluated.resolved.desired, index, sought);
     const added = await describeVanished(deps, evaluated, settings, sought, hasOtherData);
-    const isAwaited = async ({ use, notice, isCache, wasEmpty, sighting }: VanishedData): Promise<boolean> => {
+    const isAwaited = async (entry: VanishedData): Promise<boolean> => {
+      const { use, notice, isCache, wasEmpty, sighting } = entry;
       if (isCache || wasEmpty || sighting.isUncertain || evaluated.allowedLoss === 'any') return false;
+      if (isAccepted(deps, evaluated, formatLoss(entry))) return false;
       // Within a deploy, the plan has already decided about the earlier losses.
       if (stage && !isLost(use)) return notice.isUnplanned;
-      if (settings.onDataLeft !== 'refuse') return false;
+      if (!holdsStart(settings, evaluated.resolved.desired, entry)) return false;
       if (notice.isUnplanned) return true;
-      // `refuse` may be newer than the loss. It then holds unless the service has already started empty.
+      // The loss may be older than the setting. It then holds unless the service has already started empty.
       if (observed.some(({ service }) => service === use.service)) return false;
       return (await identifyStorage(deps, evaluated, use)).state === 'missing';
     };
@@ -126,24 +139,31 @@ export async function reviewWatchedData(
   return { before, after: filled?.after ?? after };
 }
 
-/** Notes the storage that has got its first data. That matters only while a recent backup may have found it empty. */
+/** Notes which storage has got its first data and which is still empty, because losing the latter holds nothing. */
 async function recordFilledStorage(
   deps: Dependencies,
   evaluated: EvaluatedStack,
   before: WatchedData,
 ): Promise<WatchUpdate | undefined> {
   const { name: stack, index, diff } = evaluated;
-  const backedUpAtMs = deps.state.stack.lastBackups.get(stack)?.atMs ?? -Infinity;
-  if (deps.clock.nowMs() - backedUpAtMs > EMPTY_FOR_MS || diff.changes.length > 0) return undefined;
-  const filled: WatchedUse[] = [];
-  for (const use of before.uses.filter((use) => use.identity && !wasSeenFilled(use))) {
-    const holder = await createLocator(deps, index)(use.location);
-    const { state } = await inspectLocation(holder, use.location, { stack, guessesInPreview: true });
-    if (state === 'filled') filled.push(use);
-  }
-  if (filled.length === 0) return undefined;
-  const uses = before.uses.map((use): WatchedUse => (filled.includes(use) ? { ...use, wasFilled: true } : use));
-  return { before, after: { ...before, uses } };
+  if (diff.changes.length > 0) return undefined;
+  const nowMs = deps.clock.nowMs();
+  const isBackedUp = nowMs - (deps.state.stack.lastBackups.get(stack)?.atMs ?? -Infinity) <= EMPTY_FOR_MS;
+  const look = async (use: WatchedUse): Promise<WatchedUse> => {
+    const { emptyAtMs, startedAt, identity, location } = use;
+    const isSetUp = nowMs - (startedAt ? Date.parse(startedAt) : (readCreationTime(identity) ?? 0)) > SET_UP_MS;
+    if (!identity || wasSeenFilled(use) || !(isBackedUp || (isSetUp && emptyAtMs !== null))) return use;
+    const holder = await createLocator(deps, index)(location);
+    const { state } = await inspectLocation(holder, location, { stack, guessesInPreview: true });
+    if (state === 'filled') return { ...use, wasFilled: true };
+    if (state === 'unreadable' && isSetUp && emptyAtMs !== null) return { ...use, emptyAtMs: null };
+    // The time is renewed only when it is about to expire, so that an idle pass writes nothing.
+    const isRecent = typeof emptyAtMs === 'number' && nowMs - emptyAtMs < getEmptyForMs(use, emptyAtMs) / 2;
+    return state === 'empty' && isSetUp && !isRecent ? { ...use, emptyAtMs: nowMs } : use;
+  };
+  const uses: WatchedUse[] = [];
+  for (const use of before.uses) uses.push(await look(use));
+  return uses.every((use) => before.uses.includes(use)) ? undefined : { before, after: { ...before, uses } };
 }
 
 /**
@@ -290,24 +310,6 @@ async function watchUses(
   return uses;
 }
 
-/** Refuses the changes that would start a service without its vanished data. */
-export function refuseEmptyStart({ name, diff, resolved, watchUpdate }: EvaluatedStack): Fault | null {
-  const isChanged = (user: string): boolean => diff.changes.some(({ service }) => service === user);
-  const awaited = (watchUpdate?.after.vanished ?? []).filter(
-    ({ use, notice }) => notice.isUnplanned && listDataUsers(resolved.desired, use).some(isChanged),
-  );
-  return awaited.length > 0 ? createEmptyStartFault(name, awaited) : null;
-}
-
-export function createEmptyStartFault(name: string, awaited: readonly VanishedData[]): Fault {
-  // One command often restores several volumes, and is given only after the last of them.
-  const byAdvice = Map.groupBy(awaited, ({ advice }) => advice);
-  const losses = [...byAdvice].flatMap(([advice, entries]) => [...entries.map(formatLoss), advice]);
-  return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${losses.join('; ')}`, {
-    data: { stack: name, cure: `bring the data back, or run \`${formatAcknowledge(name)}\` to start without it` },
-  });
-}
-
 /** Lists the losses that the update is the first to name. */
 export function listNewlyVanished(update: WatchUpdate | undefined): readonly LeftBehind[] {
   const isKnown = ({ message, sinceMs }: LeftBehind): boolean =>
@@ -332,16 +334,15 @@ export function storeWatchUpdate(
   watchedData.put(stack, after);
 }
 
-/** Looks again within a deploy, because `docker compose down --volumes` removes the volumes after the containers. */
+/** Looks again within a deploy, and stores what it finds. */
 export async function recheckWatchedData(
   deps: Dependencies,
   evaluated: EvaluatedStack,
   stage: DeployStage,
-): Promise<void> {
-  const reviewed = { ...evaluated, watchUpdate: await reviewWatchedData(deps, evaluated, stage) };
-  storeWatchUpdate(deps, reviewed);
-  const fault = stage === 'changing' && refuseEmptyStart(reviewed);
-  if (fault) throw fault;
+): Promise<WatchUpdate | undefined> {
+  const watchUpdate = await reviewWatchedData(deps, evaluated, stage);
+  storeWatchUpdate(deps, { name: evaluated.name, watchUpdate });
+  return watchUpdate;
 }
 
 /** Call this before a purge deletes the volume. */

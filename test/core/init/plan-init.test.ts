@@ -18,7 +18,7 @@ describe('discovery', () => {
       'fleet.yaml': {
         name: 'homelab',
         discover: ['.', '.deploy/', 'hosts/a/*/'],
-        defaults: { adopt: true, onDataLeft: 'refuse' },
+        defaults: { adopt: true },
       },
       '.deploy/stack.yaml': { files: ['docker-compose.prod.yml'] },
       'stacks/swarm.yaml': { files: ['../swarm/stack.yml'] },

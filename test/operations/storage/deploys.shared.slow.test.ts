@@ -9,8 +9,8 @@ import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
 
 const FILE = 'shop/compose.yaml';
 const declare = (fields: string) => ({ 'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${fields}\n` });
-const mount = (volumes: string, service = 'db') => ({
-  [FILE]: `services:\n  ${service}: { ${IMAGE}, volumes: [${volumes}] }\nvolumes: { one: {}, two: {} }\n`,
+const mount = (volumes: string, service = 'db', fields = '') => ({
+  [FILE]: `services:\n  ${service}: { ${IMAGE}, ${fields}volumes: [${volumes}] }\nvolumes: { one: {}, two: {} }\n`,
 });
 const inProject = (sim: SimEnvironment, path: string) => join(sim.dir, 'stacks/shop/tree/shop', path);
 
@@ -62,7 +62,11 @@ describe('a commit that leaves data on disk', () => {
 
   it.each([
     ['a renamed service', './data:/data', mount('./data:/data', 'postgres')],
-    ['another target', './data:/data', mount('./data:/srv')],
+    [
+      'another target that the service is told',
+      './data:/data',
+      mount('./data:/srv', 'db', 'environment: [DATA=/srv], '),
+    ],
     ['an empty folder', './empty:/data', mount('./other:/data')],
     ['a folder from git', './conf:/conf', { ...mount('./etc:/conf'), 'shop/conf/a': null, 'shop/etc/a': '1' }],
     ['a read-only folder', './data:/data:ro', mount('')],

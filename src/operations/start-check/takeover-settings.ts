@@ -1,25 +1,25 @@
-// Refuses a deploy that would lose settings of the running containers, and says how to keep them.
+// The rule for a takeover that would lose settings of the running containers.
 
 import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
-import { Fault } from '../../core/fault.ts';
+import { replacesContainer } from '../../core/diff/safe-repairs.ts';
 import { isWithin } from '../../core/paths.ts';
+import type { Stake } from '../../core/start-check/stake.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { renderDeclaration } from '../resolve/declaration.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { stageInputs } from '../resolve/inputs/stage-inputs.ts';
 import { Resolution } from '../resolve/resolution.ts';
 import { getTreeDir } from '../stack-paths.ts';
-import { EDITED_INPUT_HELP, listEditedInputs } from './edited-inputs.ts';
-import { listLostFiles } from './review-takeover.ts';
+import { EDITED_INPUT_HELP, listEditedInputs } from '../takeover/edited-inputs.ts';
+import { listLostFiles } from '../takeover/review-takeover.ts';
 
 const MAX_LOSSES_SHOWN = 10;
 
-/** Returns DATA_NOT_ADOPTED if the review found a loss. */
-export async function checkLosses(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
+export async function listLostSettings(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
   const { name, diff } = evaluated;
   const { losses = [] } = diff;
-  if (losses.length === 0) return null;
+  if (losses.length === 0) return [];
   const more = losses.length > MAX_LOSSES_SHOWN ? ` and ${losses.length - MAX_LOSSES_SHOWN} more` : '';
   // The edited files are only a hint, so a failure to find them must not hide the refusal.
   const edited = await findEditedInputs(deps, evaluated).catch(() => []);
@@ -28,13 +28,16 @@ export async function checkLosses(deps: Dependencies, evaluated: EvaluatedStack)
     ...(edited.length > 0 ? [EDITED_INPUT_HELP] : []),
     ...(await suggestSources(deps, evaluated)),
     `to keep missing variables, run \`windlass stack save-values ${name}\`, or declare them in \`vars\` and with \`windlass vault set KEY\``,
-    `to go ahead, run \`windlass apply ${name} --accept-loss\``,
   ];
-  return new Fault(
-    'DATA_NOT_ADOPTED',
-    `${name} runs with settings that it would lose: ${losses.slice(0, MAX_LOSSES_SHOWN).join(', ')}${more}${cause}`,
-    { data: { stack: name, cure: cures.join('; ') } },
-  );
+  return [
+    {
+      code: 'DATA_NOT_ADOPTED',
+      services: diff.changes.filter(replacesContainer).map(({ service }) => service),
+      message: `it runs with settings that it would lose: ${losses.slice(0, MAX_LOSSES_SHOWN).join(', ')}${more}${cause}`,
+      cure: cures.join('; '),
+      acceptedBy: 'accept-loss',
+    },
+  ];
 }
 
 async function findEditedInputs(

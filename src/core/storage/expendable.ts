@@ -1,0 +1,41 @@
+// Recognises the storage that a service can do without, so that losing it holds no change by default.
+import { basename } from 'node:path';
+import { getImageName } from '../images/image-name.ts';
+import { classifyPlace, type DataKind, findNamedKind, isOnlyManaged, type PlaceSigns } from '../protect/classify.ts';
+import type { Desired } from '../state/desired.ts';
+import { getHostPath, isAnonymous } from './location.ts';
+import { isVolume } from './record.ts';
+import type { Use } from './uses.ts';
+
+type Mount = Pick<Use, 'service' | 'target' | 'location'>;
+
+/** The targets of logs, sockets and installed packages. */
+const REGENERATED =
+  /^\/var\/log\/|^(?:\/var)?\/run(?:\/|$)|\/(?:logs?|sock(?:et)?s?|node_modules)$|\.(?:log|sock|pid)$/;
+/** These programs call their data a log. */
+const LOG_STORES = /kafka|redpanda|zookeeper|loki|logs$|syslog/;
+/** These servers are a database or a cache, and only the name of their storage or service tells which. */
+const KEY_VALUE_STORES = /redis|valkey|keydb|dragonfly/;
+
+/** `desired` is a version of the stack that has the mount. */
+export function describePlace(desired: Desired, { service, target, location }: Mount): PlaceSigns {
+  const image = desired.services.find(({ name }) => name === service)?.image ?? '';
+  const volume = isVolume(location) && !isAnonymous(location) ? location.name : '';
+  const name = getHostPath(location) ?? desired.volumes.find(({ name }) => name === volume)?.key ?? volume;
+  return { name, uses: [{ service, image, target, isWritable: true }] };
+}
+
+/** Like `classifyPlace`, but also tells what a service writes anew, or only shows and copies for others. */
+export function classifyMount(desired: Desired, mount: Mount): DataKind | 'expendable' {
+  const place = describePlace(desired, mount);
+  const program = getImageName(place.uses[0]!.image);
+  const kind = classifyPlace(place);
+  const isNamedCache = [basename(place.name), mount.service].some((name) => findNamedKind(name) === 'cache');
+  if (kind === 'cache' || kind === 'system' || (isNamedCache && KEY_VALUE_STORES.test(program))) return 'expendable';
+  if (REGENERATED.test(mount.target) && !LOG_STORES.test(program)) return 'expendable';
+  const isOwn =
+    getHostPath(mount.location) === null || kind === 'database' || findNamedKind(basename(mount.target)) === 'data';
+  return isOnlyManaged(place) && !isOwn ? 'others' : kind;
+}
+
+export const isExpendable = (desired: Desired, mount: Mount): boolean => classifyMount(desired, mount) === 'expendable';

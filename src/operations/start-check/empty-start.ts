@@ -1,0 +1,141 @@
+// Tells the changes of storage after which a service goes on without its data from those that only give data up, such as
+// removing the service. Without `onDataLeft`, only the former are held.
+
+import { getImageName } from '../../core/images/image-name.ts';
+import { isWithin } from '../../core/paths.ts';
+import { isDispensable, isServerStorage } from '../../core/protect/classify.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
+import { hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
+import { classifyMount, describePlace, isExpendable } from '../../core/storage/expendable.ts';
+import { contains, formatLocation, getHostPath, isSameLocation } from '../../core/storage/location.ts';
+import type { Use } from '../../core/storage/uses.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { trackedBelow } from '../overlay/paths.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import type { DataFinding } from '../storage/check-storage.ts';
+import { type Contents, holdsData, inspectLocation } from '../storage/inspect-location.ts';
+import type { DeployReview } from '../storage/review-deploy.ts';
+import { createLocator } from '../storage/swarm-nodes.ts';
+
+/** The settings that can tell a program where its data is. */
+const PROGRAM_FIELD = /^(?:image|build|command|entrypoint|environment|working_dir|user|configs)(?:\.|$)/;
+
+/** The deployed version still knows the services and volumes that the change removes. */
+const getDeployed = ({ applied, resolved }: EvaluatedStack) => applied?.desired ?? resolved.desired;
+
+const findService = ({ services }: ReturnType<typeof getDeployed>, service: string): DesiredService | undefined =>
+  services.find(({ name }) => name === service);
+
+const inspect = async (deps: Dependencies, { name, index }: EvaluatedStack, { location }: Pick<Use, 'location'>) =>
+  inspectLocation(await createLocator(deps, index)(location), location, { stack: name, guessesInPreview: true });
+
+/** Returns the service that would go on without the data of the finding, or null if there is none. */
+export async function findDeprivedService(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  { uses, after }: DeployReview,
+  { use, replacement }: DataFinding,
+): Promise<string | null> {
+  const deployed = getDeployed(evaluated);
+  const kind = classifyMount(deployed, use);
+  const service = findSuccessor(evaluated, use, replacement?.service);
+  if (kind === 'expendable' || service === null) return null;
+  const mounts = after.filter((other) => other.service === service);
+  if (replacement?.service === service) {
+    const mount = mounts.find(({ target }) => target === use.target);
+    if (mount && isSuppliedByGit(deps, evaluated, mount)) return null;
+    // A library or a folder of other programs is often exchanged for another that has content.
+    return isDispensable(kind) && holdsData(await inspect(deps, evaluated, replacement)) ? null : service;
+  }
+  if (isDispensable(kind)) return null;
+  if (service !== use.service || isServerStorage(describePlace(deployed, use).uses[0]!)) return service;
+  // A mount that is dropped while an empty one is added has been renamed along with its target.
+  for (const mount of mounts) {
+    const isKnown = uses.some(
+      (old) => isSameLocation(old.location, mount.location) || (old.service === service && old.target === mount.target),
+    );
+    if (isKnown || !mount.isWritable || isExpendable(evaluated.resolved.desired, mount)) continue;
+    if (listTracked(deps, evaluated, mount).length === 0 && !holdsData(await inspect(deps, evaluated, mount)))
+      return service;
+  }
+  return null;
+}
+
+/** A new service continues a removed one if it runs the same program, or takes the place of a database server. */
+function findSuccessor(evaluated: EvaluatedStack, use: Use, sameTarget: string | undefined): string | null {
+  const [deployed, { desired }] = [getDeployed(evaluated), evaluated.resolved];
+  if (findService(desired, use.service)) return use.service;
+  const old = findService(deployed, use.service);
+  if (!old || (sameTarget && isServerStorage(describePlace(deployed, use).uses[0]!))) return sameTarget ?? null;
+  const isSameProgram = ({ image, build }: DesiredService): boolean =>
+    build && old.build ? build.context === old.build.context : getImageName(image) === getImageName(old.image);
+  const added = desired.services.filter((service) => !findService(deployed, service.name) && isSameProgram(service));
+  return (added.find(({ name }) => name === sameTarget) ?? added[0])?.name ?? null;
+}
+
+function listTracked(
+  { settings }: Dependencies,
+  { name, stack }: EvaluatedStack,
+  { location }: Use,
+): readonly string[] {
+  const path = pathWithin(getTreeDir(settings.stateDir, name), getHostPath(location) ?? '/');
+  return path === null ? [] : trackedBelow(stack.files, path).map((file) => file.path.slice(path.length));
+}
+
+/** Whether git now has what the service reads there: a single file, or a folder that the service cannot write to. */
+const isSuppliedByGit = (deps: Dependencies, evaluated: EvaluatedStack, mount: Use): boolean =>
+  listTracked(deps, evaluated, mount).some((path) => path === '' || !mount.isWritable);
+
+export interface MovedTarget {
+  readonly use: Use;
+  readonly contents: Contents;
+  readonly message: string;
+}
+
+/**
+ * Lists the data that a service gets at another path, although nothing tells its program so. The storage stays mounted,
+ * so the comparison of mounts has no finding for it.
+ */
+export async function listMovedTargets(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  { uses, after }: DeployReview,
+): Promise<readonly MovedTarget[]> {
+  const moved: MovedTarget[] = [];
+  for (const use of uses.filter(({ isWritable }) => isWritable)) {
+    const mounts = after.filter(({ service }) => service === use.service);
+    const mount = mounts.find(({ location }) => isSameLocation(location, use.location));
+    if (!mount?.isWritable || mounts.some(({ target }) => isWithin(use.target, target) && target !== mount.target))
+      continue;
+    if (mount.target === use.target || !isOwnData(deps, evaluated, uses, use) || !isSameProgram(evaluated, use))
+      continue;
+    const contents = await inspect(deps, evaluated, use);
+    const message = `${formatLocation(use.location)} with the data of ${use.service} moves from ${use.target} to ${mount.target}, but its image and settings stay the same`;
+    if (holdsData(contents) && !moved.some((other) => other.message === message))
+      moved.push({ use, contents, message });
+  }
+  return moved;
+}
+
+/** Files that someone else may have put there do not show that the service has ever used the old path. */
+function isOwnData({ settings }: Dependencies, evaluated: EvaluatedStack, uses: readonly Use[], use: Use): boolean {
+  const kind = classifyMount(getDeployed(evaluated), use);
+  if (kind === 'expendable' || isDispensable(kind)) return false;
+  if (kind === 'database') return true;
+  const path = getHostPath(use.location);
+  const isShared = uses.some(
+    (other) => other.service !== use.service && other.isWritable && contains(use.location, other.location),
+  );
+  return !isShared && (path === null || isWithin(path, getTreeDir(settings.stateDir, evaluated.name)));
+}
+
+function isSameProgram({ applied, resolved, images }: EvaluatedStack, { service }: Use): boolean {
+  const [before, after] = [applied && findService(applied.desired, service), findService(resolved.desired, service)];
+  if (!before || !after || images.updates[service] || before.build?.digest !== after.build?.digest) return false;
+  const paths = [...listFieldPaths(before), ...listFieldPaths(after)].filter((path) => PROGRAM_FIELD.test(path));
+  return (
+    paths.every((path) => hasSameValue(before, after, path) !== false) &&
+    after.mounts.every(({ digest }) => before.mounts.some((old) => old.digest === digest))
+  );
+}
