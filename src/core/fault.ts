@@ -108,6 +108,18 @@ export const FAULTS = {
     retry: 'manual',
     help: 'bring the data back with `windlass bootstrap` or `windlass request recover`; `--without-data` installs the stack empty',
   },
+  VALUE_LOST: {
+    retry: 'manual',
+    help: 'set the variable again, or put the values back into the env file; `--accept-loss` deploys without them',
+  },
+  SECRET_INCOMPLETE: {
+    retry: 'manual',
+    help: 'set the variable, or keep a `$` in the secret with single quotes in an env file or with `$$`; `--accept-loss` deploys the secret as it is',
+  },
+  SECRET_NOT_OPENED: {
+    retry: 'manual',
+    help: 'make the reference the whole value of a variable in `vars` of stack.yaml; `--accept-loss` deploys it as text',
+  },
   DATA_NOT_ADOPTED: {
     retry: 'manual',
     help: 'to use data where it is, make the old checkout the overlay, or mount it by its absolute path; to move it, run `docker compose stop` in the old folder first; to start without it, run `docker compose down` there. For lost settings, run `windlass stack save-values STACK` or `windlass apply STACK --accept-loss`',

@@ -230,6 +230,30 @@ export interface Sandbox {
   readonly rehearsal?: { readonly memoryBytes: number };
 }
 
+/** A setting of a service that lacks a value, or has a secret reference as text. It contains no part of a secret. */
+export type ValueGap = {
+  readonly service: string;
+  /** As in `fields`, such as `environment.NAME` or `command`. The content of a config is `configs.NAME`. */
+  readonly path: string;
+  /** The variables without a value, as they may be printed. */
+  readonly variables: readonly string[];
+  /** Set if the gap is in a secret. It is the salted digest of what the service gets instead. */
+  readonly secret?: string;
+  /** Set if the faulty text is in git, so that no file on the host can be the cause. */
+  readonly isInGit?: boolean;
+} & (
+  | { readonly kind: 'unset'; readonly isBlank: boolean }
+  /** `file` is an env file on the host that sets no variable. For an `env_file`, the path is `environment`. */
+  | { readonly kind: 'emptied'; readonly file: string }
+  | { readonly kind: 'reference'; readonly form: string }
+);
+
+export interface TracedValues {
+  readonly gaps: readonly ValueGap[];
+  /** By service and setting, the variables or the `env_file` that gave the setting a value. */
+  readonly sources: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>>;
+}
+
 export interface Desired {
   readonly stack: string;
   /** Compose project name. */
@@ -259,6 +283,11 @@ export interface Desired {
   readonly decryptedJobVolumes?: Readonly<Record<string, readonly string[]>>;
   /** The unset variables that Compose replaced with empty strings, if any. They are not part of the digests. */
   readonly unset?: readonly string[];
+  /**
+   * Where the services' values come from, and where one is missing. Absent in older records, and not part of the digests.
+   * @hidden
+   */
+  readonly values?: TracedValues;
   /** Warnings about secrets that are unresolved or may be outdated. They are not part of the digests. */
   readonly secretWarnings?: readonly string[];
   /** Warnings about mounts whose source is no place to keep data. They are not part of the digests. */

@@ -44,6 +44,8 @@ export async function loadBackupSubject(
   const { deps } = ctx.forStack(applied.stack);
   const { snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
   try {
+    // The deployed values can stand in for a host file that is gone, but the archive's reader must know of that obstacle.
+    await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal);
     return await loadDeployedSubject(ctx, applied, signal);
   } catch (error) {
     if (signal.aborted || !isAboutStack(error) || (await hasLostMount(deps, applied.desired))) throw error;

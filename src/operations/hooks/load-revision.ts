@@ -44,7 +44,7 @@ export async function loadDeployedSubject(
   return {
     stack,
     snapshot,
-    resolved: await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal),
+    resolved: await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal, { keepsValues: true }),
     runningRevision: 'deployed',
   };
 }
@@ -127,5 +127,5 @@ export async function loadModelAtRevision(
   signal: AbortSignal,
 ): Promise<Model> {
   const { snapshot, stack } = await loadStackAtRevision(ctx, revision, name);
-  return (await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal)).model(signal);
+  return (await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal, { keepsValues: true })).model(signal);
 }

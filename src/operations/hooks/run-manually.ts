@@ -117,7 +117,7 @@ async function resolveDeclaredSubject(
   return {
     stack,
     snapshot,
-    resolved: await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal, { mint }),
+    resolved: await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal, { mint, keepsValues: true }),
     runningRevision: 'this',
   };
 }

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import type { ComposeProject } from '../../core/compose/project.ts';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
 import { locateSecretParts } from '../../core/render/secrets/dollar-names.ts';
+import { MASKED_VARIABLE } from '../../core/start-check/value-gaps.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { UnsetMount } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
@@ -29,7 +30,7 @@ export function warnAboutIgnoredVars(resolution: Resolution, vars: Readonly<Reco
 /** The names of unset variables as they may be printed. A name that may be a part of a secret is replaced with its place. */
 export function describeUnset({ interpolatedFiles, unsetPlaces }: Resolution, names: Iterable<string>): string[] {
   const secretParts = locateSecretParts(interpolatedFiles.values(), unsetPlaces);
-  const describe = (name: string): string => (secretParts.has(name) ? `a $variable in ${secretParts.get(name)}` : name);
+  const describe = (name: string): string => (secretParts.has(name) ? MASKED_VARIABLE + secretParts.get(name) : name);
   return [...new Set(Array.from(names, describe))].sort();
 }
 

@@ -16,6 +16,7 @@ import { keepServices } from '../../core/render/only-services.ts';
 import { withPrivateData } from '../../core/render/private-data.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
+import type { TracedValues } from '../../core/state/desired.ts';
 import type { ResolveInput } from '../../ports/container-engine.ts';
 import { checkNodeChoices } from '../overlay/node-choices.ts';
 import { placeAbsoluteFiles } from './absolute-files.ts';
@@ -35,13 +36,14 @@ import { resolveWithRemoteFiles, warnAboutCacheMounts } from './remote-files.ts'
 import type { Resolution } from './resolution.ts';
 import { MODEL_REWRITES } from './stages.ts';
 import { checkRuntimeKeys } from './swarm-stack.ts';
+import { traceValues } from './trace-values.ts';
 
 /** Returns the final model, with the paths of the project folder and with secret references still as tokens. */
 export async function buildModel(
   resolution: Resolution,
   declaration: Declaration,
   context: ProjectContext,
-): Promise<ModelWithVariables> {
+): Promise<ModelWithVariables & { readonly values: TracedValues }> {
   warnAboutIgnoredVars(resolution, declaration.environment);
   const inputs = await stageInputs(resolution, declaration);
   refuseRemoteFiles(resolution, inputs);
@@ -56,7 +58,8 @@ export async function buildModel(
       if (!(error instanceof Fault && error.code === 'COMPOSE_INVALID')) throw error;
       throw resolution.invalid(await describeComposeError(resolution, error, scratch));
     });
-    return readFileVariables(labeled, staged);
+    const values = traceValues(resolution, inputs, parseProject(labeled), context.salt);
+    return { ...readFileVariables(labeled, staged), values };
   } finally {
     await folder.dispose();
   }

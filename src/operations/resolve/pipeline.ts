@@ -55,7 +55,7 @@ export async function runPipeline(
     owners: declaration.owners,
     environment: declaration.environment,
   };
-  const { text: closed, injected, supplied } = await buildModel(resolution, declaration, declared);
+  const { text: closed, injected, supplied, values: traced } = await buildModel(resolution, declaration, declared);
   const context = {
     ...declared,
     ...resolution.contextFields,
@@ -104,6 +104,7 @@ export async function runPipeline(
       ...resolution.desiredFields,
       ...(hostInputs.length > 0 ? { hostInputs } : {}),
       ...listSecretWarnings(resolution),
+      values: traced,
       versionlessDigest,
     },
     [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)].flatMap((before) => before ?? []),

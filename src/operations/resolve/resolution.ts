@@ -15,6 +15,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { ComposeSources } from './compose-sources.ts';
+import type { DeployedFiles } from './deployed-values.ts';
 import { UNREADABLE } from './host-watch.ts';
 import { TrackedFiles } from './inputs/tracked-files.ts';
 import { type Finding, InvalidStack } from './invalid-stack.ts';
@@ -28,6 +29,8 @@ export interface ResolveRequest {
   readonly signal: AbortSignal | undefined;
   /** A service whose profiles are enabled too, as by `docker compose run`. */
   readonly jobService?: string | undefined;
+  /** The env files of the last deploy, which replace those on the host. Such a result is never cached. */
+  readonly deployedFiles?: DeployedFiles | undefined;
 }
 
 /** False where `validate` resolves the stack of another node with the local ports, so that it contacts no node. */
@@ -41,6 +44,7 @@ export class Resolution implements ResolveRequest {
   readonly secretUse: ResolveRequest['secretUse'];
   readonly signal: AbortSignal | undefined;
   readonly jobService: string | undefined;
+  readonly deployedFiles: DeployedFiles | undefined;
   readonly treeDir: string;
   readonly tracked: TrackedFiles;
   /** Filled while the inputs are staged. */
@@ -92,6 +96,7 @@ export class Resolution implements ResolveRequest {
     this.secretUse = request.secretUse;
     this.signal = request.signal;
     this.jobService = request.jobService;
+    this.deployedFiles = request.deployedFiles;
     this.tracked = new TrackedFiles(deps.source, request.stack);
     this.treeDir = getTreeDir(deps.settings.stateDir, request.stack.name);
   }
@@ -111,6 +116,8 @@ export class Resolution implements ResolveRequest {
 
   /** Keeps a value out of all output, for as long as a container that gets it exists. */
   hide(value: string): void {
+    // The marker is no secret, and the message about a misplaced one must show it.
+    if (value === '@secret!') return;
     this.hiddenValues.add(value);
     this.deps.hide(value);
   }

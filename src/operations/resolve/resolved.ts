@@ -31,6 +31,8 @@ export interface Resolved {
    * in memory. Throws VAULT_SECRET_MISSING while a secret is unminted.
    */
   model(signal?: AbortSignal): Promise<Model>;
+  /** Set if the stack was resolved with the env files of its last deploy, because today's would take values away. */
+  readonly hasDeployedValues?: boolean;
   /** Set once an evaluation has pinned the images in `model`. A build needs the declared names. */
   readonly unpinned?: Resolved;
   /** Set by a preview whose model has placeholders: the model of an earlier revision with the same ones. */

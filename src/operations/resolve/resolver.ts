@@ -17,6 +17,7 @@ import { recordCreated } from '../../state/created-records.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
+import { type DeployedFiles, keepDeployedValues } from './deployed-values.ts';
 import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { keepSecrets } from './kept-secrets.ts';
@@ -39,6 +40,8 @@ export interface ResolveOptions {
   readonly allowBlocked?: boolean;
   /** Overrides the stack's data locations. */
   readonly generation?: Generation;
+  /** Uses the host env files of the last deploy if today's would take a value away. For all work but a deploy. */
+  readonly keepsValues?: boolean | undefined;
 }
 
 /** Compose cannot confine the `pre_start` hooks of a sandboxed stack, so Windlass runs them as jobs instead. */
@@ -75,11 +78,22 @@ export class Resolver {
   }
 
   /** Throws InvalidStack for an error in the declaration, and Fault when something else fails. */
-  async resolve(
+  resolve(
     stack: LoadedStack,
     snapshot: FleetSnapshot,
     signal?: AbortSignal,
-    { mint = false, closed = false, allowBlocked = false, generation }: ResolveOptions = {},
+    options: ResolveOptions = {},
+  ): Promise<Resolved> {
+    const resolve = (files?: DeployedFiles) => this.#resolve(stack, snapshot, signal, options, files);
+    return options.keepsValues ? keepDeployedValues(this.#deps, stack.name, resolve) : resolve();
+  }
+
+  async #resolve(
+    stack: LoadedStack,
+    snapshot: FleetSnapshot,
+    signal: AbortSignal | undefined,
+    { mint = false, closed = false, allowBlocked = false, generation }: ResolveOptions,
+    deployedFiles: DeployedFiles | undefined,
   ): Promise<Resolved> {
     await this.checkRequirements(stack.name, stack.runtime);
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
@@ -89,6 +103,7 @@ export class Resolver {
       variant: { ...this.#findVariant(stack, snapshot), ...(generation ? { generation } : {}) },
       secretUse,
       signal,
+      deployedFiles,
     };
     const run = async (changes: Partial<ResolveRequest> = {}): Promise<Outcome> => {
       const outcome = await this.#slots.run(() => this.#run({ ...request, ...changes }));
@@ -96,13 +111,15 @@ export class Resolver {
       if (errors.length > 0 && !allowBlocked) throw new InvalidStack(errors);
       return outcome;
     };
-    const cached = await this.#cache.get(request, this.#cache.digestInput(request, this.#composeVersion));
+    const recalled = deployedFiles && (await run());
+    const cached =
+      recalled?.result ?? (await this.#cache.get(request, this.#cache.digestInput(request, this.#composeVersion)));
     const result = cached && !(mint && cached.unminted.length > 0) ? cached : (await run()).result;
     this.hostWatch.add(stack.name, Object.entries(result.fingerprints));
     // The cache finds a model only by the result that came with it, so `latest` follows each new resolve.
     let latest = result;
     const loadModel = async (signal?: AbortSignal): Promise<Model> => {
-      const model = this.#cache.getModel(latest);
+      const model = recalled?.model ?? this.#cache.getModel(latest);
       if (model) return model;
       const fresh = await run({ secretUse: closed ? 'closed' : 'open', signal });
       const wasEdited = JSON.stringify(fresh.result.fingerprints) !== JSON.stringify(result.fingerprints);
@@ -124,6 +141,7 @@ export class Resolver {
       marks: result.marks,
       fingerprints: result.fingerprints,
       diagnostics,
+      ...(recalled && { hasDeployedValues: true }),
       keepSecrets: async (signal) => keep(await loadModel(signal)),
       async model(signal) {
         if (unminted.length > 0)
@@ -158,12 +176,19 @@ export class Resolver {
     secretUse: ResolveRequest['secretUse'] = 'mint',
   ): Promise<{ readonly desired: Desired; readonly model: Model }> {
     const variant = this.#findVariant(stack, snapshot);
-    const resolution = new Resolution(this.#deps, { stack, snapshot, variant, secretUse, signal, jobService });
-    const { result, model } = await this.#slots.run(() => this.#runPipeline(resolution));
-    const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
-    if (errors.length > 0) throw new InvalidStack(errors);
+    const resolve = async (deployedFiles?: DeployedFiles) => {
+      const request = { stack, snapshot, variant, secretUse, signal, jobService, deployedFiles };
+      const { result, model } = await this.#slots.run(() => this.#runPipeline(new Resolution(this.#deps, request)));
+      const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
+      if (errors.length > 0) throw new InvalidStack(errors);
+      return { desired: result.desired, model };
+    };
+    // A preview opens no secrets, and must not read the deployed values either.
+    const { desired, model } = await (secretUse === 'closed'
+      ? resolve()
+      : keepDeployedValues(this.#deps, stack.name, resolve));
     if (secretUse === 'mint') await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
-    return { desired: result.desired, model: confineModel(result.desired, model) };
+    return { desired, model: confineModel(desired, model) };
   }
 
   #parse(model: Model): ComposeProject {
@@ -184,7 +209,7 @@ export class Resolver {
     try {
       const current = await this.#addDeclaredDigests(request, await this.#runPipeline(resolution));
       const outcome = await this.#keepFormerTemplate(request, current);
-      this.#cache.put(outcome.result, outcome.model);
+      if (!request.deployedFiles) this.#cache.put(outcome.result, outcome.model);
       return outcome;
     } finally {
       // Also after a failure, so that the controller retries as soon as the file is fixed.

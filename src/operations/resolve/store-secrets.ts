@@ -3,15 +3,11 @@ import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { withoutUnset } from '../../core/render/interpolation.ts';
+import { COMMON_STORE_SCHEMES } from '../../core/render/secrets/incomplete-secrets.ts';
 import { encodeToken } from '../../core/render/secrets/token.ts';
 import { checkLiteralText, parseRef, toStoreRef } from '../../core/spec/ref.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Resolution } from './resolution.ts';
-
-/**
- * An unresolved reference with one of these schemes is reported even if windlass.yaml has no command for the scheme.
- */
-const COMMON_SCHEMES = ['op', 'infisical', 'bw', 'bws', 'bitwarden', 'pass'];
 
 /** Replaces each reference among an env file's `values` with a token. Returns null if the file has none. */
 export function tokenizeStoreRefs(
@@ -71,7 +67,7 @@ export async function refreshStoreSecrets(
 /** `model` and the `variables` of its secrets and configs must still have their tokens, so that no secret's value is searched. */
 export function warnAboutUnresolvedRefs(resolution: Resolution, model: string, variables: object): void {
   const configured = resolution.deps.settings.secretSchemes ?? [];
-  const pattern = new RegExp(`(?<![\\w+.-])(${[...configured, ...COMMON_SCHEMES].join('|')})://`);
+  const pattern = new RegExp(`(?<![\\w+.-])(${[...configured, ...COMMON_STORE_SCHEMES].join('|')})://`);
   const text = model + JSON.stringify(variables);
   if (!pattern.test(text) && !checkLiteralText(text, [])) return;
   const { services, configs, secrets } = parseProject(model);

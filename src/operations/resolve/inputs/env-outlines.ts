@@ -11,13 +11,14 @@ export const toOutlineId = ({ hostFiles, node }: Pick<Dependencies, 'hostFiles' 
   isInNodeOverlay(hostFiles, path) ? `${node}:${path}` : path;
 
 export function storeOutline(
-  { deps, snapshot, fingerprints, diagnostics }: Resolution,
+  { deps, snapshot, fingerprints, diagnostics, deployedFiles }: Resolution,
   path: string,
   file: { readonly text: string; readonly values: ReadonlyMap<string, string> },
   lookup: Lookup,
 ): void {
-  // An archive has the files of another time, and after an error the file may not have been decrypted.
-  if (snapshot.origin === 'archive' || diagnostics.some(({ severity }) => severity === 'error')) return;
+  // An archive and the last deploy have the files of another time, and after an error the file may not have been decrypted.
+  if (snapshot.origin === 'archive' || deployedFiles || diagnostics.some(({ severity }) => severity === 'error'))
+    return;
   const { envOutlines } = deps.state.source;
   const id = toOutlineId(deps, path);
   const variables = outlineEnvFile(file.text, file.values, (name) => lookup(name) !== undefined);

@@ -112,8 +112,10 @@ async function readHostFile(
   if (file.path === '/dev/null' && file.repositoryPath === null && copyTo === undefined) return null;
   try {
     const stat = await resolution.statHost(file.path, { isControllers: true });
+    const deployed = file.kind === 'env' ? resolution.deployedFiles?.get(file.path) : undefined;
+    if (deployed) resolution.hostContents.set(file.path, deployed);
     // Compose ignores a folder named .env, such as a Python environment.
-    if (stat === null || (stat.kind === 'directory' && isOptional)) return null;
+    else if (stat === null || (stat.kind === 'directory' && isOptional)) return null;
     const stagedPath = file.repositoryPath ?? copyTo ?? null;
     if (stagedPath === null && isInNodeOverlay(resolution.deps.hostFiles, file.path))
       throw resolution.invalid({

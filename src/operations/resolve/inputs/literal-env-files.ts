@@ -22,8 +22,8 @@ export function warnAboutLiteralValues(
 /** Replaces the `env_file` lists of the given services. Relative paths start at `tree`. */
 export function buildEnvFileOverride(services: ReadonlyMap<string, readonly FileReference[]>, tree: string): string {
   const lines = [...services].map(([name, references]) => {
-    const files = references.map(({ path, isOptional, isRaw }) => ({
-      path: resolve(tree, path).replaceAll('$', '$$$$'),
+    const files = references.map(({ path, copyTo, isOptional, isRaw }) => ({
+      path: resolve(tree, copyTo ?? path).replaceAll('$', '$$$$'),
       required: !isOptional,
       ...(isRaw ? { format: 'raw' } : {}),
     }));

@@ -5,6 +5,7 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { asFields, asList } from '../../../core/json.ts';
+import { digestParts } from '../../../core/render/content-digests.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import {
@@ -48,7 +49,9 @@ export interface StagedInputs {
   readonly lookup: Lookup;
   /** The values of the project folder's tracked `.env`, if the project or one that it includes reads that file. */
   readonly dotenv: ReadonlyMap<string, string> | undefined;
-  /** All env files of each Swarm service that has one which Compose must be told to read literally. */
+  /** The env files for interpolation that lie on the host and set no variable. */
+  readonly emptyDotenvFiles: readonly string[];
+  /** All env files of each service that has one which Compose must be told to read literally, or from a copy. */
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
   /** The content of the files that were found. Undefined if Compose also reads remote ones. */
   readonly sourceTexts: readonly string[] | undefined;
@@ -65,6 +68,7 @@ interface ServiceEnvFile {
   readonly reference: FileReference;
   /** Null if the file does not exist. */
   readonly values: ReadonlyMap<string, string> | null;
+  readonly isEmptyOnHost: boolean;
 }
 
 interface Scope {
@@ -102,6 +106,7 @@ class InputWalker {
   readonly #serviceEnvFiles = new Map<string, readonly ServiceEnvFile[]>();
   readonly #definitions = new Map<string, Pick<ServicePart, 'fields' | 'lookup'>>();
   readonly #texts: string[] = [];
+  readonly #emptyDotenvFiles: string[] = [];
   readonly #trackedVariables = new Map<string, ReadonlyMap<string, string>>();
   #hasRemoteFiles = false;
   #hasVariableFiles = false;
@@ -167,7 +172,8 @@ class InputWalker {
       }
       this.#serviceEnvFiles.set(name, files);
       const references = files.map(({ reference }) => reference);
-      if (references.some(({ prefersRaw, isRaw }) => prefersRaw && isRaw)) this.#literalEnvFiles.set(name, references);
+      if (references.some(({ prefersRaw, isRaw, copyTo }) => (prefersRaw && isRaw) || copyTo))
+        this.#literalEnvFiles.set(name, references);
     }
     return {
       envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path),
@@ -175,6 +181,7 @@ class InputWalker {
       unsetMounts: this.#unsetMounts,
       lookup,
       dotenv: this.#trackedVariables.get(dotenv.path),
+      emptyDotenvFiles: this.#emptyDotenvFiles,
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
       mayFetch: this.#hasRemoteFiles || this.#hasVariableFiles,
@@ -221,7 +228,7 @@ class InputWalker {
       else if (file.values.size > 0) {
         const hostDotenvFiles = [...(resolution.desiredFields.hostDotenvFiles ?? []), reference.path];
         resolution.desiredFields = { ...resolution.desiredFields, hostDotenvFiles };
-      }
+      } else this.#emptyDotenvFiles.push(reference.path);
       for (const [name, value] of file?.values ?? []) values.set(name, value);
     }
     return lookup;
@@ -309,8 +316,12 @@ class InputWalker {
       const { path, required, format } = asFields(typeof item === 'string' ? { path: item } : item);
       if (expand(path, part) === '') continue;
       const place = part.place('env_file', index);
+      const located = await this.#locateEnvFile(path, part, place);
+      // Compose would read an absolute path from the host, which no longer has the deployed content.
+      const isCopied = this.#resolution.deployedFiles?.has(located);
       const reference = {
-        path: await this.#locateEnvFile(path, part, place),
+        path: located,
+        ...(isCopied && { copyTo: `.windlass-env-files/${digestParts(located).slice(-16)}.env` }),
         place,
         isOptional: expand(required, part) === 'false',
         isRaw: format === 'raw',
@@ -321,7 +332,11 @@ class InputWalker {
       for (const [name, value] of file?.values ?? []) values.set(name, value);
       const isLiteral = file !== null && file.literalVariables.length > 0;
       if (isLiteral) warnAboutLiteralValues(this.#resolution, reference, file.literalVariables);
-      files.push({ reference: isLiteral ? { ...reference, isRaw: true } : reference, values: file?.values ?? null });
+      files.push({
+        reference: isLiteral ? { ...reference, isRaw: true } : reference,
+        values: file?.values ?? null,
+        isEmptyOnHost: file?.isOnHost === true && file.values.size === 0,
+      });
     }
     return files;
   }
@@ -404,7 +419,7 @@ function blockIfVanished(resolution: Resolution, { path, place }: FileReference)
   resolution.block({
     code: 'ENV_FILE_VANISHED',
     summary: `${path} was read from the host for the last deploy, and no longer exists`,
-    help: 'restore the file or the `overlay` setting; to deploy without its values, create an empty file in its place',
+    help: 'restore the file or the `overlay` setting; to deploy without its values, create an empty file in its place, and accept the loss with `--accept-loss`',
     place,
   });
 }

@@ -15,7 +15,7 @@ import { type StagedInputs, stageInputs } from './stage-inputs.ts';
 
 const standIns = new WeakMap<LoadedStack, Placeholders>();
 /** These variables get no placeholder, because Windlass sets them for Compose, or because they configure Compose. */
-const RESERVED_VARIABLE = /^(?:PATH|HOME|LANG|(?:COMPOSE|DOCKER|LD)_\w*)$/;
+export const RESERVED_VARIABLE = /^(?:PATH|HOME|LANG|(?:COMPOSE|DOCKER|LD)_\w*)$/;
 
 /** Returns the declaration and the inputs to use in place of `found`. */
 export async function addStandIns(

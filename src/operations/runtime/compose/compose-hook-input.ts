@@ -32,7 +32,7 @@ export async function loadComposeHookInput(
     const snapshot = await ctx.reader.read(applied.revision);
     const loaded = snapshot.fleet.stacks.get(applied.stack);
     if (!loaded) return skipHooks(`the deployed commit ${commit} has no valid stack ${applied.stack}`);
-    const resolved = await ctx.resolver.resolve(loaded, snapshot, signal);
+    const resolved = await ctx.resolver.resolve(loaded, snapshot, signal, { keepsValues: true });
     if (resolved.desired.digest !== applied.desired.digest)
       return skipHooks(
         `commit ${commit} now resolves differently than when it was deployed; the next deploy fixes this`,

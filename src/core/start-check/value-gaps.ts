@@ -1,0 +1,128 @@
+// The places where a service's definition lacks a value, and what a deploy of that definition would take from the service.
+
+import { maskValue } from '../render/secrets/secret-values.ts';
+import { formatNameList } from '../spec/suggest.ts';
+import type { Desired, DesiredService, ValueGap } from '../state/desired.ts';
+
+/** How the name of an unset variable starts if the real name may be a part of a password. */
+export const MASKED_VARIABLE = 'a $variable in ';
+
+/** A gap that the deployed version does not have. It either takes a value away, or leaves a secret easy to guess. */
+export type NewGap = ValueGap & { readonly isLoss: boolean };
+
+/** Reads the stored fields at or below `path`, or the digest of the config or secret that `path` names. */
+function readSetting({ fields, mounts }: DesiredService, path: string): readonly string[] {
+  const file = mounts.find(({ kind, source }) => `${kind}s.${source}` === path);
+  if (file) return [file.digest];
+  const exact = fields[path];
+  if (exact !== undefined) return [exact];
+  if (path.includes('.')) return [];
+  return Object.entries(fields).flatMap(([key, value]) => (key.startsWith(`${path}.`) ? value : []));
+}
+
+/** Whether `after` is `before` with something left out. */
+function isCutFrom(before: string, after: string): boolean {
+  let matched = 0;
+  for (let index = 0; index < before.length; index++) if (before[index] === after[matched]) matched++;
+  return matched === after.length;
+}
+
+/** Replaces the gap of an emptied `env_file` with one for each variable that the deployed service got from the file. */
+function expandGap(gap: ValueGap, deployed: Desired, desired: Desired): ValueGap[] {
+  if (gap.kind !== 'emptied' || gap.path !== 'environment') return [gap];
+  const getFields = ({ services }: Desired) => services.find(({ name }) => name === gap.service)?.fields ?? {};
+  const isLost = (path: string): boolean => {
+    const files = deployed.values ? deployed.values.sources[gap.service]?.[path] : deployed.hostInputs;
+    // A commit may give the variable a new value in another place.
+    const isReplaced = path in getFields(desired) && desired.inputDigest !== deployed.inputDigest;
+    return path.startsWith('environment.') && files?.includes(gap.file) === true && !isReplaced;
+  };
+  return Object.keys(getFields(deployed)).flatMap((path) => (isLost(path) ? { ...gap, path } : []));
+}
+
+/** Whether the gap is the reason for a changed setting. A commit may also have added an optional variable to it. */
+function explainsChange(gap: ValueGap, deployed: Desired, desired: Desired): boolean {
+  const before = deployed.values && (deployed.values.sources[gap.service]?.[gap.path] ?? []);
+  if (gap.kind === 'emptied') {
+    if (gap.variables.length === 0) return true;
+    const hadValues = deployed.hostDotenvFiles?.includes(gap.file) === true;
+    return hadValues && (before?.some((name) => gap.variables.includes(name)) ?? true);
+  }
+  if (gap.kind !== 'unset') return false;
+  if (gap.isBlank) return true;
+  const isNewlyUnset = gap.variables.some((name) => !deployed.unset?.includes(name));
+  const after = desired.values?.sources[gap.service]?.[gap.path] ?? [];
+  return (
+    before?.some((name) => !after.includes(name) && (isNewlyUnset || gap.variables.includes(name))) ?? isNewlyUnset
+  );
+}
+
+/** Whether the deployed service has the same incomplete secret, although the setting around that secret has changed. */
+function isSecretDeployed(gap: ValueGap, deployed: Desired): boolean {
+  if (deployed.values)
+    return deployed.values.gaps.some(
+      ({ service, path, secret }) => service === gap.service && path === gap.path && secret === gap.secret,
+    );
+  // The records of earlier releases only name the unset variables.
+  return gap.kind === 'unset' && gap.variables.every((name) => deployed.unset?.includes(name));
+}
+
+/** Lists the gaps of `desired` that make a service worse off than in `deployed`. `salt` is that of the masked fields. */
+export function listNewGaps(desired: Desired, deployed: Desired | undefined, salt: string): readonly NewGap[] {
+  // The same value may be stored in clear in one version, and masked in the other.
+  const isSame = (a = '', b = ''): boolean => a === b || a === maskValue(salt, b) || maskValue(salt, a) === b;
+  return (desired.values?.gaps ?? []).flatMap((found): NewGap[] => {
+    const after = desired.services.find(({ name }) => name === found.service);
+    const before = deployed?.services.find(({ name }) => name === found.service);
+    if (!after) return [];
+    if (!deployed || !before) return found.secret ? [{ ...found, isLoss: false }] : [];
+    return expandGap(found, deployed, desired).flatMap((gap): NewGap[] => {
+      const [old, next] = [readSetting(before, gap.path), readSetting(after, gap.path)];
+      if (old.length === next.length && old.every((value, index) => isSame(value, next[index]))) return [];
+      const hadValue = old.some((value) => !isSame(value, ''));
+      const replacesLiteral = gap.kind === 'unset' && isCutFrom(old.join(' '), next.join(' '));
+      const wasLiteral = deployed.values !== undefined && !deployed.values.sources[gap.service]?.[gap.path];
+      const isNewlyUnset = gap.variables.some((name) => !deployed.unset?.includes(name));
+      if (hadValue && (explainsChange(gap, deployed, desired) || (replacesLiteral && wasLiteral && isNewlyUnset)))
+        return [{ ...gap, isLoss: true }];
+      return gap.secret && !isSecretDeployed(gap, deployed) ? [{ ...gap, isLoss: false }] : [];
+    });
+  });
+}
+
+function describeReference(form: string, path: string): string {
+  const name = /^environment\.(\w+)$/.exec(path)?.[1] ?? 'NAME';
+  const line = `${name}: "${form.endsWith('//') ? `${form}PATH` : form}"`;
+  const store = /^(\w+):/.exec(form)?.[1];
+  const command = store ? `, with a command for \`${store}\` under \`secrets.stores\` in windlass.yaml` : '';
+  return `write \`${line}\` under \`vars\` in stack.yaml, where references are resolved${command}, and \`\${${name}}\` in the Compose file`;
+}
+
+/** Says why the gap exists, and how to close it. */
+export function explainGap(gap: ValueGap): { readonly cause: string; readonly cure: string } {
+  if (gap.kind === 'reference')
+    return {
+      cause: `a reference of the form ${gap.form} is not resolved there`,
+      cure: describeReference(gap.form, gap.path),
+    };
+  if (gap.kind === 'emptied') return { cause: `${gap.file} is empty`, cure: `put the values back into ${gap.file}` };
+  const cause = `there is no value for ${formatNameList(gap.variables, 5)}`;
+  if (gap.variables.some((name) => name.startsWith(MASKED_VARIABLE)))
+    return {
+      cause,
+      cure: "to keep a `$` in a value, write `NAME='abc$def'` with single quotes in an env file, or `abc$$def` in a Compose file",
+    };
+  return {
+    cause,
+    cure: `set the variable in \`vars\` of stack.yaml or in the .env, or write \`\${NAME:-}\` if it may be empty`,
+  };
+}
+
+export function describeGaps(gaps: readonly NewGap[]): string {
+  const [first] = gaps;
+  if (!first) return '';
+  const paths = formatNameList([...new Set(gaps.map(({ path }) => path))], 10);
+  const secret = first.kind === 'reference' ? 'a secret reference as text' : 'a blank or shortened secret';
+  const effect = first.isLoss ? `lose the value of ${paths}` : `get ${secret} in ${paths}`;
+  return `${first.service} would ${effect}, because ${explainGap(first).cause}`;
+}
