@@ -26,6 +26,10 @@ import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 
 const MAX_SEARCHED_EVENTS = 20;
+const IMAGE_NOTICES: Readonly<Record<string, string>> = {
+  ImageAvailable: 'update available',
+  ImageRecorded: 'updated by something else',
+};
 
 export function observeStacks(observation: Observation): void {
   const { scope, problems, findings } = observation;
@@ -178,15 +182,13 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { title: 'the clock has jumped', reason, message, level, topic: 'backup' },
         coveredBy: [],
       });
-    if (reason === 'ImageAvailable') {
-      // The notice names no revision, because a new image does not come from a commit.
-      const content = { ...describeStack(stack, 'update available'), reason, message };
-      notices.push({ content: { ...content, level: 'info', topic: 'image' }, coveredBy: [] });
-    }
-    if (reason === 'ImageRecorded') {
-      const content = { ...describeStack(stack, 'updated by something else'), reason, message };
-      notices.push({ content: { ...content, level: 'warning', topic: 'image' }, coveredBy: [] });
-    }
+    const image = IMAGE_NOTICES[reason];
+    // The notice names no revision, because a new image does not come from a commit.
+    if (image)
+      notices.push({
+        content: { ...describeStack(stack, image), reason, message, level, topic: 'image' },
+        coveredBy: [],
+      });
     if (reason === 'ImageFilesHidden')
       notices.push({
         content: { ...describe('a volume hides new files'), level: 'warning', topic: 'image' },
