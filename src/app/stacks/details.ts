@@ -212,7 +212,8 @@ function describeFailure(
  * could not redact them.
  */
 function withoutExactValues(applied: Applied | null): Applied | null {
-  const services =
-    applied?.desired.services.map(({ exact: _exact, unlabelledHash: _hash, ...service }) => service) ?? [];
-  return applied && { ...applied, desired: { ...applied.desired, services } };
+  if (!applied) return null;
+  const { values: _values, ...desired } = applied.desired;
+  const services = desired.services.map(({ exact: _exact, unlabelledHash: _hash, ...service }) => service);
+  return { ...applied, desired: { ...desired, services } };
 }

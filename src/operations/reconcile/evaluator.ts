@@ -40,7 +40,7 @@ import {
 } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { Resolved } from '../resolve/resolved.ts';
-import type { Resolver } from '../resolve/resolver.ts';
+import type { ResolveOptions, Resolver } from '../resolve/resolver.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
@@ -67,6 +67,9 @@ import { assertSameRuntime } from './runtime-change.ts';
 
 /** Divides the stacks into groups that are evaluated one after another. It can let other work run between them. */
 export type Slicer = (names: readonly string[]) => AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
+
+/** A rollback always keeps the deployed values. */
+type EvaluationOptions = ImageOptions & Pick<ResolveOptions, 'keepsValues'>;
 
 export class StackEvaluator {
   readonly #deps: Dependencies;
@@ -98,7 +101,7 @@ export class StackEvaluator {
     observation: ObservedIndex,
     fleetOutgoing: OutgoingStacks = NO_OUTGOING_STACKS,
     isAbsent: (stack: LoadedStack) => boolean = () => false,
-    imageOptions: ImageOptions = {},
+    imageOptions: EvaluationOptions = {},
     slice: Slicer = (all) => [all],
   ): Promise<readonly StackEvaluation[]> {
     const hasSwarmStack = names.some((name) => snapshot.fleet.stacks.get(name)?.runtime === 'swarm');
@@ -286,7 +289,7 @@ export class StackEvaluator {
     name: string,
     snapshot: FleetSnapshot,
     observation: ObservedIndex,
-    imageOptions: ImageOptions = {},
+    imageOptions: EvaluationOptions = {},
   ): Promise<StackEvaluation> {
     const broken = snapshot.fleet.broken.get(name);
     if (broken) return { kind: 'invalid', name, diagnostics: broken };
@@ -307,7 +310,8 @@ export class StackEvaluator {
       rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
       rediscoverRetirement(this.#deps, name, index);
       await recordDeclaredVolumes(this.#deps, this.#resolver, name);
-      resolved = await this.#resolver.resolve(stack, snapshot);
+      const keepsValues = imageOptions.keepsValues || 'rollback' in imageOptions;
+      resolved = await this.#resolver.resolve(stack, snapshot, undefined, { keepsValues });
       await assertSameRuntime(this.#deps, stack, resolved.desired, index);
       await recordUnchangedContainers(this.#deps, stack, resolved, index);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
@@ -326,16 +330,14 @@ export class StackEvaluator {
    * Evaluates the stack against a new observation. It is resolved again only if it had secrets still to be generated.
    */
   async reevaluate(evaluated: EvaluatedStack, index: ObservedIndex): Promise<EvaluatedStack> {
-    const { stack, snapshot } = evaluated;
     const resolved =
-      evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolver.resolve(stack, snapshot);
+      evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolveAgain(evaluated);
     return this.#compareAgain({ ...evaluated, resolved, index });
   }
 
   /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
   async mintSecrets(evaluated: EvaluatedStack, signal: AbortSignal): Promise<EvaluatedStack> {
-    const { stack, snapshot } = evaluated;
-    const resolved = await this.#resolver.resolve(stack, snapshot, signal, { mint: true });
+    const resolved = await this.#resolveAgain(evaluated, signal, { mint: true });
     return this.#compareAgain({ ...evaluated, resolved });
   }
 
@@ -344,13 +346,21 @@ export class StackEvaluator {
    * that use those images stay pinned to the images that are deployed.
    */
   async keepBuilds(evaluated: EvaluatedStack, images: readonly string[], signal: AbortSignal): Promise<EvaluatedStack> {
-    const { stack, snapshot } = evaluated;
-    const resolved = await this.#resolver.resolve(stack, snapshot, signal);
+    const { stack } = evaluated;
+    const resolved = await this.#resolveAgain(evaluated, signal);
     const index = await this.#node.observer.observeStacks([resolved.desired]);
     const deployed = Object.entries(selectStackImages(this.#deps, stack, resolved.desired, index, {}).pins);
     const kept = deployed.filter(([, { reference }]) => images.some((image) => isSameReference(image, reference)));
     const selection = { ...evaluated.images, pins: { ...evaluated.images.pins, ...Object.fromEntries(kept) } };
     return this.#compareAgain({ ...evaluated, resolved, images: selection, index });
+  }
+
+  #resolveAgain(
+    { stack, snapshot, resolved }: EvaluatedStack,
+    signal?: AbortSignal,
+    options?: ResolveOptions,
+  ): Promise<Resolved> {
+    return this.#resolver.resolve(stack, snapshot, signal, { ...options, keepsValues: resolved.hasDeployedValues });
   }
 
   /** Compares the stack again, and carries over what was decided for its deploy, such as an allowed loss of data. */

@@ -7,11 +7,12 @@ import { dropAccepted } from './accepted-stakes.ts';
 import { listLeftData } from './left-data.ts';
 import { listMissingData } from './missing-data.ts';
 import { listLostSettings } from './takeover-settings.ts';
+import { listValueStakes } from './values.ts';
 
 export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promise<readonly Stake[]>;
 
 /** The order decides which error code a hold with several stakes has. */
-const RULES: readonly StartRule[] = [listMissingData, listLeftData, listLostSettings];
+const RULES: readonly StartRule[] = [listMissingData, listLeftData, listLostSettings, listValueStakes];
 
 export async function listStakes(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
   // A sandbox has only copies of data, and the live stack's own check has judged its update.
