@@ -1,4 +1,4 @@
-// Tests on a real engine that data under a generated host name is reported at each step, and that the cure leads to it.
+// Tests on a real engine that data under a generated host name stays in sight, or else is reported at each step.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
@@ -65,25 +65,44 @@ afterAll(async () => {
   await fleet.dispose();
 });
 
-it('warns in the backup, the summary and the outcome, and its cure brings the data back', async () => {
-  const cure = `hostname: "${inBroker('echo order >queue; hostname')}"`;
+const readWorkerName = (): string => docker('exec', `${STACK}-worker-1`, 'hostname');
+
+async function restore(id: string, archive: string): Promise<string> {
+  const planned = await planRequestOperation(ctx, { ...REQUEST, kind: 'Restore', archive, safety: 'none' }, signal);
+  if (planned.kind === 'wait') throw new Error(planned.why);
+  return executeRequestOperation(ctx, id, planned.work, { signal });
+}
+
+it('keeps the name through a heal and an update, and restores the name of the archive', async () => {
+  const name = inBroker('echo order >queue; hostname');
+  const workerName = readWorkerName();
   docker('exec', `${STACK}-worker-1`, 'sh', '-c', 'echo 1 | tee /data/$(hostname).log /data/$(hostname).lock');
+  const { out: archive, err } = await runOk('backup', STACK);
+  expect(err).not.toContain('hostname');
+  expect((await fleet.readJson('backups', 'show', archive)).manifest.hostnames).toEqual({ broker: name });
+
+  docker('rm', '--force', `${STACK}-broker-1`, `${STACK}-worker-1`);
+  await runOk('apply', '--yes');
+  expect(inBroker('cat queue')).toBe('order');
+  expect(readWorkerName()).not.toBe(workerName);
+  await deploy('labels: { release: "2" }');
+  expect(inBroker('cat queue')).toBe('order');
+
+  await deploy('hostname: other');
+  deps.state.stack.keptHostnames.delete(STACK);
+  await restore('undo', archive);
+  expect(inBroker('cat queue')).toBe('order');
+  expect(deps.state.stack.keptHostnames.get(STACK)).toEqual({ broker: name });
+  await runOk('resume', STACK);
+});
+
+it('warns of the data of a replica in the backup, the summary and the outcome', async () => {
+  await deploy('deploy: { replicas: 2 }');
+  const cure = `hostname: "${inBroker('echo order >queue; hostname')}"`;
   expect((await summarise({ ...REQUEST, kind: 'Move', target: `${STACK}-2` })).storage?.join()).toContain(cure);
 
   const { out: archive, err } = await runOk('backup', STACK);
   expect(err.split('\n').filter((line) => line.includes('hostname'))).toEqual([expect.stringContaining(cure)]);
-  expect(JSON.parse((await fleet.query('backups', 'list', '-o', 'json')).out)).toMatchObject([
-    { caveats: [{ service: 'broker', kind: 'hostname' }] },
-  ]);
-
-  const request: Request = { ...REQUEST, kind: 'Restore', archive, safety: 'none' };
-  expect((await summarise(request)).warnings.join()).toContain(cure);
-  const planned = await planRequestOperation(ctx, request, signal);
-  if (planned.kind === 'wait') throw new Error(planned.why);
-  expect(await executeRequestOperation(ctx, 'undo', planned.work, { signal })).toContain(cure);
-  expect(inBroker('ls')).toBe('');
-
-  await deploy(cure);
-  expect(inBroker('cat queue')).toBe('order');
-  expect((await runOk('backup', STACK)).err).not.toContain('hostname');
+  expect((await summarise({ ...REQUEST, kind: 'Restore', archive, safety: 'none' })).warnings.join()).toContain(cure);
+  expect(await restore('undo-replicas', archive)).toContain(cure);
 });

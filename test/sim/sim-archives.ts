@@ -110,7 +110,10 @@ export class SimArchives {
         Object.keys((location.kind === 'volume' && this.volumes.get(location.name)) || {}).find((path) =>
           names.some((name) => matchesGlob(basename(path), name)),
         ) ?? null,
-      findNames: async () => [],
+      findNames: async (location, parts) =>
+        Object.keys(this.volumes.get(nameOf(location)) ?? {}).filter((path) =>
+          parts.some((part) => path.includes(part)),
+        ),
       findSqliteFiles: async () => [],
       copyMatches: refuse,
       createVolume: refuse,

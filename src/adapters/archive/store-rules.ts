@@ -94,7 +94,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
     sizeBytes,
     blobs: blobs.length,
     ...markPartial(parsed.manifest),
-    ...markCaveats(parsed.manifest),
+    ...markCaveats(parsed.manifest, parsed.manifest.caveats),
     ...(parsed.manifest.only && { only: parsed.manifest.only }),
   };
 }

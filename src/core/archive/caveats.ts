@@ -6,6 +6,9 @@ export const CAVEAT_KINDS = ['subscription', 'hostname'] as const;
 export const MAX_CAVEATS = 100;
 export const MAX_CAVEAT_LENGTH = 4_096;
 
+/** By service, the generated host names that its containers keep. */
+export type Hostnames = Readonly<Record<string, string>>;
+
 export interface RestoreCaveat {
   readonly service: string;
   readonly kind: (typeof CAVEAT_KINDS)[number];
@@ -18,6 +21,8 @@ export interface RestoreCaveat {
 /** The fields of a manifest from which its caveats follow. */
 interface Archived {
   readonly caveats?: readonly RestoreCaveat[];
+  readonly hostnames?: Hostnames;
+  readonly runtime?: string;
   readonly windlass: string;
   readonly images: readonly { readonly service: string; readonly reference: string }[];
   readonly mounts?: readonly { readonly service: string; readonly target: string; readonly status: string }[];
@@ -46,9 +51,24 @@ export const limitCaveats = (caveats: readonly RestoreCaveat[]): RestoreCaveat[]
     cure: cure.slice(0, MAX_CAVEAT_LENGTH).toWellFormed(),
   }));
 
+/** Releases before 0.9.0 stored a host name only in this text, which can therefore never change. */
+const STORED_HOSTNAME = /^to lead it to that data, set `hostname: "([0-9a-f]{12})"` for (\S+)$/;
+
+function parseHostname({ runtime }: Archived, { kind, cure }: RestoreCaveat): [service: string, name: string] | null {
+  const match = kind === 'hostname' && runtime !== 'swarm' && STORED_HOSTNAME.exec(cure);
+  return match ? [match[2]!, match[1]!] : null;
+}
+
+/** Returns the generated host names that the archived data lies under, and that a restore gives to the services. */
+export const readArchivedHostnames = (manifest: Archived): Hostnames =>
+  manifest.hostnames ??
+  Object.fromEntries((manifest.caveats ?? []).map((caveat) => parseHostname(manifest, caveat)).filter((one) => !!one));
+
 /** Releases before 0.5.0 recorded no caveats, so for their archives only RabbitMQ's image gives a hint. */
-export function listCaveats({ caveats = [], windlass, images, mounts }: Archived): readonly RestoreCaveat[] {
-  if (caveats.length > 0 || !isOlderVersion(windlass, '0.5.0')) return caveats;
+export function listCaveats(manifest: Archived): readonly RestoreCaveat[] {
+  const { caveats = [], windlass, images, mounts } = manifest;
+  if (caveats.length > 0 || !isOlderVersion(windlass, '0.5.0'))
+    return caveats.filter((caveat) => !parseHostname(manifest, caveat));
   const hasData = (service: string): boolean =>
     mounts?.some(
       (mount) =>
@@ -65,7 +85,9 @@ export function listCaveats({ caveats = [], windlass, images, mounts }: Archived
 }
 
 /** Returns `{ caveats }`, or `{}` for an archive without any, to be spread into a result. */
-export function markCaveats(manifest: Archived): { readonly caveats?: readonly RestoreCaveat[] } {
-  const caveats = listCaveats(manifest);
+export function markCaveats(
+  manifest: Archived,
+  caveats = listCaveats(manifest),
+): { readonly caveats?: readonly RestoreCaveat[] } {
   return caveats.length > 0 ? { caveats } : {};
 }

@@ -1,8 +1,12 @@
-// Recognises data that a program stores under a host name which the next container will not have.
+// Recognises data that a program stores under the host name that Docker has generated for its container.
 import { matchesGlob } from 'node:path';
+import { editModel } from '../compose/edit-model.ts';
 import { oneLine } from '../escape-text.ts';
+import type { Desired, DesiredService, Model } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import { hasField, readSetting } from '../state/service-fields.ts';
 import type { SwarmService, SwarmTask } from '../swarm/objects.ts';
-import type { RestoreCaveat } from './caveats.ts';
+import type { Hostnames, RestoreCaveat } from './caveats.ts';
 
 export interface GeneratedHostname {
   readonly service: string;
@@ -13,12 +17,34 @@ export interface GeneratedHostname {
   readonly owner: string;
 }
 
-/** A program makes such files anew when it starts, and does not look for the old ones. */
-const DISPOSABLE = /(?<![a-z])(?:locks?|lockfile|lck|pid|pids|sock|socket|logs?|err|tmp|temp|cache)(?![a-z])/i;
+/** A program makes such files anew when it starts, and does not look for the old ones. Kafka's logs are its data. */
+const DISPOSABLE =
+  /(?<![a-z])(?:locks?|lockfile|lck|pid|pids|sock|socket|(?<!kafka-)logs?|err|tmp|temp|cache)(?![a-z])/i;
 /** A name with a date or timestamp, such as that of a mail, was unique when it was made, so nothing derives it again. */
 const DATED = /\d{8}|\d{4}-\d\d-\d\d/;
 
 export const toShortId = (containerId: string): string => containerId.slice(0, 12);
+
+export const readGeneratedHostname = ({ id, detail }: ObservedContainer): string =>
+  detail?.inheritedHostname ?? toShortId(id);
+
+/**
+ * Whether Windlass may choose the host name of a Compose service. Compose gives all replicas the same one, and each run
+ * of a one-shot stands for itself.
+ */
+export const mayKeepHostname = (service: DesiredService): boolean =>
+  service.replicas === 1 &&
+  !service.oneShot &&
+  !hasField(service, /^(?:hostname|uts)$/) &&
+  !/^(?:host$|service:|container:)/.test(readSetting(service, 'network_mode') ?? '');
+
+export function withHostnames(model: Model, desired: Desired, hostnames: Hostnames): Model {
+  const named = desired.services.filter((service) => hostnames[service.name] && mayKeepHostname(service));
+  if (named.length === 0) return model;
+  return editModel(model, ({ services }) => {
+    for (const { name } of named) if (services[name]) services[name].hostname = hostnames[name]!;
+  });
+}
 
 /** Returns null if each task of the service gets the same host name again. */
 export function findTaskHostname(
@@ -61,7 +87,7 @@ export function selectHostnamePath(
     .sort((a, b) => a.length - b.length || (a < b ? -1 : 1))[0];
 }
 
-/** The host name is quoted, because YAML reads some IDs as numbers. */
+/** Describes a container that cannot keep its name. The name is quoted, because YAML reads some IDs as numbers. */
 export function describeHostnameData(
   { service, hostname, owner }: GeneratedHostname,
   place: string,

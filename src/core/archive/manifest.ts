@@ -21,9 +21,9 @@ const GROUP_FORMAT = 'windlass-group';
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`. Version 9
- * adds `caveats`, and 10 adds `unfinishedDeploy`, `orderMs` and `only`.
+ * adds `caveats`, 10 adds `unfinishedDeploy`, `orderMs` and `only`, and 11 adds `hostnames`.
  */
-export const MANIFEST_VERSION = 10;
+export const MANIFEST_VERSION = 11;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -317,6 +317,13 @@ const optionalFields = {
   ),
   /** What a restore cannot bring back by itself. */
   caveats: Type.Optional(Type.Array(Caveat, { minItems: 1, maxItems: MAX_CAVEATS })),
+  hostnames: Type.Optional(
+    mapOf(
+      Service,
+      Type.String({ pattern: '^[0-9a-f]{12}$' }),
+      'the generated host names that the data lies under, by service',
+    ),
+  ),
   /** The archive that was last restored into the stack. */
   restoredFrom: Type.Optional(Digest),
   requestedPorts: Type.Optional(
@@ -431,8 +438,9 @@ const needsVersion8 = ({ format, restic, heldStill, keptChanging }: PayloadRecor
 export function chooseManifestVersion(
   payloads: readonly PayloadRecord[],
   hasReplay: boolean,
-  { hasCaveats = false, hasUnfinishedDeploy = false, isOfParts = false } = {},
+  { hasCaveats = false, hasUnfinishedDeploy = false, isOfParts = false, hasHostnames = false } = {},
 ): number {
+  if (hasHostnames) return 11;
   if (hasUnfinishedDeploy || isOfParts) return 10;
   if (hasCaveats) return 9;
   if (payloads.some(needsVersion8)) return 8;
@@ -595,6 +603,7 @@ function findVersionError(manifest: Manifest): string | null {
   if (version < 5 && listPacks(manifest).length > 0) return 'has packed files, which its version does not support';
   if (version < 9 && caveats) return 'has caveats, which its version does not support';
   if (version < 10 && unfinishedDeploy) return 'names an unfinished deploy, which its version does not support';
+  if (version < 11 && manifest.hostnames) return 'has host names, which its version does not support';
   const mayBePart = version >= 10 && purpose === 'safety';
   return only && !mayBePart ? 'holds only a part of its stack, which its version or purpose does not allow' : null;
 }

@@ -13,6 +13,8 @@ export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | '
 export interface ContainerDetail {
   /** The image name that the container was created with. Once that tag has moved, the engine lists the ID instead. */
   readonly imageName?: string;
+  /** The host name, if it is the short ID of another container. */
+  readonly inheritedHostname?: string;
   readonly resources: Resources;
   /** The container's aliases, by network name. */
   readonly aliases: Readonly<Record<string, readonly string[]>>;

@@ -1,6 +1,7 @@
 // Builds a backup's manifest and stores the encrypted secrets that it references.
 
 import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
+import type { Hostnames } from '../../core/archive/caveats.ts';
 import { limitCaveats, type RestoreCaveat } from '../../core/archive/caveats.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import {
@@ -57,6 +58,7 @@ export async function prepareManifest(
     readonly capture: CapturePlan;
     readonly databases: readonly DatabaseRecord[];
     readonly caveats: readonly RestoreCaveat[];
+    readonly hostnames: Hostnames;
     readonly restoreJobs: readonly string[];
     readonly quiesceModes: ReadonlyMap<string, Quiesce>;
     readonly sealed: ReadonlyMap<string, SealedFile>;
@@ -70,7 +72,8 @@ export async function prepareManifest(
   const { settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { writer, capture, databases, caveats } = contents;
+  const { writer, capture, databases, caveats, hostnames } = contents;
+  const hasHostnames = Object.keys(hostnames).length > 0;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
@@ -111,6 +114,7 @@ export async function prepareManifest(
     format: 'windlass-archive',
     version: chooseManifestVersion(records, hasReplay, {
       hasCaveats: caveats.length > 0,
+      hasHostnames,
       hasUnfinishedDeploy: Boolean(unfinishedDeploy),
       isOfParts: capture.only !== undefined,
     }),
@@ -151,6 +155,7 @@ export async function prepareManifest(
     ...(hasReplay && { bootServices }),
     ...(databases.length > 0 && { databases: [...databases] }),
     ...(caveats.length > 0 && { caveats: limitCaveats(caveats) }),
+    ...(hasHostnames && { hostnames }),
     quiesced: [...contents.quiesceModes].map(([service, how]) => ({ service, how })),
     notCaptured: [...capture.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },

@@ -1,9 +1,11 @@
 // Looks for names in a stack's data that contain the generated host name of a container that writes it.
+import type { Hostnames } from '../../core/archive/caveats.ts';
 import { formatCaveat, type RestoreCaveat } from '../../core/archive/caveats.ts';
 import {
   describeHostnameData,
   findTaskHostname,
   type GeneratedHostname,
+  mayKeepHostname,
   selectHostnamePath,
   toShortId,
 } from '../../core/archive/hostname-data.ts';
@@ -19,6 +21,7 @@ import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { listRunningContainers } from '../lifecycle/running-containers.ts';
+import { readKeptHostnames } from '../runtime/compose/kept-hostnames.ts';
 import type { BackupSource, DataLocation, LacksNames } from './capture/data-location.ts';
 import { listWriters } from './capture/live-mounts.ts';
 import { listUnreadPaths } from './capture/rebuilt-folders.ts';
@@ -57,7 +60,7 @@ async function listContainerHostnames(ctx: OperationContext, desired: Desired): 
   return containers.flatMap((container) => {
     // A container that joins the network of another one also gets that one's host name.
     const ownerId = container.detail?.shares.find(({ what }) => what === 'network')?.id ?? container.id;
-    const id = toShortId(ownerId);
+    const id = container.detail?.inheritedHostname ?? toShortId(ownerId);
     const owner = containers.find((other) => other.id === ownerId)?.service ?? `the container ${id}`;
     const spec = desired.services.find(({ name }) => name === owner);
     if (container.oneOff || (spec && hasField(spec, 'hostname'))) return [];
@@ -75,12 +78,13 @@ export const listGeneratedHostnames = async (
 
 export const toHostnameGlob = (id: string): string => `*${id}*`;
 
-export async function findHostnameCaveats(
+/** Returns the names that have data and that a restore gives back, and a caveat for each other name that has data. */
+export async function findHostnameData(
   ctx: OperationContext,
   search: HostnameSearch,
-): Promise<readonly RestoreCaveat[]> {
+): Promise<{ readonly kept: Hostnames; readonly caveats: readonly RestoreCaveat[] }> {
   const { desired, sources, signal, lacksNames, onUnsearched, timeoutMs = SEARCH_TIMEOUT_MS } = search;
-  if (sources.length === 0) return [];
+  if (sources.length === 0) return { kept: {}, caveats: [] };
   const { payloads } = requireArchiveTools(ctx.deps);
   const hostnames = search.hostnames ?? (await listContainerHostnames(ctx, desired));
   const names = new Map<BackupSource, readonly string[]>();
@@ -97,15 +101,23 @@ export async function findHostnameCaveats(
       onUnsearched?.(`cannot search ${formatLabel(entry)} for data that is stored under a host name: ${why}`, entry);
     }
   });
-  return hostnames.flatMap((generated) => {
+  const keepers = desired.swarm ? [] : desired.services.filter(mayKeepHostname).map(({ name }) => name);
+  // A name that is kept already needs no proof, as when the containers are gone or the search takes too long.
+  const kept = Object.fromEntries(
+    Object.entries(readKeptHostnames(ctx.deps, desired)).filter(([service]) => keepers.includes(service)),
+  );
+  const caveats = hostnames.flatMap((generated) => {
     const isReplica = hostnames.some(({ service, id }) => service === generated.service && id !== generated.id);
     for (const entry of sources.filter(({ services }) => services.includes(generated.service))) {
       const path = selectHostnamePath(names.get(entry) ?? [], generated.id, listUnreadPaths(entry));
-      if (path !== undefined)
+      if (path === undefined) continue;
+      if (!keepers.includes(generated.owner))
         return describeHostnameData(generated, ctx.deps.redact(`${path} in ${formatLabel(entry)}`), isReplica);
+      kept[generated.owner] = generated.hostname;
     }
     return [];
   });
+  return { kept, caveats };
 }
 
 /**
@@ -132,7 +144,7 @@ export async function findIrreplaceableServices(
   const onUnsearched = (message: string, source: BackupSource): void => void unsearched.set(source, message);
   const sources = locations.flatMap(toWholeSource);
   const search = { desired, hostnames, sources, signal, onUnsearched, timeoutMs: DECIDING_TIMEOUT_MS };
-  const caveats = await findHostnameCaveats(ctx, search);
+  const { caveats } = await findHostnameData(ctx, search);
   const containers = unsearched.size === 0 ? [] : await listRunningContainers(ctx, desired.project, true, signal);
   const canPause = (name: string): boolean => containers.every(({ service, engine }) => service !== name || engine);
   for (const [{ source, services: writers }, message] of unsearched) {

@@ -1,5 +1,6 @@
 // Selects the hook ports of a stack's runtime, and connects them to the stack's node.
 
+import { withHostnames } from '../../core/archive/hostname-data.ts';
 import { withAnonymousVolumes, withInheritedMounts } from '../../core/compose/inherited-mounts.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreCodes } from '../../core/fault.ts';
@@ -17,12 +18,16 @@ import type { HookPorts } from '../../ports/hooks.ts';
 import type { OperationContext } from '../context.ts';
 import { pullImage } from '../images/fetched-images.ts';
 import { startAtFixedAddresses } from '../runtime/compose/fixed-addresses.ts';
+import { readKeptHostnames } from '../runtime/compose/kept-hostnames.ts';
 import { stopService } from '../runtime/compose/stop-service.ts';
 import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
 import { returnServicesToNode } from '../runtime/swarm/data/return-to-node.ts';
 import { createHookService, placeJob } from './swarm-services.ts';
 
-/** Gives the containers that a hook creates the volumes of a service in `volumes_from` that has no container. */
+/**
+ * Gives the containers that a hook creates their kept host names, and the volumes of a service in `volumes_from` that
+ * has no container.
+ */
 function withPrunedProviders({ deps, observer }: OperationContext, stack: HookStack): HookStack {
   const observe = async ({ desired, model }: JobProject) => {
     if (desired.services.every(({ parents }) => parents.length === 0)) return null;
@@ -34,7 +39,7 @@ function withPrunedProviders({ deps, observer }: OperationContext, stack: HookSt
   return {
     ...stack,
     async model(signal) {
-      const model = await stack.model(signal);
+      const model = withHostnames(await stack.model(signal), stack.desired, readKeptHostnames(deps, stack.desired));
       const observed = await observe({ desired: stack.desired, model });
       return observed ? withInheritedMounts(observed.model, observed.containers) : model;
     },

@@ -5,6 +5,7 @@ import { listObservedUses, listOtherUses, mergeUses } from '../../core/storage/s
 import { listModelUses } from '../../core/storage/uses.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { adoptRestoredHostnames, keepHostnames } from '../runtime/compose/kept-hostnames.ts';
 import { checkStorage } from '../storage/check-storage.ts';
 import { toLeftBehind } from '../storage/review-deploy.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
@@ -12,16 +13,21 @@ import { expectNewStorage, watchRestoredData } from '../storage/vanished-data.ts
 import type { RestoreJournal } from './restore-journal.ts';
 
 /**
- * Records the live stack's mounts, for `nameDroppedData`. Call this before the switch to the restored data removes the
- * containers. It skips the data that the restore replaces, which the restore itself reports.
+ * Records the live stack's mounts, for `nameDroppedData`, and the host names that its data needs. Call this before the
+ * switch to the restored data removes the containers. It skips the data that the restore replaces, which the restore
+ * itself reports.
  */
 export async function recordLiveUses(journal: RestoreJournal): Promise<void> {
   const { ctx, plan, record } = journal;
   const applied = ctx.deps.store.applied(plan.target);
   expectNewStorage(ctx.deps, plan.target);
   if (!applied || record.liveUses || record.switch) return;
+  const { desired } = applied;
+  const index = await ctx.observer.observeFor(applied);
+  const services = desired.services.map(({ name }) => name);
+  if (!desired.swarm) await keepHostnames(ctx.deps, { desired, index }, services);
   const { observed, absent } = mergeUses(
-    listObservedUses(applied.desired, await ctx.observer.observeFor(applied)),
+    listObservedUses(desired, index),
     ctx.deps.state.stack.storage.get(plan.target)?.uses ?? [],
   );
   const isReplaced = (location: Location): boolean =>
@@ -43,6 +49,7 @@ export async function nameDroppedData(journal: RestoreJournal, evaluated: Evalua
   const { deps } = ctx;
   const { index, resolved } = evaluated;
   await watchRestoredData(deps, evaluated, plan);
+  adoptRestoredHostnames(deps, resolved.desired);
   if (!record.liveUses) return;
   const declared = listModelUses(await resolved.project(), { node: ctx.node.name, index });
   const findings = await checkStorage({

@@ -1,4 +1,5 @@
 // A commit that describes a restored stack as if it came from git.
+import type { Hostnames } from '../../core/archive/caveats.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Variant } from '../../core/render/variant.ts';
 
@@ -38,6 +39,8 @@ export interface SyntheticCommit {
   readonly images?: 'current';
   /** With `images`, the deployed images that services keep because their archived tag cannot be had. */
   readonly keptImages?: Manifest['images'];
+  /** The generated host names that the archived data lies under. */
+  readonly hostnames?: Hostnames;
   readonly enclosed?: Variant['enclosed'];
   readonly imitation?: Variant['imitation'];
   readonly rehearsal?: Variant['rehearsal'];

@@ -1,5 +1,6 @@
 // The values that are stored per stack. The ID is the stack's name unless a comment gives another.
 
+import type { Hostnames } from '../../core/archive/caveats.ts';
 import type { ClosedPort } from '../../core/ask/blind-spots.ts';
 import type { ServiceAnswer } from '../../core/ask/compare.ts';
 import type { Reloaded } from '../../core/diff/context.ts';
@@ -122,6 +123,8 @@ export function defineStackScope(store: StateStore) {
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
     health: define<HealthRecord>('health/', { clearOn: 'always' }),
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** The generated host names that services store data under. They survive an uninstall, because the data does. */
+    keptHostnames: define<Hostnames>('kept-hostnames/', { clearOn: ['purge', 'drill-end'] }),
     /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */
     stopTimes: define<StopTimes>('stopped-at/'),
     /** The secret values that the containers got, for redaction. They survive an uninstall, because containers can. */

@@ -1,7 +1,7 @@
 // Tests which data and which archives get a caveat, and which of the caveats a signer sees.
 import { describe, expect, it } from 'vitest';
 import { describeKnownCaveats } from '../../../src/app/clone/known-archives.ts';
-import { listCaveats, type RestoreCaveat } from '../../../src/core/archive/caveats.ts';
+import { listCaveats, type RestoreCaveat, readArchivedHostnames } from '../../../src/core/archive/caveats.ts';
 import { findTaskHostname, selectHostnamePath } from '../../../src/core/archive/hostname-data.ts';
 import type { PublishedArchive } from '../../../src/core/published/document.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
@@ -48,6 +48,17 @@ it.each([
   const mounts = [{ service: 'mq', target: '/var/lib/rabbitmq', status }];
   const caveats = listCaveats({ windlass, images: [{ service: 'mq', reference }], mounts });
   expect(caveats.map(({ kind }) => kind)).toEqual(kinds);
+});
+
+it.each([
+  ['compose', `set \`hostname: "${ID}"\` for mq`, { mq: ID }],
+  ['swarm', `set \`hostname: "${ID}"\` for mq`, {}],
+  ['compose', `make this replica a service of its own with \`hostname: "${ID}"\``, {}],
+])('reads the name from the caveat of an older %s archive whose cure is to %s', (runtime, cure, hostnames) => {
+  const caveat = { service: 'mq', kind: 'hostname', message: '', cure: `to lead it to that data, ${cure}` } as const;
+  const manifest = { windlass: '0.8.0', runtime, images: [], caveats: [caveat] };
+  expect(readArchivedHostnames(manifest)).toEqual(hostnames);
+  expect(listCaveats(manifest)).toEqual('mq' in hostnames ? [] : [caveat]);
 });
 
 describe('the signer', () => {

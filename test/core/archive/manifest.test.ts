@@ -152,6 +152,13 @@ describe('a folder that restic has walked', () => {
     expect(() => encodeManifest({ ...sampleManifest(), version: 8, caveats })).toThrow('caveats');
   });
 
+  it('needs version 11 for host names', () => {
+    const hostnames = { mq: '0123456789ab' };
+    expect(chooseManifestVersion([payload], false, { hasHostnames: true })).toBe(11);
+    expect(() => encodeManifest({ ...sampleManifest(), version: 10, hostnames })).toThrow('host names');
+    expect(() => encodeManifest({ ...sampleManifest(), version: 11, hostnames: { mq: 'other' } })).toThrow();
+  });
+
   it('needs version 10 for an unfinished deploy', () => {
     const unfinishedDeploy = { revision: 'a'.repeat(40), oneShots: ['migrate'] };
     expect(chooseManifestVersion([payload], false, { hasCaveats: true, hasUnfinishedDeploy: true })).toBe(10);

@@ -476,7 +476,9 @@ export class SimEngine {
 
   detail(container: SimContainer): ContainerDetail {
     const time = (ms: number) => (ms === 0 ? zeroTime : new Date(ms).toISOString());
+    const { hostname = '' } = container.spec.settings ?? {};
     return {
+      ...(/^[0-9a-f]{12}$/.test(hostname) && { inheritedHostname: hostname }),
       resources: container.resources,
       aliases: Object.fromEntries(container.networks.map(({ name, aliases }) => [name, aliases])),
       shares: container.spec.shares ?? [],

@@ -75,7 +75,7 @@ export interface ApiInspect {
     Status?: string;
     Health?: { Log?: readonly { ExitCode?: number; Output?: string }[] | null } | null;
   };
-  readonly Config?: { Tty?: boolean; Image?: string };
+  readonly Config?: { Tty?: boolean; Image?: string; Hostname?: string };
   readonly HostConfig?: {
     Memory?: number;
     MemoryReservation?: number;
@@ -224,8 +224,10 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     VolumeOptions?.Subpath ? [[Target, VolumeOptions.Subpath]] : [],
   );
   const lastCheck = api.State?.Health?.Log?.at(-1);
+  const hostname = api.Config?.Hostname ?? '';
   return {
     ...(api.Config?.Image ? { imageName: api.Config.Image } : {}),
+    ...(/^[0-9a-f]{12}$/.test(hostname) && !api.Id?.startsWith(hostname) && { inheritedHostname: hostname }),
     resources: toResources(api),
     aliases,
     addresses,

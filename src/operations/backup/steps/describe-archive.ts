@@ -7,7 +7,7 @@ import { loadBackupSpec } from '../../hooks/backup-spec.ts';
 import { assertDumpWritten, unmarkDumpedServers } from '../backup-sources.ts';
 import { prepareManifest } from '../build-manifest.ts';
 import { confirmResticPayloads } from '../confirm-restic.ts';
-import { findHostnameCaveats, type HostnameSearch } from '../hostname-caveats.ts';
+import { findHostnameData, type HostnameSearch } from '../hostname-caveats.ts';
 import type { OpenStore } from './open-store.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
@@ -26,7 +26,7 @@ export async function describeArchive(
   const { ctx, swarm, subject, settings, purpose, waits } = plan;
   // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
   const appBackup = plan.isCold ? null : loadBackupSpec(subject.stack);
-  const ofHostnames = await findHostnameCaveats(ctx, {
+  const ofHostnames = await findHostnameData(ctx, {
     desired: subject.resolved.desired,
     ...scanned,
     sources: captured,
@@ -37,7 +37,8 @@ export async function describeArchive(
     purpose,
     capture,
     databases: dumps.dumped.map(({ database }) => database),
-    caveats: [...ofHostnames, ...dumps.dumped.flatMap(({ caveats }) => caveats)],
+    hostnames: ofHostnames.kept,
+    caveats: [...ofHostnames.caveats, ...dumps.dumped.flatMap(({ caveats }) => caveats)],
     restoreJobs: settings.restore ?? [],
     quiesceModes,
     sealed,

@@ -26,7 +26,7 @@ import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { readLastManifest } from '../../backup/blob-writer.ts';
 import { type DataLocation, escapeTarGlob } from '../../backup/capture/data-location.ts';
 import { type CapturePlan, planCapture } from '../../backup/capture/plan-capture.ts';
-import { findHostnameCaveats } from '../../backup/hostname-caveats.ts';
+import { findHostnameData } from '../../backup/hostname-caveats.ts';
 import { listOtherUses, locateMountSource } from '../../backup/other-users.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
@@ -133,7 +133,7 @@ async function describeLiveCaveats(
   if (archived || desired.swarm) return [];
   const last = operation === 'clone' ? await readLastManifest(ctx.deps, stack) : null;
   return [
-    ...(await findHostnameCaveats(ctx, { desired, sources: capture.captured, signal })),
+    ...(await findHostnameData(ctx, { desired, sources: capture.captured, signal })).caveats,
     ...(last?.caveats ?? []).filter(({ kind }) => kind === 'subscription'),
   ].map(formatRestoreCaveat);
 }

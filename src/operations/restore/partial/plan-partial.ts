@@ -109,7 +109,8 @@ export async function planPartialRestore(
     : null;
   const staging = await listStagingNeeds(nodeCtx, stack, listStagedData(manifest, plan.volumeNodes), signal);
   assertSpace([...staging, ...(backup?.needs ?? []), ...switching.needs]);
-  const caveats = listCaveats(manifest).filter(({ service }) => review.writers.includes(service));
+  // A partial restore leaves the host names as they are, so all of the archive's caveats hold.
+  const caveats = (manifest.caveats ?? listCaveats(manifest)).filter(({ service }) => review.writers.includes(service));
   const lines = [
     `restore a part of ${stack} from ${archive.id.slice(0, 12)}; the deployed version stays, and the stack is not held`,
     ...describePartialRestore(facts),

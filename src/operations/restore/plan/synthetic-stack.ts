@@ -1,6 +1,7 @@
 // Builds the synthetic commit for a restore from the archived stack, the request's overrides and the current providers.
 // Such a commit exists only in Windlass's state, and lets the restored stack be deployed like one from git.
 
+import { readArchivedHostnames } from '../../../core/archive/caveats.ts';
 import {
   type DerivedField,
   type FileRecord,
@@ -104,6 +105,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     !input.isPreview &&
     (await planPrivateData(input.ctx, input.archive, manifest, target, overrides.isSuccessor === true, input.signal));
   const ports = mergePortOverrides(manifest.requestedPorts, overrides.ports);
+  const hostnames = readArchivedHostnames(manifest);
   const synthetic: SyntheticCommit = {
     archive: input.archive,
     stack: target,
@@ -111,6 +113,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     madeAtMs: manifest.madeAtMs,
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
     ...(Object.keys(ports).length > 0 ? { ports } : {}),
+    ...(Object.keys(hostnames).length > 0 ? { hostnames } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
     ...(imitation ? { imitation } : {}),
     ...(rehearsal ? { rehearsal } : {}),

@@ -121,7 +121,8 @@ export class ComposeRuntime implements StackRuntime {
         .sort((a, b) => a.number - b.number);
       await stopService(run, containers.slice(after), 'retire');
       if (containers.length < after) {
-        const up = await run.buildUpInput([service]);
+        // A further replica must not get the host name that the first one keeps.
+        const up = await run.buildUpInput([service], after > 1 ? {} : undefined);
         await engine.up({ ...up, model: withReplicas(up.model, service, after) });
       }
       yield { service, before: containers.length, after };

@@ -1,5 +1,6 @@
 // The state that is shared by the steps of one converge, which applies a stack's diff to the engine.
 
+import { withHostnames } from '../../../core/archive/hostname-data.ts';
 import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import { withoutPreStartHooks } from '../../../core/compose/edit-model.ts';
 import { withAnonymousVolumes, withInheritedMounts } from '../../../core/compose/inherited-mounts.ts';
@@ -16,6 +17,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { RunContext } from '../stack-runtime.ts';
+import { readKeptHostnames } from './kept-hostnames.ts';
 import { readDrain, type StopSettings, stopService } from './stop-service.ts';
 
 export class ConvergeRun {
@@ -108,7 +110,10 @@ export class ConvergeRun {
   }
 
   /** The input of an `up` that recreates nothing. Compose's own comparison is never used: upgrades change its hashes. */
-  async buildUpInput(services: Iterable<string>): Promise<UpInput> {
+  async buildUpInput(
+    services: Iterable<string>,
+    hostnames = readKeptHostnames(this.deps, this.desired),
+  ): Promise<UpInput> {
     const { project, projectDir } = this.desired;
     const { signal, note } = this;
     const { name, index, resolved, failedOneShots = [] } = this.evaluated;
@@ -119,7 +124,7 @@ export class ConvergeRun {
     return {
       project,
       projectDir,
-      model,
+      model: withHostnames(model, this.desired, hostnames),
       services: [...services],
       forceRecreate: false,
       noRecreate: true,

@@ -15,6 +15,7 @@ import type { ConvergeRun } from './converge-run.ts';
 import { recreatesNetwork, removeDisplacedNetworks } from './displaced-networks.ts';
 import { splitAtFailingDependencies } from './failing-dependencies.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
+import { keepHostnames } from './kept-hostnames.ts';
 import { probeNewNetworks } from './network-probe.ts';
 import { needsPreStartJobs, upWithPreStartJobs } from './pre-start-jobs.ts';
 import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts';
@@ -29,8 +30,11 @@ export async function converge(run: ConvergeRun): Promise<void> {
   const fault = findForbiddenChange(run.evaluated);
   if (fault) throw fault;
   const created = run.changes.filter(({ repair }) => repair === 'create' || repair === 'recreate');
-  if (created.length > 0)
-    await checkFileVariables(run.evaluated, new Set(created.map(({ service }) => service)), run.signal);
+  if (created.length > 0) {
+    const services = created.map(({ service }) => service);
+    await checkFileVariables(run.evaluated, new Set(services), run.signal);
+    await keepHostnames(run.deps, { desired: run.desired, index: run.evaluated.index }, services, run.signal);
+  }
   await probeNewNetworks(run);
   clearOwnersOfMissingVolumes(run);
   const stages = planStages(run);

@@ -1,0 +1,148 @@
+// Replaces the containers of services that store data under their generated host name, and of others that do not.
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const BASE = 'image: windlass-test/web:1, volumes: ["data:/data"]';
+
+let sim: SimEnvironment;
+let archives: SimArchives;
+let release = 0;
+beforeEach(() => {
+  sim = new SimEnvironment();
+  archives = new SimArchives(sim);
+});
+afterEach(() => sim.dispose());
+
+async function applyAndExpectInSync() {
+  expect([...(await sim.apply()).failures.values()]).toEqual([]);
+  expect((await sim.evaluate()).flatMap(({ diff }) => diff.changes)).toEqual([]);
+}
+
+/** Deploys the services, each with a changed definition. */
+async function deploy(services: Record<string, string> = { mq: BASE }) {
+  release++;
+  const lines = Object.entries(services).map(([name, text]) => `  ${name}: { ${text}, labels: { v: "${release}" } }`);
+  sim.source.push({ 'stacks/shop/compose.yaml': `services:\n${lines.join('\n')}\nvolumes: { data: {} }\n` });
+  await applyAndExpectInSync();
+}
+
+const readSetName = (container = 'shop-mq-1') => sim.world.container(container).spec.settings.hostname;
+
+/** Writes a file whose path has the ID of the service's first container in place of `HOST`, and returns that ID. */
+function writeUnderName(path = 'mnesia/rabbit@HOST'): string {
+  const name = sim.world.container('shop-mq-1').id.slice(0, 12);
+  archives.volumes.set('shop_data', { [path.replace('HOST', name)]: 'order' });
+  return name;
+}
+
+function failSearches() {
+  vi.spyOn(sim.deps.payloads, 'findNames').mockRejectedValue(new Fault('PAYLOAD_NO_WAY', 'no helper image'));
+}
+
+it.each(['mnesia/rabbit@HOST', 'kafka-logs-HOST'])('keeps the name of %s through updates and heals', async (path) => {
+  await deploy();
+  const name = writeUnderName(path);
+  expect(await sim.apply()).toBeNull();
+  await deploy();
+  expect(readSetName()).toBe(name);
+  await deploy();
+  expect(readSetName()).toBe(name);
+  const { digest } = sim.deps.store.applied('shop').desired;
+  sim.world.kill('shop-mq-1');
+  sim.world.remove('shop-mq-1');
+  await applyAndExpectInSync();
+  expect(readSetName()).toBe(name);
+  expect(sim.deps.store.applied('shop').desired.digest).toBe(digest);
+});
+
+it('gives a removed container its name back, although that was never kept before', async () => {
+  await deploy();
+  const name = writeUnderName();
+  sim.world.kill('shop-mq-1');
+  sim.world.remove('shop-mq-1');
+  await applyAndExpectInSync();
+  expect(readSetName()).toBe(name);
+});
+
+it('hands the name on to a renamed service', async () => {
+  await deploy();
+  const name = writeUnderName();
+  await deploy({ broker: BASE });
+  expect(readSetName('shop-broker-1')).toBe(name);
+});
+
+it('keeps the name of the service whose network the writer has joined', async () => {
+  const services = { mq: 'image: windlass-test/web:1', writer: `${BASE}, network_mode: "service:mq"` };
+  await deploy(services);
+  const name = writeUnderName();
+  await deploy(services);
+  expect(readSetName()).toBe(name);
+  expect(readSetName('shop-writer-1')).toBeUndefined();
+});
+
+it.each([
+  ['a log', BASE, 'HOST.log', undefined],
+  ['a folder for logs', 'image: windlass-test/web:1, volumes: ["data:/var/log/app"]', 'HOST.txt', undefined],
+  ['data under another name', BASE, 'rabbit@0123456789ab', undefined],
+  ['a reader', 'image: windlass-test/web:1, volumes: ["data:/data:ro"]', 'rabbit@HOST', undefined],
+  ['a name from the Compose file', `${BASE}, hostname: mq`, 'rabbit@HOST', 'mq'],
+  ["the host's network", `${BASE}, network_mode: host`, 'rabbit@HOST', undefined],
+  ['replicas', `${BASE}, deploy: { replicas: 2 }`, 'rabbit@HOST', undefined],
+])('keeps no name for %s', async (_what, mq, path, expected) => {
+  await deploy({ mq });
+  writeUnderName(path);
+  await deploy({ mq });
+  expect(sim.world.containersOf('shop').map(({ spec }) => spec.settings.hostname)[0]).toBe(expected);
+});
+
+it('lets a name from the Compose file win, and returns to the kept one after a revert', async () => {
+  await deploy();
+  const name = writeUnderName();
+  await deploy({ mq: `${BASE}, hostname: mq` });
+  expect(readSetName()).toBe('mq');
+  await deploy();
+  expect(readSetName()).toBe(name);
+});
+
+it('does not give the kept name to a second replica', async () => {
+  await deploy();
+  writeUnderName();
+  await deploy();
+  await deploy({ mq: `${BASE}, deploy: { replicas: 2 }` });
+  expect(sim.world.containersOf('shop').map(({ spec }) => spec.settings.hostname)).toEqual([undefined, undefined]);
+});
+
+it('keeps a name while its data cannot be searched, and drops it once the service runs without such data', async () => {
+  await deploy();
+  const name = writeUnderName();
+  await deploy();
+  failSearches();
+  await deploy();
+  expect(readSetName()).toBe(name);
+  vi.restoreAllMocks();
+  archives.volumes.clear();
+  await deploy();
+  expect(readSetName()).toBeUndefined();
+});
+
+it.each([
+  ['/var/lib/rabbitmq', true],
+  ['/data', false],
+])('decides by the target %s if the first search fails', async (target, isKept) => {
+  const mq = `image: windlass-test/web:1, volumes: ["data:${target}"]`;
+  await deploy({ mq });
+  const name = writeUnderName();
+  failSearches();
+  await deploy({ mq });
+  expect(readSetName()).toBe(isKept ? name : undefined);
+});
+
+it('searches nothing for a heal that only starts a container', async () => {
+  await deploy();
+  const search = vi.spyOn(sim.deps.payloads, 'findNames');
+  sim.world.crash('shop-mq-1');
+  await applyAndExpectInSync();
+  expect(search).not.toHaveBeenCalled();
+});
