@@ -78,13 +78,14 @@ export class State {
 
   /**
    * Deletes what describes a deployment that was lost with its host. The holds stay, as do the stack's backups, its
-   * rollbacks, its external networks and its overlay pins. The deployment's own record goes last, so that a crash does
+   * rollbacks, its external networks and the places of its mounts. The deployment's own record goes last, so that a crash does
    * not hide the rest.
    */
   forgetDeployment(name: string): void {
     const {
       installing,
       overlayPins,
+      mountRoots,
       externalNetworks,
       rollbacks,
       rejectedImages,

@@ -46,6 +46,7 @@ const KEYS = {
     writableFiles: 'writable/',
     decryptedFiles: 'decrypted/',
     overlayFiles: 'overlay-files/',
+    mountRoots: 'mount-roots/',
     overlayPins: 'overlay-pins/',
     hookRuns: 'hook-run/',
     openPhases: 'open-phase/',

@@ -178,6 +178,22 @@ export interface OverlayMounts {
   readonly paths: readonly string[];
 }
 
+/** A relative mount source that is at `join(root, path)` on the host. */
+export interface MountPlace {
+  /** The project folder of a stack, or the overlay. */
+  readonly root: string;
+  /** Relative to the repository root. */
+  readonly path: string;
+  /** The stack has a folder of its own, because another stack of the same Compose file uses the path. */
+  readonly isCopy?: true;
+}
+
+export interface RootedMount extends MountPlace {
+  /** The host path that Compose gave the source, and the one that is mounted instead. */
+  readonly declared: string;
+  readonly location: string;
+}
+
 /** A SOPS file that containers mount as plaintext. */
 export interface DecryptedFile {
   /** The absolute path of the plaintext. */
@@ -307,6 +323,12 @@ export interface Desired {
   readonly omittedFiles?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */
   readonly overlay?: OverlayMounts;
+  /**
+   * The mount sources that are in the project folder of another stack, and those that stay in the stack's own whatever
+   * the overlay has. Absent if there are none.
+   * @hidden
+   */
+  readonly mountRoots?: readonly RootedMount[];
   /**
    * For a stack that was copied from another, maps each path of the original stack to the folder that the copy's jobs
    * mount instead.

@@ -11,7 +11,7 @@ import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
 import type { DeployedVersion } from '../../core/state/deployed-versions.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import type { Desired, MountPlace } from '../../core/state/desired.ts';
 import type { DigestAlias } from '../../core/state/digest-alias.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { CurrentStep } from '../../core/status/current-step.ts';
@@ -155,6 +155,8 @@ export function defineStackScope(store: StateStore) {
     writableFiles: define<WritableFiles>('writable/', { suffix: '/files', clearOn: 'always' }),
     decryptedFiles: define<DecryptedFiles>('decrypted/'),
     overlayFiles: define<OverlayRecord>('overlay-files/'),
+    /** Each `root` is relative to the directory of all project folders. */
+    mountRoots: define<readonly MountPlace[]>('mount-roots/'),
     overlayPins: define<readonly (readonly [repositoryPath: string, pin: Pin])[]>('overlay-pins/'),
 
     /** Unfinished hook runs, by `runKey`. */
