@@ -10,7 +10,7 @@ import { findOutsideUp, type OutsideUp } from '../core/status/outside-up.ts';
 import { abandonStops } from '../operations/deploy/abandon-stops.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
 import { failedBeforeHooks } from '../operations/reconcile/effective-revision.ts';
-import { type Grace, trackStops } from '../operations/reconcile/intended-stops.ts';
+import { findGrace, type Grace } from '../operations/reconcile/intended-stops.ts';
 import {
   hasServerDown,
   planHealBeforeNewValues,
@@ -27,9 +27,11 @@ import { type ControllerScope, RETRY_MS } from './scope.ts';
 export class PartialHealer {
   readonly #scope: ControllerScope;
   readonly #deploys: ActiveDeploys;
+  readonly #awaitingExit: Set<string>;
   readonly #outsideUps = new Map<string, OutsideUp>();
 
-  constructor(scope: ControllerScope, deploys: ActiveDeploys) {
+  constructor(scope: ControllerScope, deploys: ActiveDeploys, awaitingExit: Set<string>) {
+    this.#awaitingExit = awaitingExit;
     this.#scope = scope;
     this.#deploys = deploys;
   }
@@ -38,11 +40,15 @@ export class PartialHealer {
    * Records which of the stack's containers someone has stopped on purpose. Returns the grace period during which they
    * are not healed, if one is running. Someone's `docker compose up` gets such a period too.
    */
-  trackStops({ name, stack, index }: Pick<EvaluatedStack, 'name' | 'stack' | 'index'>): Grace | null {
+  async trackStops({ name, stack, index }: Pick<EvaluatedStack, 'name' | 'stack' | 'index'>): Promise<Grace | null> {
     const { deps } = this.#scope;
     const applied = deps.store.applied(name);
     if (!applied) return null;
-    const grace = trackStops(deps, applied, index, (this.#findSettings(name) ?? stack).healStoppedAfterMs);
+    // A container may end while the engine lists it.
+    this.#awaitingExit.add(name);
+    const grace = await findGrace(deps, applied, index, (this.#findSettings(name) ?? stack).healStoppedAfterMs);
+    if (grace?.tools) this.#scope.queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
+    else this.#awaitingExit.delete(name);
     const containers = listProjectContainers(index, applied.project);
     const nowMs = deps.clock.nowMs();
     const up = findOutsideUp(containers, applied.desired, nowMs, this.#outsideUps.get(name));
@@ -54,10 +60,10 @@ export class PartialHealer {
   }
 
   /** Heals the services that are neither `excluded` nor in their grace period. */
-  healAround(evaluated: EvaluatedStack, excluded: readonly string[], trigger: string): Promise<void> {
+  async healAround(evaluated: EvaluatedStack, excluded: readonly string[], trigger: string): Promise<void> {
     const { ctx, deps } = this.#scope;
+    const stopped = (await this.trackStops(evaluated))?.services ?? [];
     const attempt = deps.store.attempt(evaluated.name);
-    const stopped = this.trackStops(evaluated)?.services ?? [];
     const heal = planPartialHeal(ctx, { ...evaluated, attempt }, new Set([...excluded, ...stopped]));
     return this.#apply(evaluated.name, heal.diff.changes.length > 0 ? [heal] : [], trigger);
   }
@@ -73,7 +79,7 @@ export class PartialHealer {
     if (!deps.store.attempt(name)?.lastFault) return;
     const applied = await ctx.revisions.evaluateApplied(name, index);
     const stack = (newer ?? applied)?.stack;
-    const grace = stack ? this.trackStops({ name, stack, index }) : null;
+    const grace = stack ? await this.trackStops({ name, stack, index }) : null;
     if (grace) queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
     const heals = planHealsAfterFailure(ctx, name, { applied, newer }, grace?.services ?? new Set());
     return this.#apply(name, heals, trigger);
@@ -87,7 +93,7 @@ export class PartialHealer {
     if (!hasServerDown(deps, { name, applied, index })) return;
     const evaluated = await ctx.revisions.evaluateApplied(name, index);
     if (!evaluated || evaluated.resolved.desired.digest === applied.desired.digest) return;
-    const grace = this.trackStops(evaluated);
+    const grace = await this.trackStops(evaluated);
     if (grace) queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
     const heal = planHealBeforeNewValues(ctx, { ...evaluated, attempt }, grace?.services ?? new Set());
     return this.#apply(name, heal.diff.changes.length > 0 ? [heal] : [], trigger);

@@ -134,7 +134,7 @@ export class StackReconciler {
   constructor(scope: NodeScope, parts: StackReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
-    this.#partialHealer = new PartialHealer(scope, parts.deploys);
+    this.#partialHealer = new PartialHealer(scope, parts.deploys, parts.monitor.awaitingExit);
     this.#activities = new ActivityWatch(scope);
     this.#slots = new Semaphore(scope.deps.settings.concurrency);
   }
@@ -256,9 +256,10 @@ export class StackReconciler {
   async #reconcileEvaluated(run: Reconcile, evaluated: EvaluatedStack): Promise<ReconcileResult> {
     const predecessorWindows = await listPredecessorWindows(this.#scope.ctx, evaluated, run.snapshot);
     const healsFirst = this.#isUpdateBlocked(run, evaluated) && (await this.#mayHealFirst(evaluated));
+    const grace = await this.#partialHealer.trackStops(evaluated);
     if (this.#isStale(run)) return { kind: 'after', ms: 0 };
     // Nothing is awaited between here and the start of the action, so no other reconcile can outdate the facts.
-    const facts = this.#gatherFacts(run, evaluated, predecessorWindows, healsFirst);
+    const facts = { ...this.#gatherFacts(run, evaluated, predecessorWindows, healsFirst), grace };
     return this.#act(run, evaluated, facts, decideAction(facts));
   }
 
@@ -267,7 +268,7 @@ export class StackReconciler {
     evaluated: EvaluatedStack,
     predecessorWindows: NonNullable<StackFacts['predecessorWindows']>,
     healsFirst: boolean,
-  ): Facts {
+  ): Omit<Facts, 'grace'> {
     const { deps } = this.#scope;
     const { recovery, dependencyWaits } = this.#parts;
     const { name, resolved, attempt } = evaluated;
@@ -283,7 +284,6 @@ export class StackReconciler {
     const ignoresJobs = stack.needsWork && !healsFirst && overtakesJobs(deps, evaluated);
     return {
       stack: { ...stack, predecessorWindows },
-      grace: this.#partialHealer.trackStops(evaluated),
       isBackingUp: this.#isBackingUp(evaluated),
       blocker: stack.needsWork ? findBlocker(deps, operation, { stack: name, restoring, ignoresJobs }) : null,
       wasInterrupted: attempt?.lastFault === null,

@@ -19,6 +19,7 @@ import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { withStackAccess } from '../guards/with-stack-run.ts';
 import { isRunOf } from '../hooks/resume-interrupted.ts';
 import { isSuspended } from '../hooks/supersede.ts';
+import { findGrace } from '../reconcile/intended-stops.ts';
 import { hasServerDown, isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
 import { readHealTimes } from '../reconcile/update-status.ts';
 import { repeatDuring } from '../repeat-during.ts';
@@ -205,7 +206,7 @@ function planHeal(run: Healer, evaluated: EvaluatedStack, converging: readonly s
   if (hooks.some(({ services, current }) => services && !current)) return null;
   // A backup tool or a hook's job may have stopped a service in order to work on its data.
   const stopped =
-    stack.healStoppedAfterMs > 0 || hooks.some(isHookWorking)
+    stack.healStoppedAfterMs || hooks.some(isHookWorking)
       ? listProjectContainers(index, desired.project).filter(
           (container) => Object.keys(listStopTimes([container], {}, nowMs)).length > 0,
         )
@@ -221,7 +222,12 @@ function planHeal(run: Healer, evaluated: EvaluatedStack, converging: readonly s
   return heal.diff.changes.length > 0 ? { ...heal, diff: { ...heal.diff, situation: 'drift' } } : null;
 }
 
-async function healBeside({ ctx }: Healer, heal: EvaluatedStack, step: Progress, ended: AbortSignal): Promise<void> {
+async function healBeside({ ctx }: Healer, planned: EvaluatedStack, step: Progress, ended: AbortSignal): Promise<void> {
+  const { applied, index, stack } = planned;
+  const stackCtx = ctx.forStack(stack);
+  const grace = applied && (await findGrace(stackCtx.deps, applied, index, stack.healStoppedAfterMs));
+  const heal = grace ? planPartialHeal(stackCtx, planned, grace.services) : planned;
+  if (heal.diff.changes.length === 0 || ended.aborted) return;
   const { fault } = await repairDrift(ctx, heal, {
     signal: step.signal,
     superseded: ended,

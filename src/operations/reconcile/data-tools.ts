@@ -36,13 +36,9 @@ export async function listDataTools(
     return stopped.map((service) => strangers.filter((container) => mayWorkOn(container, service, index, node)));
   };
   let tools = search(await observeAllContainers(deps, observed));
-  const uninspected = tools.flat().filter(({ detail }) => detail === null);
-  if (uninspected.length > 0)
-    tools = search(
-      indexObserved(
-        await deps.engine.observe({ inspect: uninspected.map(({ labels }) => labels[PROJECT_LABEL] ?? '') }),
-      ),
-    );
+  // Look again, with the details of those containers. One may also have ended since an earlier observation.
+  const inspect = tools.flat().map(({ labels }) => labels[PROJECT_LABEL] ?? '');
+  if (inspect.length > 0) tools = search(indexObserved(await deps.engine.observe({ inspect })));
   return tools.map((containers) => containers.map(({ name }) => name));
 }
 
