@@ -4,15 +4,26 @@ import type { Stake } from '../../core/start-check/stake.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { dropAccepted } from './accepted-stakes.ts';
+import { listArchivedData } from './archived-stack.ts';
+import { listContainerDatabases } from './database-in-container.ts';
 import { listLeftData } from './left-data.ts';
 import { listMissingData } from './missing-data.ts';
+import { listSecondServers } from './second-server.ts';
 import { listLostSettings } from './takeover-settings.ts';
 import { listValueStakes } from './values.ts';
 
 export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promise<readonly Stake[]>;
 
 /** The order decides which error code a hold with several stakes has. */
-const RULES: readonly StartRule[] = [listMissingData, listLeftData, listLostSettings, listValueStakes];
+const RULES: readonly StartRule[] = [
+  listMissingData,
+  listLeftData,
+  listLostSettings,
+  listValueStakes,
+  listContainerDatabases,
+  listSecondServers,
+  listArchivedData,
+];
 
 export async function listStakes(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
   // A sandbox has only copies of data, and the live stack's own check has judged its update.

@@ -59,7 +59,7 @@ export const isRestoring = (deps: Dependencies, { name, applied, attempt, snapsh
 /** Swarm keeps the running tasks if only these fields of their service change. */
 const OUTSIDE_TASKS = /^deploy\.(?:labels|update_config|rollback_config)(?:\.|$)/;
 
-function replacesTasks({ repair, cause, fields }: Change): boolean {
+export function replacesTasks({ repair, cause, fields }: Change): boolean {
   if (repair !== 'update') return repair === 'recreate' || repair === 'remove';
   const isHarmless = ({ path, before, after }: Change['fields'][number]): boolean =>
     OUTSIDE_TASKS.test(path) || (path === 'deploy.replicas' && Number(after) > Number(before));
