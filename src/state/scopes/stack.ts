@@ -34,7 +34,7 @@ import type {
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DumpProofs, FreshExtensions } from '../records/dump-proof.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
-import type { BuiltImage, ImageCheck, UnpinnedImages } from '../records/images.ts';
+import type { BuiltImage, ImageCheck, OutsideImage, UnpinnedImages } from '../records/images.ts';
 import type { JobPause, JobRecord } from '../records/job.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
 import type { ClientStop, MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
@@ -109,6 +109,10 @@ export function defineStackScope(store: StateStore) {
     pulledImages: define<readonly string[]>('pulled-images/', { clearOn: ['purge', 'drill-end'] }),
     /** The IDs of the images that were rolled back. They are not deployed as updates again. */
     rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** By service. It survives the removal of the container, because the data stays as that image left it. */
+    outsideImages: define<Readonly<Record<string, OutsideImage>>>('outside-images/', {
+      clearOn: ['uninstall', 'purge', 'drill-end'],
+    }),
     /** The images that were built for the stack. The record survives an uninstall, because the images do. */
     builtImages: define<readonly BuiltImage[]>('built-images/'),
     unpinnedImages: define<UnpinnedImages>('unpinned-images/', { clearOn: ['purge', 'drill-end'] }),
