@@ -1,7 +1,7 @@
 // Describes the preview of one stack, leaving out what came from the host.
 
 import { listWorkloads } from '../../core/diff/workloads.ts';
-import type { Fault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import type { StackReport } from '../../core/markdown/plan.ts';
 import { listBackupRisks } from '../../core/plan/backup-risks.ts';
 import { toRisks } from '../../core/plan/review.ts';
@@ -13,6 +13,7 @@ import { publishFields } from '../../core/preview/publish-fields.ts';
 import { listRollbackHazards, listRollbackRisks, type StackRevision } from '../../core/protect/rollback-hazards.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import { readHoldFacts } from '../../core/start-check/stake.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { type Desired, formatUnset } from '../../core/state/desired.ts';
 import type { Location } from '../../core/storage/location.ts';
@@ -90,24 +91,32 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
     const note = `The values that were not read decide whether it is refused: ${describeFault(fault).summary}.`;
     return { ...report, outcome: 'not-previewed', notes: [note, ...(report.notes ?? [])] };
   }
-  const fails = failsPullRequest(context, name, fault);
-  const diagnostic: Diagnostic = { ...describeFault(fault), severity: fails ? 'error' : 'warning' };
+  const isUncertain = context.isIncomplete && (fault.code === 'PORT_TAKEN' || fault.code === 'NAME_TAKEN');
+  const diagnostics: readonly Diagnostic[] = readHoldFacts(fault)
+    ? describeStakes(evaluated, context.listKnownStakes(name))
+    : [{ ...describeFault(fault), severity: isUncertain ? 'warning' : 'error' }];
   return {
     ...report,
-    outcome: fails ? 'blocked' : report.outcome,
-    diagnostics: [diagnostic, ...(report.diagnostics ?? [])],
+    outcome: diagnostics.some(({ severity }) => severity === 'error') ? 'blocked' : report.outcome,
+    diagnostics: [...diagnostics, ...(report.diagnostics ?? [])],
   };
 }
 
-/** A pull request fails only for what is certain, and for a hold only if an edit of that pull request can end it. */
-function failsPullRequest(
-  { isIncomplete, listKnownStakes }: ReportContext,
-  stack: string,
-  { code, data }: Fault,
-): boolean {
-  const { editable } = data;
-  if (Array.isArray(editable)) return editable.some((stake) => !listKnownStakes(stack).includes(stake));
-  return !(isIncomplete && (code === 'PORT_TAKEN' || code === 'NAME_TAKEN'));
+/** A hold fails a pull request only if it is certain, and if an edit of that pull request can end it. */
+function describeStakes({ name, stakes = [], watchUpdate }: EvaluatedStack, known: readonly string[]): Diagnostic[] {
+  // The advice about vanished data names archives and paths on the host.
+  const advice = watchUpdate?.after.vanished.map((entry) => entry.advice) ?? [];
+  const diagnostics = stakes.map(({ code, message, cure, endsByEdit }): Diagnostic => {
+    if (known.includes(message) || advice.some((text) => cure.includes(text))) {
+      const summary = 'the stack is held for a reason that this change does not cause';
+      return { severity: 'warning', code, summary, help: `\`windlass get ${name}\` shows what is at stake` };
+    }
+    return {
+      ...describeFault(new Fault(code, message, { data: { cure } })),
+      severity: endsByEdit ? 'error' : 'warning',
+    };
+  });
+  return [...new Map(diagnostics.map((diagnostic) => [JSON.stringify(diagnostic), diagnostic])).values()];
 }
 
 function describeFault({ code, message, help, data }: Fault): Diagnostic {
