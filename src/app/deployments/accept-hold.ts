@@ -44,18 +44,11 @@ export function findHold({ deps }: OperationContext, evaluation: StackEvaluation
   if (!evaluated) return null;
   const awaited = listAwaitedData(deps, stack, evaluated);
   const stored = deps.state.stack.startHolds.get(stack);
-  // Some losses show only within the deploy, as after an image was pulled or built.
-  const isFromDeploy =
-    stored &&
-    !stored.isAccepted &&
-    isSameChange(stored, evaluated) &&
-    evaluated.attempt?.lastFault?.code === stored.code;
+  const ofDeploy = stored?.isFromDeploy && !stored.isAccepted && isSameChange(stored, evaluated) ? stored : null;
   const facts =
     evaluation.kind === 'refused'
       ? readHoldFacts(evaluation.fault)
-      : isFromDeploy
-        ? stored
-        : addAwaitedData(stack, null, awaited);
+      : (ofDeploy ?? addAwaitedData(stack, null, awaited));
   return facts && { stack, hold: toHoldRecord(deps, evaluated, facts), awaited };
 }
 

@@ -71,6 +71,7 @@ function storeHold(deps: Dependencies, evaluated: EvaluatedStack, hold: HoldFact
     ...toHoldRecord(deps, evaluated, hold),
     isDown: isDown && before?.isDown !== false,
     isBehind,
+    isFromDeploy: !evaluated.stakes?.length && evaluated.diff.changes.length > 0,
     // A reconcile that began before the acceptance still finds the hold.
     isAccepted: hold.stakes.every((message) => isAccepted(deps, evaluated, message)),
     afterAcceptanceAtMs: acceptances.get(evaluated.name)?.atMs ?? before?.afterAcceptanceAtMs ?? 0,

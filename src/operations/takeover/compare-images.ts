@@ -6,10 +6,12 @@ import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
 import { wasDeployed } from '../../core/images/adopted-images.ts';
 import { findBuildDigest } from '../../core/images/pins.ts';
+import { createHoldFault, type Stake } from '../../core/start-check/stake.ts';
 import { formatImage } from '../../core/state/image-pin.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { dropAccepted } from '../start-check/accepted-stakes.ts';
 
 /** An image that another tool built, and that a build of the commit replaces. */
 interface ForeignBuild {
@@ -58,14 +60,29 @@ const CLEANUP_TIMEOUT_MS = 30_000;
 
 const getTemporaryTag = (id: string): string => `windlass-takeover:${formatImage({ id, digest: null })}`;
 
-function createUncomparableFault(stack: string, service: string): Fault {
-  const cure = `run \`docker compose up --detach --build --force-recreate ${service}\` in the old checkout; or, if git is right, run \`windlass apply ${stack} --accept-loss\``;
-  return new Fault(
-    'DATA_NOT_ADOPTED',
-    `cannot compare ${service} of ${stack} with the commit: the engine no longer has the image that it runs`,
-    { data: { stack, service, reason: 'image-gone', cure } },
+const toStake = (service: string, message: string, cure: string): Stake => ({
+  code: 'DATA_NOT_ADOPTED',
+  services: [service],
+  message,
+  cure,
+  acceptedBy: 'accept-loss',
+});
+
+const toUncomparableStake = (service: string): Stake => ({
+  ...toStake(
+    service,
+    `${service} cannot be compared with the commit, because the engine no longer has the image that it runs`,
+    `run \`docker compose up --detach --build --force-recreate ${service}\` in the old checkout`,
+  ),
+  data: { service, reason: 'image-gone' },
+});
+
+const toDifferenceStake = (service: string): Stake =>
+  toStake(
+    service,
+    `${service} would lose its image, because the build of the commit differs from what runs`,
+    'commit the files and build arguments that it was built from',
   );
-}
 
 /** Runs `build`, and throws DATA_NOT_ADOPTED unless each result has the layers and settings of the image that it replaces. */
 export async function buildAndCompare(
@@ -76,6 +93,10 @@ export async function buildAndCompare(
 ): Promise<void> {
   const { engine, state } = deps;
   const { name } = evaluated;
+  const assertAccepted = (stakes: readonly Stake[]): void => {
+    const fault = createHoldFault(name, dropAccepted(deps, evaluated, stakes));
+    if (fault) throw fault;
+  };
   const builds: ForeignBuild[] = [];
   const contents = new Map<string, string>();
   try {
@@ -83,7 +104,10 @@ export async function buildAndCompare(
       const isListed = findObservedImage(evaluated.index, running.id);
       const id = isListed ? running.id : ((await engine.findEqualImage(running.container, signal)) ?? running.id);
       const content = await engine.digestImageContent(id, signal);
-      if (content === null) throw createUncomparableFault(name, running.service);
+      if (content === null) {
+        assertAccepted([toUncomparableStake(running.service)]);
+        continue;
+      }
       // The clean-up may take a keep tag from an image that no container names, but it leaves this tag alone.
       await engine.tagImage(id, getTemporaryTag(id), signal);
       contents.set(id, content);
@@ -99,19 +123,13 @@ export async function buildAndCompare(
         });
       if (content !== contents.get(id)) lost.add(service);
     }
-    const cure = `commit the files and build arguments that it was built from; if git is right, run \`windlass apply ${name} --accept-loss\``;
-    if (lost.size > 0)
-      throw new Fault(
-        'DATA_NOT_ADOPTED',
-        `${name} would lose the image of ${[...lost].join(', ')}: the build of the commit differs from what runs`,
-        { data: { stack: name, cure } },
-      );
+    assertAccepted([...lost].map(toDifferenceStake));
   } catch (error) {
     await handBack(deps, evaluated, builds);
     throw error;
   }
   // The temporary tag cannot be removed while it is the last one of a running image. Record the image as one that
-  // Windlass built, which it equals, so that the clean-up of old images removes it later.
+  // Windlass built, so that the clean-up of old images removes it later.
   for (const id of contents.keys()) {
     const reference = getTemporaryTag(id);
     if (!(await engine.removeImage(reference, signal)))

@@ -21,6 +21,8 @@ export interface StartHoldRecord extends HeldChange, ServiceHold {
   readonly isDown?: boolean;
   /** Set if the hold is of a heal, while the status is about a newer commit that is not deployed. */
   readonly isBehind?: boolean;
+  /** Set if only the deploy could find the stakes, as after it has pulled or built an image. */
+  readonly isFromDeploy?: boolean;
   /** Set from the acceptance until the status shows what has become of the change. */
   readonly isAccepted?: boolean;
   /** The time of an acceptance that this hold has followed, or 0. */

@@ -6,6 +6,7 @@ import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { saveValues } from '../../../src/app/stacks/save-values.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { listSwarmLosses } from '../../../src/core/takeover/swarm-losses.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import { buildSimImage } from '../../sim/docker/images.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -180,6 +181,14 @@ describe('the images of a takeover', () => {
     expect(await apply()).toBe('DATA_NOT_ADOPTED');
     sim.source.push({ shop: null, 'README.md': '' });
     expect((await sim.run(createPlan(sim.ctx))).prunePlan.removable).toEqual([]);
+  });
+
+  it('are replaced by another build once `reconcile` has accepted what the deploy found', async () => {
+    await startBuilt('RUN two');
+    const running = readImage();
+    expect(await apply()).toBe('DATA_NOT_ADOPTED');
+    expect((await windlass(sim, ['reconcile', 'shop', '--accept-loss'])).code).toBe(0);
+    expect(readImage()).not.toBe(running);
   });
 
   it('may be built again with the same result', async () => {
