@@ -91,6 +91,7 @@ export class ActionRunner {
     if (interrupted) log.note(RESUMING);
     if (interrupted && interrupted.status !== 'repeatable') {
       log.note(interrupted.message);
+      log.markStarted();
       // Never retry while the previous attempt may still be running.
       if (interrupted.status === 'maybe-running' || attempt > action.retries)
         return this.#finish(action, failed(interrupted.message), log, { attempt, startedAtMs });
@@ -175,6 +176,7 @@ export class ActionRunner {
     if (status === 'maybe-running' || classifyLeftover(action) !== 'container') return;
     const log = new ActionLog(session.deps.redact);
     log.note(RESUMING);
+    if (wasRunning || status === 'consumed') log.markStarted();
     let outcome = await readLeftover(session, action, name, log);
     if (status === 'consumed')
       outcome =
@@ -273,6 +275,7 @@ export class ActionRunner {
       branch: outcome.branch,
       message: outcome.message,
       exitCode: outcome.exitCode,
+      ...(outcome.result === 'failed' && outcome.exitCode === null && log.hasStarted && { wasCutShort: true }),
       tries: details.attempt,
       startedAtMs: details.startedAtMs,
       endedAtMs: clock.nowMs(),

@@ -216,7 +216,10 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
         await oneShots.start(input, signal);
       }
     },
-    watchJob: (name, onLine, signal) => oneShots.watch(name, onLine, signal),
+    watchJob(name, onLine, signal, onStart) {
+      onStart?.();
+      return oneShots.watch(name, onLine, signal);
+    },
     findJob: (name, signal) => oneShots.find(name, signal),
     killJob: (name, signal) => oneShots.kill(name, signal),
     removeJob: (name, signal) => oneShots.remove(name, signal),

@@ -54,7 +54,7 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Acti
       }
       hasWatched = true;
       log.resetSignals();
-      return ports.watchJob(name, onLine, logStream.signal);
+      return ports.watchJob(name, onLine, logStream.signal, log.markStarted);
     });
     return toCommandOutcome(await raceAbort(watched, signal), log);
   } catch (error) {
@@ -139,7 +139,7 @@ export async function runExec(
   log.resetSignals();
   try {
     const exitCode = await ports.exec(
-      { service, command, user, environment: resolved, mark },
+      { service, command, user, environment: resolved, mark, onStart: log.markStarted },
       log.appendOutput,
       signal,
     );

@@ -25,6 +25,7 @@ export class ActionLog {
   #showsOutput = true;
   #warning = '';
   #outputError: string | null = null;
+  #hasStarted = false;
 
   constructor(redact: (text: string) => string, onAppend?: () => void) {
     this.#redact = redact;
@@ -49,6 +50,15 @@ export class ActionLog {
       this.#outputError = `the job set more than ${MAX_OUTPUTS} outputs`;
     else this.#outputs.set(signal.name, signal.value);
   };
+
+  readonly markStarted = (): void => {
+    this.#hasStarted = true;
+  };
+
+  /** Whether the action's command has been started in any attempt. */
+  get hasStarted(): boolean {
+    return this.#hasStarted;
+  }
 
   /** Keeps the job's further output out of the log. Its signals still count. */
   omitOutput(): void {

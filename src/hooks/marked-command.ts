@@ -10,10 +10,11 @@ const MARKER_VARIABLE = 'WINDLASS_HOOK';
 export async function runMarkedCommand(
   engine: ContainerEngine,
   containerId: string,
-  { command, user, environment, mark }: ExecRequest,
+  { command, user, environment, mark, onStart }: ExecRequest,
   onLine: (line: LogLine) => void,
   signal: AbortSignal,
 ): Promise<number> {
+  onStart?.();
   const { exitCode, timedOut } = await engine.exec(containerId, {
     command,
     ...(user === null ? {} : { user }),

@@ -1,7 +1,7 @@
 // Converts the stored state of a finished hook run to a result and, if it failed, a Fault.
 import { Fault } from '../core/fault.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
-import { type HookState, isCleanupDue, runKey } from '../core/hook/run-state.ts';
+import { findFailedCommand, type HookState, isCleanupDue, runKey } from '../core/hook/run-state.ts';
 
 export interface HookResult {
   readonly outcome: HookOutcome;
@@ -30,6 +30,7 @@ function toFault(state: HookState): Fault | null {
   if (!ended) return null;
   const { outcome, message } = ended;
   const data = { stack: run.stack, phase: run.phase, outcome };
+  const ran = isCleanupDue(state) ? null : findFailedCommand(state);
   const label = `${run.phase} of ${run.stack}`;
   switch (outcome) {
     case 'succeeded':
@@ -41,7 +42,9 @@ function toFault(state: HookState): Fault | null {
       const read = last ? { read: `windlass hooks log ${run.stack} ${run.phase} ${last.id}` } : {};
       const command = last?.result === 'failed' &&
         last.exitCode !== null && { action: last.id, exitCode: last.exitCode };
-      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, { data: { ...data, ...read, ...command, log } });
+      return new Fault('HOOK_FAILED', `${label} failed: ${message}`, {
+        data: { ...data, ...read, ...command, ...ran, log },
+      });
     }
     case 'cancelled':
     case 'superseded':
@@ -52,7 +55,7 @@ function toFault(state: HookState): Fault | null {
       const services = unrestored.map((failure) => `${failure.service}=${failure.captured}`);
       const cure = 'remove the cause, on the host or with a commit, and run `windlass apply`';
       const refused = isCleanupDue(state) ? {} : { isStartRefused: true, cure };
-      return new Fault('RESTORE_FAILED', `${label}: ${message}`, { data: { ...data, services, ...refused } });
+      return new Fault('RESTORE_FAILED', `${label}: ${message}`, { data: { ...data, services, ...refused, ...ran } });
     }
   }
 }

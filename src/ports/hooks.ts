@@ -33,6 +33,8 @@ export interface ExecRequest {
    * A marker in the command's environment, by which `endExec` finds processes that a crashed controller left running.
    */
   readonly mark: string;
+  /** Called when the command's container is found, just before the command starts. */
+  readonly onStart?: () => void;
 }
 
 export interface HttpResponse {
@@ -64,7 +66,7 @@ export interface HookPorts {
   /** Reads the secrets that `startJob` reads, so that they are redacted from a job that another process started. */
   loadJobSecrets(job: ContainerJob, signal: AbortSignal): Promise<void>;
   /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */
-  watchJob(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
+  watchJob(name: string, onLine: (line: LogLine) => void, signal: AbortSignal, onStart?: () => void): Promise<number>;
   findJob(name: string, signal: AbortSignal): Promise<JobState>;
   /** Returns when the job and its child processes have stopped. Does nothing for an exited or missing job. */
   killJob(name: string, signal: AbortSignal): Promise<void>;

@@ -3,9 +3,10 @@
 import type { Fault } from '../core/fault.ts';
 import { withChangedContainers, withOwedPhases } from '../core/hook/owed-phases.ts';
 import { type HookPhase, isPrePhase } from '../core/hook/phase.ts';
+import { getFailedCommand } from '../core/hook/run-state.ts';
 import { type Attempt, type AttemptTarget, hasSameTarget, type SentUpdate } from '../core/state/applied.ts';
 import { type AttemptStart, nextAttempt } from '../core/state/next-attempt.ts';
-import { hasLimitedAttempts, isCancelledRehearsal } from '../core/status/limited-attempts.ts';
+import { type FailedMigration, hasLimitedAttempts, isCancelledRehearsal } from '../core/status/limited-attempts.ts';
 import type { Store } from '../ports/store.ts';
 
 /** What a restore has decided about the hooks and one-shots of its deploy. */
@@ -70,7 +71,7 @@ class AttemptTransitions {
   completePhase(phase: HookPhase, digest: string | undefined, fallback?: Attempt): void {
     const attempt = this.#store.attempt(this.#stack) ?? fallback;
     if (!attempt) return;
-    const { oneShotFailures: _failures, ...withoutFailures } = attempt;
+    const { oneShotFailures: _failures, unreportedCommand: _command, ...withoutFailures } = attempt;
     this.#store.putAttempt({
       ...(isPrePhase(phase) ? withoutFailures : attempt),
       completedPhases: [...new Set([...attempt.completedPhases, phase])],
@@ -119,9 +120,13 @@ class AttemptTransitions {
 
   // Failures
   /** Only this transition counts a failure towards the limit of retries. `message` must be redacted. */
-  fail = (fault: Fault, message: string): void =>
+  fail(fault: Fault, message: string): void {
+    const { migrationFailedAtMs, unrepeatedHooks }: FailedMigration = fault.data;
     this.#update((attempt) => ({
       ...attempt,
+      ...(migrationFailedAtMs !== undefined && { migrationFailedAtMs }),
+      ...(unrepeatedHooks !== undefined && { unrepeatedHooks }),
+      ...(getFailedCommand(fault) && { unreportedCommand: undefined }),
       ...(hasLimitedAttempts(fault) && {
         oneShotFailures: (attempt.oneShotFailures ?? 0) + 1,
         isLimited: true,
@@ -129,6 +134,24 @@ class AttemptTransitions {
       }),
       lastFault: { code: fault.code, message },
     }));
+  }
+
+  /**
+   * Call this before a failed phase leaves the journal, because the deploy may end without recording the fault. `phase`
+   * is the digest of the phase's hooks.
+   */
+  keepFailedCommand(fault: Fault, phase: string): void {
+    const command = getFailedCommand(fault);
+    const { message } = fault;
+    if (command) this.#update((attempt) => ({ ...attempt, unreportedCommand: { command, message, phase } }));
+  }
+
+  /** Adds to the message of the last failure, which the status of a stalled stack repeats. `note` must be redacted. */
+  explainFault = (note: string): void =>
+    this.#update(
+      ({ lastFault, ...attempt }) =>
+        lastFault && { ...attempt, lastFault: { ...lastFault, message: `${lastFault.message.trimEnd()}; ${note}` } },
+    );
 
   failResumedPhase = ({ code, message }: Fault): void =>
     this.#update((attempt) => ({ ...attempt, lastFault: { code, message } }));

@@ -231,36 +231,36 @@ describe('a failing migration', () => {
     await until(isStalled);
   }
 
-  it('stalls after three attempts, also across a restart, while the old server keeps running', async () => {
+  it('stalls after one attempt, also across a restart, while the old server keeps running', async () => {
     await stalled();
     await stopController();
     await startController();
     await pass(30_000);
-    expect([isStalled(), starts]).toEqual([true, ['migrate', 'migrate', 'migrate']]);
+    expect([isStalled(), starts]).toEqual([true, ['migrate']]);
     expect(find('app')).toMatchObject({ state: 'running', spec: { image: 'windlass-test/web:1' } });
   });
 
   it('gets the attempts of `oneShotAttempts`', async () => {
-    await stalled({ settings: 'oneShotAttempts: 1\n' });
+    await stalled({ settings: 'oneShotAttempts: 2\n' });
     await pass(10_000);
-    expect(countStarts('migrate')).toBe(1);
+    expect(countStarts('migrate')).toBe(2);
   });
 
-  it('gets its attempts again from `reconcile` and from a new commit, and one more from `apply`', async () => {
-    await stalled();
+  it('runs once more for `reconcile`, for `apply` and for a commit that changes it', async () => {
+    await stalled({ migration: 'sleep 2; exit 1' });
     // The controller looks for triggers only after another connection has written to the store.
     const store = openStore({ directory: sim.dir });
     const cli = new OperationContext({ ...sim.deps, store, state: new State(store) });
     expect(await sim.run(triggerReconcile(cli, 'shop', true, 30_000)).finally(() => store.close())).toBe(true);
     expect(isStalled()).toBe(false);
     await pass(30_000);
-    expect([countStarts('migrate'), isStalled()]).toEqual([6, true]);
+    expect([countStarts('migrate'), isStalled()]).toEqual([2, true]);
     await stopController();
     expect((await sim.apply())?.failures.get('shop')?.code).toBe('ONE_SHOT_FAILED');
     await startController();
     sim.source.push(shop({ migration: 'exit 2', app: 'web:2' }));
     await pass(30_000);
-    expect([countStarts('migrate'), isStalled()]).toEqual([10, true]);
+    expect([countStarts('migrate'), isStalled()]).toEqual([4, true]);
     sim.source.push(shop({ migration: 'echo fixed', app: 'web:2' }));
     await until(isReady);
   });
@@ -271,7 +271,7 @@ describe('a failing migration', () => {
     await until(() => isRunning('app'));
     await pass(10_000);
     expect(find('app')?.spec.image).toBe('windlass-test/web:1');
-    expect([countStarts('migrate'), isStalled()]).toEqual([3, true]);
+    expect([countStarts('migrate'), isStalled()]).toEqual([1, true]);
   });
 
   it('has its heals counted and reported like any other, while Ready keeps its failure', async () => {

@@ -47,7 +47,10 @@ function queueStacks(
   const declared = [...(revision.snapshot?.fleet.stacks.keys() ?? []), ...revision.listRequestStacks()];
   for (const name of trigger.stack === '' ? declared : trigger.stack === FLEET ? [] : [trigger.stack]) {
     // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
-    if (trigger.fetch) resetOneShotAttempts(deps, name);
+    // A secret that only a job reads is not part of the desired state, so its change would not end the stall.
+    const mayFixJob =
+      trigger.hasNewSecret && trigger.stack === name && deps.store.attempt(name)?.lastFault?.code === 'HOOK_FAILED';
+    if (trigger.fetch || mayFixJob) resetOneShotAttempts(deps, name);
     // The status goes on showing an old failure while the stack is retried. The retry is recorded, so that
     // `windlass wait` does not take the old failure for the result of this trigger.
     if (hasUnresolvedFailure(deps.store.conditions(name))) deps.state.controller.pendingRetries.put(name, trigger.atMs);

@@ -1,6 +1,7 @@
 // Defines the stored state of a hook run, which lets it resume after a crash. It contains no secret values.
 import { createHash } from 'node:crypto';
-import type { HookAction } from './action.ts';
+import type { Fault } from '../fault.ts';
+import { flattenActions, type HookAction, isHttpAction } from './action.ts';
 import type { Ending, HookChart, HookOutcome } from './chart.ts';
 import type { HookPhase } from './phase.ts';
 
@@ -38,6 +39,8 @@ export interface ActionRecord {
   /** A redacted explanation of the result. It may be empty. */
   readonly message: string;
   readonly exitCode: number | null;
+  /** Set if the command had started, but failed without an exit code, as after a timeout. */
+  readonly wasCutShort?: true;
   readonly tries: number;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
@@ -145,6 +148,35 @@ export interface HookState {
 export const isCleanupDue = ({ ended, leftovers, unrestored }: HookState): boolean =>
   ended?.outcome === 'restoreFailed' &&
   (leftovers.length > 0 || unrestored.length === 0 || unrestored.some(({ isRefused }) => !isRefused));
+
+/** A job or `exec` of `pre_update` that has run, and has ended the phase by failing. It is part of the fault's data. */
+export type FailedCommand = {
+  /** Empty for a job that has only an image. */
+  readonly commandService: string;
+  /** The services that the phase has brought up for its jobs. */
+  readonly startedServices: readonly string[];
+  readonly commandEndedAtMs: number;
+};
+
+export const getFailedCommand = ({
+  data: { commandService, startedServices, commandEndedAtMs },
+}: Fault): FailedCommand | null =>
+  commandService === undefined ? null : ({ commandService, startedServices, commandEndedAtMs } as FailedCommand);
+
+export function findFailedCommand({ run, actions, records, services }: HookState): FailedCommand | null {
+  const last = records.at(-1);
+  if (run.operation !== 'update' || run.phase !== 'pre_update' || last?.result !== 'failed') return null;
+  const action = flattenActions(actions).find(({ id }) => id === last.id);
+  if (action?.onFailure !== 'abort' || isHttpAction(action) || (last.exitCode === null && !last.wasCutShort))
+    return null;
+  const command = action.kind === 'job' ? action.job : action;
+  if (!('service' in command)) return null;
+  return {
+    commandService: command.service ?? '',
+    startedServices: services?.started ?? [],
+    commandEndedAtMs: last.endedAtMs,
+  };
+}
 
 export function runKey(run: ActionRun): string {
   return [run.stack, run.operation, run.phase, run.digest, run.attempt].join('/');

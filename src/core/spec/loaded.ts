@@ -38,7 +38,7 @@ export type Query =
 export type LoadRequest = string | Query;
 
 export type Drift = 'heal' | 'warn' | 'off';
-export type OnFailure = 'hold' | 'rollback';
+export type OnFailure = 'hold' | 'rollback' | 'rollback-if-safe';
 
 export interface LoadedApp {
   readonly name: string;
@@ -121,6 +121,8 @@ export interface LoadedStack {
   readonly healStoppedAfterMs: number;
   /** How often the controller runs a failing one-shot service or pre phase per revision. */
   readonly oneShotAttempts: number;
+  /** Set if the stack or the fleet sets `oneShotAttempts`, which then also applies to a migration that has run. */
+  readonly repeatsMigrations?: true;
   /** All services of the Compose files, whatever their profiles. Absent if the loader could not read them all. */
   readonly declaredServices?: readonly string[];
   /** Only with an overlay on the node: the settings that the Stack document leaves to Compose's defaults. */

@@ -2,6 +2,7 @@
 // containers.
 
 import type { ServiceAnswer } from '../ask/compare.ts';
+import type { FailedCommand } from '../hook/run-state.ts';
 import type { Schedule } from '../status/schedule.ts';
 import type { Desired } from './desired.ts';
 import { haveSameImages, type ImagePins } from './image-pin.ts';
@@ -127,6 +128,17 @@ export interface Attempt {
   readonly failedOneShots?: readonly string[];
   /** Set if `lastFault` is a failure of the kind that `oneShotFailures` counts, which is retried only a few times. */
   readonly isLimited?: boolean;
+  /**
+   * Set if `lastFault` is that of a migration that is not run again. It is the digest of the deploy hooks, because a
+   * commit that changes those may be the fix.
+   */
+  readonly unrepeatedHooks?: string;
+  /** When a try last failed because of a migration. A one-shot that has failed since has not been reported. */
+  readonly migrationFailedAtMs?: number;
+  /** A failure of `pre_update` that no try has recorded yet. `phase` is the digest of that phase. */
+  readonly unreportedCommand?:
+    | { readonly command: FailedCommand; readonly message: string; readonly phase: string }
+    | undefined;
   /** Set if `lastFault` is that of a rehearsal that an operator has cancelled, which is not retried at all. */
   readonly isCancelled?: boolean;
   /** By Swarm service, its state just before this deploy updated it. Each entry is stored before the update is sent. */

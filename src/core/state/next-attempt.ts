@@ -71,10 +71,13 @@ function inheritSafeguards(before: Attempt, { skipsRehearsal }: AttemptStart, is
 }
 
 function continueRetry(retried: Attempt, { target }: AttemptStart): Partial<Attempt> {
-  const { dueOneShots, migration, failedOneShots, sentUpdates, continuations } = retried;
+  const { dueOneShots, migration, failedOneShots, sentUpdates, continuations, migrationFailedAtMs, unreportedCommand } =
+    retried;
   const oneShotFailures = countOneShotFailures(retried, target.revision, target.digest);
   return {
     ...(oneShotFailures > 0 && { oneShotFailures }),
+    ...(migrationFailedAtMs !== undefined && { migrationFailedAtMs }),
+    ...(unreportedCommand && { unreportedCommand }),
     ...(dueOneShots && { dueOneShots }),
     ...(migration && { migration }),
     ...(failedOneShots && { failedOneShots }),

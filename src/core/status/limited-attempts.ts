@@ -13,9 +13,19 @@ export const isGateCode = (code: string): code is 'REHEARSAL_FAILED' | 'REHEARSA
 export const isCancelledRehearsal = ({ code, data }: FaultFacts): boolean =>
   code === 'REHEARSAL_INCONCLUSIVE' && data?.['isCancelled'] === true;
 
-/** A failed rehearsal is not repeated, because it would run on the same archive again. Nor is a cancelled one. */
+/** The data that marks the fault of an update whose migration has run and failed. */
+export type FailedMigration = Pick<Attempt, 'migrationFailedAtMs' | 'unrepeatedHooks'>;
+
+export const isUnrepeatedMigration = ({ data }: FaultFacts): boolean => data?.['unrepeatedHooks'] !== undefined;
+
+/**
+ * A failed rehearsal is not repeated, because it would run on the same archive again. Nor is a cancelled one, or a
+ * migration that may have changed data.
+ */
 export const getAttemptLimit = (fault: FaultFacts, oneShotAttempts: number): number =>
-  fault.code === 'REHEARSAL_FAILED' || isCancelledRehearsal(fault) ? 1 : oneShotAttempts;
+  fault.code === 'REHEARSAL_FAILED' || isCancelledRehearsal(fault) || isUnrepeatedMigration(fault)
+    ? 1
+    : oneShotAttempts;
 
 /**
  * Whether a failure is retried only `oneShotAttempts` times. A failed post hook is retried without a limit, because it
@@ -25,6 +35,7 @@ export const getAttemptLimit = (fault: FaultFacts, oneShotAttempts: number): num
 export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
   (isGateCode(code) && data['cause'] === undefined) ||
   code === 'ONE_SHOT_FAILED' ||
+  data['migrationFailedAtMs'] !== undefined ||
   data['isCopyRefused'] === true ||
   data['order'] === 'start-first' ||
   (code === 'HOOK_FAILED' && isPrePhase(String(data['phase']) as HookPhase));
@@ -33,6 +44,8 @@ export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
 export function getLimitedFault(attempt: Attempt | null): FaultFacts | null {
   if (!attempt?.lastFault) return null;
   const { code, message } = attempt.lastFault;
+  const { unrepeatedHooks } = attempt;
+  if (unrepeatedHooks !== undefined) return { code: code as FaultCode, message, data: { unrepeatedHooks } };
   if (attempt.isLimited)
     return { code: code as FaultCode, message, ...(attempt.isCancelled && { data: { isCancelled: true } }) };
   // Attempts that earlier versions of Windlass stored lack `isLimited`, so the error code decides.

@@ -9,7 +9,7 @@ import type { Reason } from './condition.ts';
 import { type ConditionValue, computeVerified, type RuleResult } from './derived-conditions.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { shortenRevision } from './format-condition.ts';
-import { isCancelledRehearsal, isGateCode } from './limited-attempts.ts';
+import { isCancelledRehearsal, isGateCode, isUnrepeatedMigration } from './limited-attempts.ts';
 import type { FaultFacts, HoldOutcome, Outcome, Requeue, StatusFacts } from './outcome.ts';
 import { describeFix, mayBeByCommit } from './run-cause.ts';
 
@@ -48,6 +48,7 @@ const HEALTH_RECHECK_MS = 5_000;
  */
 const ACTIVITY_RECHECK_MS = 10_000;
 
+const UNREPEATED_MIGRATION = 'the migration ran and failed, and is not repeated because it may have changed data';
 const HOOK_REMEDY = 'push a commit that fixes the action or the service that it needs,';
 
 export const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
@@ -203,7 +204,7 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ fault, gaveUpAfter }, { stack, causes }) =>
       stall(
         getReason(fault),
-        `gave up after attempt ${gaveUpAfter}; ${fault.code === 'HOOK_FAILED' && mayBeByCommit(causes) ? HOOK_REMEDY : describeFix(causes)} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
+        `${isUnrepeatedMigration(fault) ? UNREPEATED_MIGRATION : `gave up after attempt ${gaveUpAfter}`}; ${fault.code === 'HOOK_FAILED' && mayBeByCommit(causes) ? HOOK_REMEDY : describeFix(causes)} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
         'interval',
       ),
   }),

@@ -38,11 +38,13 @@ function getExitCode({ Status }: SwarmTask): number | null {
   return Status.State === 'failed' && exitCode > 0 ? exitCode : null;
 }
 
+/** Calls `onStart` once the job's task has been seen to run, which a pending or rejected task never does. */
 export async function watchJob(
   cluster: Cluster,
   name: string,
   onLine: (line: LogLine) => void,
   signal: AbortSignal,
+  onStart?: () => void,
 ): Promise<number> {
   const watched: { output?: TaskOutput; reason?: string } = {};
   const fail = (reason: string): never => {
@@ -59,6 +61,7 @@ export async function watchJob(
       const node = getHostname(observed, task.NodeID);
       watched.output ??= new TaskOutput(cluster.swarm, task.ID, onLine);
       const { output } = watched;
+      if (state === 'running' || getExitCode(task) !== null) onStart?.();
       if (!hasEnded(task)) {
         if (isOnDownNode(observed, task)) fail(`node ${node} went down while it was running the job`);
         if (state === 'running') output.follow();

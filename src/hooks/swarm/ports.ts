@@ -124,7 +124,7 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
       }
       await cluster.createService(await cluster.placeJob(spec, desired, signal), desired, model, signal);
     },
-    watchJob: (name, onLine, signal) => watchJob(cluster, name, onLine, signal),
+    watchJob: (name, onLine, signal, onStart) => watchJob(cluster, name, onLine, signal, onStart),
     findJob: (name, signal) => findJob(cluster, name, signal),
     killJob: (name, signal) => killJob(cluster, name, signal),
     removeJob: (name, signal) => removeJob(cluster, name, signal),

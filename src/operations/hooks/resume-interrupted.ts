@@ -178,6 +178,8 @@ function recordResumedRun(ctx: OperationContext, result: HookResult, subject: Ho
   const attempt = store.attempt(run.stack);
   if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(state, run.stack).add(run.phase);
   if (isRunOf(attempt, run)) {
+    if (result.fault && subject)
+      attempts(store, run.stack).keepFailedCommand(result.fault, digestPhase(subject, run.phase));
     if (result.fault) attempts(store, run.stack).failResumedPhase(result.fault);
     else attempts(store, run.stack).completePhase(run.phase, subject && digestPhase(subject, run.phase));
   }

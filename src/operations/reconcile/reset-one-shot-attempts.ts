@@ -15,6 +15,7 @@ export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
     'OneShotFailed',
     'RollbackFailed',
     'HookFailed',
+    'Failed',
     'CrashLoop',
     'Unhealthy',
     'RehearsalFailed',

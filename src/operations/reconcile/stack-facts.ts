@@ -13,6 +13,7 @@ import { findContinuationTime } from '../../core/swarm/paused-updates.ts';
 import { listChangingRuns } from '../../state/live-runs.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { determineDeployOperation, hasChangedPrePhase } from '../hooks/due-phases.ts';
+import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { needsWork } from './needs-work.ts';
@@ -65,6 +66,11 @@ export function collectStackFacts(
   const hasRecovered = diff.changes.length === 0 && evaluated.health.state === 'healthy';
   const canContinue = findContinuationTime(evaluated, attempt) <= evaluated.index.observed.atMs;
   const isUnfixed = attempt !== null && isAttemptOf(attempt, evaluated) && !hasChangedPrePhase(evaluated, attempt);
+  // A commit that leaves the stack as it is does not run its failed migration again.
+  const awaitsMigrationFix =
+    attempt?.unrepeatedHooks !== undefined &&
+    !stack.repeatsMigrations &&
+    attempt.unrepeatedHooks === digestDeployHooks(evaluated);
   return {
     nowMs: deps.clock.nowMs(),
     hold,
@@ -81,7 +87,7 @@ export function collectStackFacts(
     oneShotAttempts: stack.oneShotAttempts,
     oneShotFailures: countOneShotFailures(
       isAttemptOf(attempt, evaluated) ? attempt : null,
-      snapshot.revision.commit,
+      awaitsMigrationFix ? attempt.revision : snapshot.revision.commit,
       resolved.desired.digest,
     ),
     oneShotFault: getLimitedFault(attempt),

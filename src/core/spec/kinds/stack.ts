@@ -53,7 +53,12 @@ export const stackSettingFields = {
       default: false,
     }),
   ),
-  onFailure: Type.Optional(oneOf(['hold', 'rollback'], { description: '`hold` or `rollback`', default: 'hold' })),
+  onFailure: Type.Optional(
+    oneOf(['hold', 'rollback', 'rollback-if-safe'], {
+      description: '`hold`, `rollback` or `rollback-if-safe`',
+      default: 'hold',
+    }),
+  ),
   onDataLeft: Type.Optional(
     oneOf(['refuse', 'warn', 'allow'], { description: '`refuse`, `warn` or `allow`', default: 'warn' }),
   ),
@@ -70,7 +75,7 @@ export const stackSettingFields = {
       minimum: 1,
       maximum: 1_000,
       description:
-        'the number of times that a failing one-shot service, pre hook or start-first update runs per revision before the stack stalls, and that a paused Swarm update is continued',
+        'the number of times that a failing one-shot service, pre hook or start-first update runs per revision before the stack stalls, and that a paused Swarm update is continued; unless it is set, a migration that has run and failed in an update is not repeated',
       default: 3,
     }),
   ),

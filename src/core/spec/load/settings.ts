@@ -38,6 +38,7 @@ export type StackSettings = Pick<
   | 'firstBackupAfterMs'
   | 'healStoppedAfterMs'
   | 'oneShotAttempts'
+  | 'repeatsMigrations'
   | 'imageSchedule'
   | 'onlyNotifiesOfImages'
   | 'timeoutMs'
@@ -79,6 +80,7 @@ export function resolveSettings(
     ...(firstBackupAfter !== undefined && { firstBackupAfterMs: parseDuration(firstBackupAfter) ?? 0 }),
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
+    ...(setting('oneShotAttempts') !== undefined && { repeatsMigrations: true as const }),
     ...(imageSchedule && listScheduleProblems(imageSchedule).length === 0 ? { imageSchedule } : {}),
     ...(imageMode === 'notify' ? { onlyNotifiesOfImages: true as const } : {}),
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),

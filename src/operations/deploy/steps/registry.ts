@@ -4,6 +4,7 @@ import type { Step } from '../../../engine/step.ts';
 import { afterMigrations, countMigrationWaits, outlastMigrations } from '../await-migrations.ts';
 import type { DeployOptions } from '../deploy-options.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
+import { findUnreportedCommand, findUnreportedOneShot, watchMigrations } from '../failed-migrations.ts';
 import { abortWhenSuperseded } from '../newer-commit.ts';
 import type { UninstallPredecessors } from '../predecessors.ts';
 import type { AcquireWorker } from '../report-steps.ts';
@@ -46,7 +47,7 @@ export function deploySteps(run: DeployRun, inputs: StepInputs): readonly Step<D
   const outlast = (step: Step<DeployTarget>): Step<DeployTarget> =>
     explainSlowHealthchecks(run, outlastMigrations(run, watch(step)));
   return [
-    createFinishHooksStep(run, recordHook),
+    watchMigrations(run, createFinishHooksStep(run, recordHook)),
     mintSecrets(run),
     guard(abortWhenSuperseded(run, pullImages(run, acquireWorker))),
     guard(abortWhenSuperseded(run, rehearseUpdate(run, policy))),
@@ -54,12 +55,20 @@ export function deploySteps(run: DeployRun, inputs: StepInputs): readonly Step<D
     guard(abortWhenSuperseded(run, buildImages(run, acquireWorker))),
     guard(abortWhenSuperseded(run, backUpBeforeUpdate(run))),
     afterMigrations(run, checkDatabases(run, upgradeDatabases)),
-    afterMigrations(run, outlast(createHooksStep(run, 'before', recordHook, uninstallPredecessors))),
+    watchMigrations(
+      run,
+      afterMigrations(run, outlast(createHooksStep(run, 'before', recordHook, uninstallPredecessors))),
+      findUnreportedCommand,
+    ),
     ...withStoppedClients(
       run,
       clients,
-      afterMigrations(run, outlast(converge(run, convergeMs, acquireWorker, uninstallPredecessors))),
-      outlast(settle(run, getTimeout, clients)),
+      watchMigrations(
+        run,
+        afterMigrations(run, outlast(converge(run, convergeMs, acquireWorker, uninstallPredecessors))),
+        findUnreportedOneShot,
+      ),
+      watchMigrations(run, outlast(settle(run, getTimeout, clients))),
     ),
     watch(createHooksStep(run, 'after', recordHook, uninstallPredecessors)),
     watch(abortWhenSuperseded(run, askAfterUpdate(run, getTimeout))),

@@ -121,7 +121,8 @@ async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack,
   );
   if (result) report(name, result.state);
   // The phase is completed before its hook run is cleared, or a crash in between would run it again.
-  if (!result?.fault) attempts(store, name).completePhase(phase, digestPhase(evaluated, phase), attempt);
+  if (result?.fault) attempts(store, name).keepFailedCommand(result.fault, digestPhase(evaluated, phase));
+  else attempts(store, name).completePhase(phase, digestPhase(evaluated, phase), attempt);
   if (result) clearHookRun(run.ctx, result);
   if (result?.fault) throw result.fault;
   const started = result?.state.services?.started ?? early;

@@ -1,0 +1,79 @@
+// Tells whether a migration's database had only just started. The migration has then probably failed to connect, and
+// is worth another try.
+
+import { listDatabaseServers } from '../../core/databases/servers.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { listDependencies } from '../../core/diff/stages.ts';
+import { listNeededServers, withDependsOn } from '../../core/hook/job-dependencies.ts';
+import type { FailedCommand } from '../../core/hook/run-state.ts';
+import { listRequiredStacks } from '../../core/plan/dependencies.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { findService, listLiveTasks } from '../../core/swarm/stack-objects.ts';
+import { findUsedDatabases } from '../links/database-uses.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { DeployRun } from './deploy-run.ts';
+
+/** A server that started longer than this before the deploy has had its time. */
+const STARTUP_MS = 60_000;
+
+/** `command` is set if the migration is a hook action and not a one-shot. */
+export async function hasDatabaseJustStarted(
+  run: DeployRun,
+  evaluated: EvaluatedStack,
+  { service, command }: { readonly service: string; readonly command: FailedCommand | null },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { applied, index, resolved, stack } = evaluated;
+  if (!applied) return false;
+  const sinceMs = run.startedAtMs - STARTUP_MS;
+  // A hook starts the servers that it has stopped once its command has failed.
+  const untilMs = command?.commandEndedAtMs ?? Number.POSITIVE_INFINITY;
+  const desired = { ...resolved.desired, services: withDependsOn(resolved.desired, await resolved.project(signal)) };
+  const needed = [...listNeededServers(desired, applied, service), ...(command?.startedServices ?? [])];
+  const rules = listDependencies(desired, service).flatMap(({ dependsOn }) => dependsOn);
+  const isAwaited = (server: string): boolean =>
+    command
+      ? needed.includes(server)
+      : rules.some((rule) => rule.service === server && rule.condition === 'service_healthy');
+  // The backup before an update may restart the database, whose healthcheck then shows that it is back.
+  const isBack = (server: string): boolean =>
+    isAwaited(server) &&
+    listProjectContainers(index, desired.project).some(
+      (one) => one.service === server && one.health === 'healthy' && one.createdAtMs <= applied.atMs,
+    );
+  const known = listDatabaseServers(desired, stack).map(({ name }) => name);
+  const own = (known.length > 0 ? known : needed).filter(
+    // A server that waits for the one-shot, as for `pg_upgrade`, is no server that the one-shot connects to.
+    (server) => !isBack(server) && (command || !listDependencies(desired, server).some(({ name }) => name === service)),
+  );
+  // The last deploy has seen its own servers settle.
+  if (listStartTimes(index, desired, own).some((atMs) => atMs >= Math.max(sinceMs, applied.atMs) && atMs <= untilMs))
+    return true;
+
+  const used = await findUsedDatabases(run.ctx, applied, signal, evaluated);
+  const required = listRequiredStacks(evaluated.dependencies.filter(({ kind }) => kind !== 'earlier-copy'));
+  for (const name of new Set([...used.map(({ provider }) => provider), ...required])) {
+    const provider = run.deps.store.applied(name)?.desired;
+    if (!provider) continue;
+    const databases = listDatabaseServers(provider, evaluated.snapshot.fleet.stacks.get(name));
+    // A required stack without a known server may run any kind of database, unless the migration has one elsewhere.
+    const servers = databases.length + known.length + used.length > 0 ? databases : provider.services;
+    const observed = await run.ctx.forStack(name).observer.observeStacks([provider]);
+    const names = servers.map((server) => server.name);
+    if (listStartTimes(observed, provider, names).some((atMs) => atMs >= sinceMs)) return true;
+  }
+  return false;
+}
+
+function listStartTimes(index: ObservedIndex, desired: Desired, services: readonly string[]): readonly number[] {
+  const { swarm } = index.observed;
+  if (!desired.swarm || !swarm)
+    return listProjectContainers(index, desired.project)
+      .filter(({ service, state }) => services.includes(service) && state === 'running')
+      .map(({ detail }) => Date.parse(detail?.startedAt ?? ''));
+  return services
+    .flatMap((name) => findService(swarm, desired.project, name) ?? [])
+    .flatMap((service) => listLiveTasks(swarm, service))
+    .map(({ CreatedAt }) => Date.parse(CreatedAt));
+}
