@@ -573,7 +573,7 @@ describe('the guard against bad updates', () => {
     };
     await deploy(['data:/data']);
     const first = await protect();
-    const rolledBack = first.changes.filter(({ settings }) => settings['onFailure'] === 'rollback');
+    const rolledBack = first.changes.filter(({ settings }) => settings['onFailure'] === 'rollback-if-safe');
     expect(rolledBack.map(({ path }) => path)).toEqual(['never/stack.yaml', 'proxy/stack.yaml']);
     expect(first.unguarded).toMatchObject([
       { stack: 'client', hazards: ['database'] },
@@ -597,5 +597,21 @@ describe('the guard against bad updates', () => {
     expect(report.unsafeRollbacks).toMatchObject([{ stack: 'shop', hazards: ['mount'] }]);
     expect(files).not.toHaveProperty(['proxy/stack.yaml']);
     expect(readStack().onFailure).toBe('rollback');
+  });
+
+  it.each([
+    ['that has no data', 'onFailure: rollback', [], 'rollback-if-safe'],
+    ['that has gained data since', 'onFailure: rollback', ['data:/data'], 'rollback-if-safe'],
+    ['whose line has a comment', 'onFailure: rollback # on purpose', ['data:/data'], 'rollback'],
+  ])('judges the `rollback` of a stack %s', async (_title, line, mounts, value) => {
+    const isNamedByDoctor = async () =>
+      (await world.sim.run(checkBackups(world.ctx))).some(({ check }) => check === 'rollbacks');
+    await deploy([], line);
+    await deploy(mounts, `${line}\ndrift: warn`);
+    expect(await isNamedByDoctor()).toBe(value !== 'rollback');
+    await protect();
+    expect(readStack().onFailure).toBe(value);
+    await commit();
+    expect(await isNamedByDoctor()).toBe(false);
   });
 });

@@ -149,7 +149,7 @@ export class MemorySource implements Source {
         .map(listFiles)
         .flatMap((before) =>
           [...new Set([...before.keys(), ...after.keys()])]
-            .filter((path) => path.startsWith(`${folder}/`) && before.get(path) !== after.get(path))
+            .filter((path) => `${path}/`.startsWith(`${folder}/`) && before.get(path) !== after.get(path))
             .map((path) => ({ commit, path, oid: after.get(path) ?? null })),
         );
     });

@@ -33,7 +33,8 @@ const STACK_SETTINGS: Notes = {
   ],
   onDataLeft:
     '`refuse` a commit that [leaves data behind](deploys.md#changes-to-storage), or only `warn`; `allow` also lets Swarm delete anonymous volumes',
-  onFailure: '`hold` leaves a failed deploy in place, `rollback` rolls it back',
+  onFailure:
+    '`hold` leaves a failed deploy in place, `rollback` rolls it back, and `rollback-if-safe` does so only if the update cannot have changed data',
   safeUpdates:
     'rehearses each update, and backs up before it; `when-possible` goes on after an inconclusive rehearsal; as a default, it applies to the stacks that have backups',
   imageUpdates: 'checks the registry for tags that point to a new image',

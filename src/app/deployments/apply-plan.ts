@@ -111,6 +111,9 @@ export async function applyPlan(
             concluded?.outcome.kind === 'superseded' &&
             selectWork(ctx, [planned], held, view.policy).waiting.get(planned.name);
           if (wait) updateStatus(ctx, planned.name, planned, view.snapshot, wait);
+          // The conclusion may add why the stack is not rolled back.
+          if (concluded?.outcome.kind === 'failed' && concluded.outcome.fault instanceof Fault)
+            failures.set(planned.name, concluded.outcome.fault);
           if (concluded?.rollbackFault)
             note(`${planned.name}: cannot be rolled back: ${concluded.rollbackFault.message}`);
           return concluded?.next === 'roll-back' ? planned : [];

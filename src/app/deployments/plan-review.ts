@@ -5,16 +5,15 @@ import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts'
 import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
 import { listRollbackRisks } from '../../core/protect/rollback-hazards.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { resolveRevision } from '../../operations/deploy/resolve-revision.ts';
 import { findRollbackEnd } from '../../operations/deploy/rollback-end.ts';
+import { findRollbackHazards } from '../../operations/deploy/rollback-hazards.ts';
 import { computeHooksDigest } from '../../operations/hooks/hooks-digest.ts';
 import { digestJobInputs } from '../../operations/jobs/deployed-jobs.ts';
-import type { Version } from '../../operations/links/host-names.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '../../operations/preview/stack-risks.ts';
-import { findRollbackHazards } from '../../operations/protection/rollback-hazards.ts';
 import { describeHoldEnd, findEndedHold } from '../../operations/reconcile/bound-holds.ts';
 import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { ignoreUnresolved } from '../../operations/resolve/invalid-stack.ts';
-import { Resolver } from '../../operations/resolve/resolver.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getTreeDir } from '../../operations/stack-paths.ts';
 import type { PlanView } from './plan.ts';
@@ -101,7 +100,10 @@ async function findNewAccess(ctx: OperationContext, evaluated: EvaluatedStack): 
   const { deps } = ctx.forStack(evaluated.stack);
   const modelText = await resolved.modelText();
   const access = listAccess(deps.settings, { ...evaluated, desired: resolved.desired, modelText });
-  const deployed = access.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolved) : null;
+  const deployed =
+    access.length > 0
+      ? await resolveRevision(ctx, evaluated.name, evaluated.applied?.revision).catch(ignoreUnresolved)
+      : null;
   const deployedText = await deployed?.resolved.modelText().catch(ignoreUnresolved);
   if (!deployed || !deployedText) return listAccessRisks([], access);
   const before = listAccess(deps.settings, {
@@ -118,16 +120,9 @@ async function findRollbackRisks(ctx: OperationContext, evaluated: EvaluatedStac
   if (!applied || stack.onFailure !== 'rollback') return [];
   const { signal } = new AbortController();
   const hazards = await findRollbackHazards(ctx, applied, evaluated, signal);
-  const deployed = hazards.length > 0 ? await resolveDeployed(ctx, evaluated).catch(ignoreUnresolved) : null;
+  const deployed =
+    hazards.length > 0
+      ? await resolveRevision(ctx, evaluated.name, evaluated.applied?.revision).catch(ignoreUnresolved)
+      : null;
   return listRollbackRisks(deployed ? await findRollbackHazards(ctx, applied, deployed, signal) : [], hazards);
-}
-
-/** Uses a scratch copy of the state, so that the stored result of the planned revision is not overwritten. */
-async function resolveDeployed(ctx: OperationContext, evaluated: EvaluatedStack): Promise<Version | null> {
-  const snapshot = await readRevision(ctx, evaluated.applied?.revision);
-  const stack = snapshot?.fleet.stacks.get(evaluated.name);
-  if (!snapshot || !stack) return null;
-  const { deps } = ctx.forStack(evaluated.stack);
-  const resolver = new Resolver({ ...deps, ...deps.state.openScratchCopy() });
-  return { stack, snapshot, resolved: await resolver.resolve(stack, snapshot, undefined, { allowBlocked: true }) };
 }

@@ -1,4 +1,4 @@
-// Proposes `onFailure: rollback` for the stacks that a rollback cannot harm, and finds those that nothing guards against
+// Proposes `onFailure: rollback-if-safe` for the stacks that a rollback cannot harm, and finds those that nothing guards against
 // a bad update.
 import { findSafeguards } from '../../core/hook/safeguards.ts';
 import type { UpdateGap } from '../../core/protect/report.ts';
@@ -7,8 +7,10 @@ import type { YamlEdit } from '../../core/spec/edit-yaml.ts';
 import type { Fleet } from '../../core/spec/kinds/fleet.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
 import { resolveSettings } from '../../core/spec/load/settings.ts';
+import { findRollbackHazards } from '../../operations/deploy/rollback-hazards.ts';
 import { findStackSafeguards } from '../../operations/hooks/stack-safeguards.ts';
-import { findRollbackHazards } from '../../operations/protection/rollback-hazards.ts';
+import { hasPlainRollback, isRollbackOfProtect } from '../../operations/protection/protect-rollback.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import type { Deployed, Run } from './survey-stacks.ts';
 
 /** The stacks that share one settings file, with the settings that they have once the proposal is committed. */
@@ -40,13 +42,20 @@ export async function proposeGuard({ ctx, signal }: Run, input: GuardInput): Pro
   const nothing = { edits: [], unguarded: [], unsafeRollbacks: [] };
   const onFailure = document.onFailure ?? fleet?.defaults?.onFailure;
   const reason = `it has ${hazards.length > 0 ? formatHazards(hazards) : '`onFailure: hold`'}`;
-  if (onFailure === 'rollback')
+  const { file, declared, next } = copies[0]!;
+  const { commit } = ((await readCurrentFleet(ctx)) ?? next.subject.snapshot).revision;
+  const converts =
+    document.onFailure === 'rollback' &&
+    hasPlainRollback(file.text ?? '') &&
+    (hazards.length === 0 || (await isRollbackOfProtect(ctx, declared, commit)));
+  if (onFailure === 'rollback' && !converts)
     return {
       ...nothing,
       unsafeRollbacks: hazards.length > 0 ? toGaps(copies, `${reason}, so ${ROLLBACK_ADVICE}`) : [],
     };
-  if (onFailure === undefined && hazards.length === 0)
-    return { ...nothing, edits: [{ path: ['onFailure'], value: 'rollback' }] };
+  const isDue = converts || (onFailure === undefined && hazards.length === 0);
+  const edits = isDue ? [{ path: ['onFailure'], value: 'rollback-if-safe' }] : [];
+  if (onFailure !== 'hold' && hazards.length === 0) return { ...nothing, edits };
 
   const { safeUpdates, acceptsInconclusive } = resolveSettings(document, fleet);
   const isRehearsed = ({ declared, next }: Deployed): boolean => {
@@ -57,5 +66,5 @@ export async function proposeGuard({ ctx, signal }: Run, input: GuardInput): Pro
       : findStackSafeguards(ctx.deps, stack, next.subject.snapshot.fleet) !== undefined;
   };
   const unrehearsed = copies.filter((copy) => !isRehearsed(copy));
-  return { ...nothing, unguarded: toGaps(unrehearsed, reason) };
+  return { ...nothing, edits, unguarded: toGaps(unrehearsed, reason) };
 }

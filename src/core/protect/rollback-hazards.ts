@@ -88,7 +88,7 @@ export const formatHazards = (hazards: readonly Hazard[]): string =>
   hazards.map((hazard) => HAZARDS[hazard]).join(' and ');
 
 export const ROLLBACK_ADVICE =
-  '`onFailure: rollback` could start the old version on changed data; set `onFailure: hold`';
+  '`onFailure: rollback` could start the old version on changed data; set `onFailure: rollback-if-safe`';
 
 /** Warns if a stack that is rolled back automatically gains a kind of hazard. */
 export function listRollbackRisks(before: readonly Hazard[], after: readonly Hazard[]): readonly string[] {

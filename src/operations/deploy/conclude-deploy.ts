@@ -1,9 +1,10 @@
 // Concludes a deploy or heal, for the controller and for the commands alike: judges its result, observes the stack
 // again, and records a heal or an automatic rollback. The caller stores the status, and does the work that follows.
 
-import { asFault, type Fault } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
+import { attempts } from '../../state/attempts.ts';
 import type { OperationContext } from '../context.ts';
 import { conclude } from '../reconcile/conclude.ts';
 import { describeHeal } from '../reconcile/describe-heal.ts';
@@ -56,8 +57,12 @@ export async function concludeDeploy(
   };
   if (!fault || !rollBack) return concluded;
   try {
-    const isRecorded = await recordAutomaticRollback(ctx, observed.current ?? evaluated, fault);
-    return isRecorded ? { ...concluded, next: 'roll-back' } : concluded;
+    const recorded = await recordAutomaticRollback(ctx, observed.current ?? evaluated, fault);
+    if (typeof recorded === 'boolean') return recorded ? { ...concluded, next: 'roll-back' } : concluded;
+    const note = `the stack is not rolled back, because ${recorded.obstacle}; if the old version can run on that data, run \`windlass rollback ${evaluated.name}\``;
+    attempts(ctx.deps.store, evaluated.name).explainFault(note);
+    const explained = new Fault(fault.code, `${fault.message.trimEnd()}; ${note}`, { data: fault.data, cause: fault });
+    return outcome.kind === 'failed' ? { ...concluded, outcome: { ...outcome, fault: explained } } : concluded;
   } catch (error) {
     return { ...concluded, rollbackFault: asFault(error, 'ENGINE_REFUSED') };
   }

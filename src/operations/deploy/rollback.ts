@@ -28,6 +28,7 @@ import { deleteRollback, findRestoredHold, isRejectedBy, readRollback } from '..
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findRollbackObstacle } from './rollback-hazards.ts';
 import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
 
 /** No rollback brings back the earlier value of a secret or host file. Only those change a stack that is rolled back. */
@@ -38,13 +39,13 @@ function isCausedOutsideGit({ deps }: OperationContext, { name, rolledBackFrom, 
 
 /**
  * Records the rollback of a failed deploy. Returns false if there is nothing to undo or no revision to return to, or if
- * an outage caused the failure.
+ * an outage caused the failure. Returns the reason if `onFailure: rollback-if-safe` rules the rollback out.
  */
 export async function recordAutomaticRollback(
   ctx: OperationContext,
   evaluated: EvaluatedStack,
   fault: Fault,
-): Promise<boolean> {
+): Promise<boolean | { readonly obstacle: string }> {
   const { store, state, redact } = ctx.deps;
   const { applied, images } = evaluated;
   if (isOutageCode(fault.code) || !applied || hasChangedNothing(store.attempt(evaluated.name), fault.code))
@@ -56,6 +57,9 @@ export async function recordAutomaticRollback(
   if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
+  const obstacle =
+    evaluated.stack.onFailure === 'rollback-if-safe' && (await findRollbackObstacle(ctx, applied, evaluated));
+  if (obstacle) return { obstacle };
   if (!evaluated.rolledBackFrom) await pinRejected(ctx, evaluated.name, evaluated.snapshot);
   const existing = readRollback(ctx.deps, evaluated.name);
   // The operator has asked for this rollback while the deploy was failing.

@@ -35,7 +35,7 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
     // Another process holding the lease is no reason to reject the revision. An update that its rehearsal has stopped
     // leaves nothing to undo.
     rollBack:
-      facts.onFailure === 'rollback' &&
+      facts.onFailure !== 'hold' &&
       !facts.isDrift &&
       // Undoing a failed rollback would bring back the release that was rejected.
       !facts.isRollback &&

@@ -3,14 +3,17 @@
 import { ignoreFault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { formatNameList } from '../../../core/spec/suggest.ts';
 import { groupWarnings } from '../../../core/status/group-warnings.ts';
 import { getBackupSettings } from '../../../operations/archive/backup-settings.ts';
 import { listUnsealedFiles } from '../../../operations/archive/read-absolute-files.ts';
 import { readBlindSpot } from '../../../operations/ask/known-answers.ts';
 import { listUndeclaredDatabases } from '../../../operations/backup/backup-needs.ts';
 import type { OperationContext } from '../../../operations/context.ts';
+import { isRollbackOfProtect } from '../../../operations/protection/protect-rollback.ts';
 import { getProtection } from '../../../operations/protection/protection.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
+import type { FleetSnapshot } from '../../../operations/source/fleet-reader.ts';
 import { listInventory } from '../../../state/inventory.ts';
 import { type CheckResult, toWarning } from './check-result.ts';
 
@@ -44,7 +47,24 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
   }
   for (const { stack, state } of protections)
     if (state !== 'off') results.push(...(await checkAbsoluteFiles(ctx, snapshot?.fleet.stacks.get(stack))));
+  if (snapshot) results.push(...(await checkRollbacks(ctx, snapshot)));
   return [...results, ...backedUp.flatMap(({ stack }) => checkDatabases(ctx, snapshot?.fleet.stacks.get(stack)))];
+}
+
+/** Names the stacks whose `onFailure: rollback` `protect` would convert. */
+async function checkRollbacks(
+  ctx: OperationContext,
+  { fleet, revision }: FleetSnapshot,
+): Promise<readonly CheckResult[]> {
+  const names: string[] = [];
+  for (const stack of fleet.stacks.values())
+    if (ctx.deps.store.applied(stack.name) && (await isRollbackOfProtect(ctx, stack, revision.commit)))
+      names.push(stack.name);
+  if (names.length === 0) return [];
+  const says = `${formatNameList(names)}: \`onFailure: rollback\` starts the old version even on data that an update has changed`;
+  const help =
+    'run `windlass protect` in a checkout of the repository, which offers `rollback-if-safe`; to keep `rollback`, add a comment to its line';
+  return [toWarning('rollbacks', says, help)];
 }
 
 /** Names the databases that `protect` has not declared, such as one that was added later. */
