@@ -3,6 +3,20 @@
 import { Fault, type FaultCode, type FaultData } from '../fault.ts';
 import type { FaultFacts } from '../status/outcome.ts';
 
+/** A stored failure has only its code, from which a heal tells that the deploy was held before it began. */
+export const STAKE_CODES = [
+  'DATA_LEFT_BEHIND',
+  'DATA_DELETED',
+  'DATA_NOT_ADOPTED',
+  'DATA_IN_ARCHIVE',
+  'DATABASE_IN_CONTAINER',
+  'DATABASE_IN_USE',
+  'IMAGE_REPLACED',
+  'VALUE_LOST',
+  'SECRET_INCOMPLETE',
+  'SECRET_NOT_OPENED',
+] as const;
+
 export interface Stake {
   readonly code: FaultCode;
   /** The services that must not be created or started while the stake is open. */

@@ -6,6 +6,7 @@ import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import { isDeclared } from '../../core/preview/changed-stacks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { STAKE_CODES } from '../../core/start-check/stake.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import { describeRollback } from '../../state/records/rollback.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -22,12 +23,7 @@ import { listRequestStacks } from './request-stacks.ts';
 import type { StackVersions } from './stack-versions.ts';
 import { findWantedVersion, isRollback, isRollbackDone, readRollback, type WantedVersion } from './wanted-version.ts';
 
-const REVISION_CONFLICTS: ReadonlySet<string> = new Set([
-  'FILE_IN_THE_WAY',
-  'DATA_LEFT_BEHIND',
-  'DATA_DELETED',
-  'UPGRADE_REQUIRED',
-]);
+const REVISION_CONFLICTS: ReadonlySet<string> = new Set(['FILE_IN_THE_WAY', 'DATA_LEFT_BEHIND', 'UPGRADE_REQUIRED']);
 
 export class EffectiveRevisions {
   readonly #deps: Dependencies;
@@ -125,7 +121,9 @@ export class EffectiveRevisions {
     // A revision that was rolled back may conflict with files or data, but that does not concern the one that runs instead.
     const isIrrelevant =
       result.kind === 'evaluated' ||
-      (result.kind === 'refused' && declared && (rollback.isHeld || REVISION_CONFLICTS.has(result.fault.code)));
+      (result.kind === 'refused' &&
+        declared &&
+        (rollback.isHeld || declared.stakes || REVISION_CONFLICTS.has(result.fault.code)));
     // Any other error in git is reported, but it must hold up neither the rollback nor a new secret for its target.
     if (!isIrrelevant && !isRollback(rolledBack) && !bringsNewValues(rolledBack)) return result;
     return evaluation.kind === 'refused' ? { ...evaluation, evaluated: rolledBack } : rolledBack;
@@ -152,7 +150,10 @@ export class EffectiveRevisions {
     return wanted?.decidedBy === 'rollback' ? this.#reader.read(wanted.commit) : snapshot;
   }
 
-  /** Returns null if the stack was never deployed, or if its applied revision is missing or cannot be evaluated. */
+  /**
+   * Returns null if the stack was never deployed, or if its applied revision is missing or cannot be evaluated. If the
+   * result has `stakes`, only a partial heal may act on it.
+   */
   async evaluateApplied(name: string, index: ObservedIndex): Promise<EvaluatedStack | null> {
     const applied = this.#deps.store.applied(name);
     const snapshot = applied && (await this.#reader.read(applied.revision).catch(() => null));
@@ -162,7 +163,7 @@ export class EffectiveRevisions {
     const evaluated = evaluation && getEvaluatedStack(evaluation);
     if (evaluated) storeWatchUpdate(this.#deps, evaluated);
     if (evaluation) trackHealHold(this.#deps, evaluation);
-    return evaluation?.kind === 'evaluated' ? evaluation : null;
+    return evaluation?.kind === 'evaluated' || evaluated?.stakes ? (evaluated ?? null) : null;
   }
 
   /**
@@ -191,6 +192,7 @@ export const failedBeforeHooks = (attempt: Attempt): boolean =>
   PRE_HOOK_ERROR_CODES.has(attempt.lastFault?.code ?? '');
 
 const PRE_HOOK_ERROR_CODES: ReadonlySet<string> = new Set([
+  ...STAKE_CODES,
   'IMAGE_MISSING',
   'IMAGE_PULL_FAILED',
   'BUILD_FAILED',
