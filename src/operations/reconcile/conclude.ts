@@ -1,5 +1,6 @@
 // Turns the result of a deploy or heal into the outcome to report and the work that follows.
 import type { Fault } from '../../core/fault.ts';
+import { readHoldFacts } from '../../core/start-check/stake.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
 import { getAttemptLimit, hasLimitedAttempts, isGateCode } from '../../core/status/limited-attempts.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
@@ -32,8 +33,8 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
   const isLastAttempt = hasLimitedAttempts(fault) && failures >= getAttemptLimit(fault, facts.oneShotAttempts);
   return {
     outcome: { kind: 'failed', fault, ...(isLastAttempt ? { gaveUpAfter: failures } : {}) },
-    // Another process holding the lease is no reason to reject the revision. An update that its rehearsal has stopped
-    // leaves nothing to undo.
+    // Another process holding the lease is no reason to reject the revision. An update that its rehearsal or the start
+    // check has stopped leaves nothing to undo.
     rollBack:
       facts.onFailure !== 'hold' &&
       !facts.isDrift &&
@@ -41,6 +42,7 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
       !facts.isRollback &&
       !['LOCK_HELD', 'UPGRADE_REQUIRED'].includes(fault.code) &&
       fault.data['cause'] !== 'ARCHIVE_NO_SPACE' &&
+      readHoldFacts(fault) === null &&
       !isGateCode(fault.code),
     healApplied: policy.healsWhileBlocked && !facts.isDrift,
     // A partial heal has no retry with a backoff. The engine events of its failure would repeat it without a pause.

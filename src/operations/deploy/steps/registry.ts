@@ -2,6 +2,7 @@
 
 import type { Step } from '../../../engine/step.ts';
 import { afterMigrations, countMigrationWaits, outlastMigrations } from '../await-migrations.ts';
+import { checkAgainAfter } from '../check-again.ts';
 import type { DeployOptions } from '../deploy-options.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { findUnreportedCommand, findUnreportedOneShot, watchMigrations } from '../failed-migrations.ts';
@@ -43,17 +44,18 @@ export function deploySteps(run: DeployRun, inputs: StepInputs): readonly Step<D
   const convergeMs = Math.min(maxTimeoutMs + Math.max(0, ...rolloutMs), 2 ** 31 - 1);
   const watch = (step: Step<DeployTarget>): Step<DeployTarget> =>
     watchServices(run, step, upgradeDatabases !== undefined);
-  const guard = (step: Step<DeployTarget>): Step<DeployTarget> => afterMigrations(run, watch(step));
+  const prepare = (step: Step<DeployTarget>): Step<DeployTarget> =>
+    afterMigrations(run, checkAgainAfter(run, watch(abortWhenSuperseded(run, step))));
   const outlast = (step: Step<DeployTarget>): Step<DeployTarget> =>
     explainSlowHealthchecks(run, outlastMigrations(run, watch(step)));
   return [
     watchMigrations(run, createFinishHooksStep(run, recordHook)),
     mintSecrets(run),
-    guard(abortWhenSuperseded(run, pullImages(run, acquireWorker))),
-    guard(abortWhenSuperseded(run, rehearseUpdate(run, policy))),
+    prepare(pullImages(run, acquireWorker)),
+    prepare(rehearseUpdate(run, policy)),
     afterMigrations(run, materialize(run)),
-    guard(abortWhenSuperseded(run, buildImages(run, acquireWorker))),
-    guard(abortWhenSuperseded(run, backUpBeforeUpdate(run))),
+    prepare(buildImages(run, acquireWorker)),
+    prepare(backUpBeforeUpdate(run)),
     afterMigrations(run, checkDatabases(run, upgradeDatabases)),
     watchMigrations(
       run,
