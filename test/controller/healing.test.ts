@@ -1,6 +1,7 @@
 // The controller restores the applied revision and nothing else, whatever has happened to a newer one.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
+import { acknowledgeData } from '../../src/app/stacks/left-behind.ts';
 import { triggerReconcile } from '../../src/app/system/controller-link.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -119,6 +120,8 @@ describe('a completed one-shot whose container was removed', () => {
     for (const service of ['app', 'db']) sim.world.remove(`shop-${service}-1`);
     sim.world.engine.removeVolume('shop_data');
     await startController();
+    await until(() => sim.deps.state.stack.startHolds.get('shop') !== null);
+    await acknowledgeData(new OperationContext(sim.deps), { stack: 'shop' });
     await until(() => isRunning('app') && isReady());
     expect(countStarts('migrate')).toBe(2);
   });

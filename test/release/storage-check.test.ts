@@ -28,8 +28,8 @@ const get = async (name: string): Promise<StackStatus> =>
 const findVolume = (container: string, target: string) =>
   docker('inspect', '-f', `{{range .Mounts}}{{if eq .Destination "${target}"}}{{.Name}}{{end}}{{end}}`, container);
 
-async function apply(name: string): Promise<void> {
-  const { code, out, err } = await fleet.query('apply', name, '--yes');
+async function apply(name: string, ...flags: readonly string[]): Promise<void> {
+  const { code, out, err } = await fleet.query('apply', name, '--yes', ...flags);
   expect(code, out + err).toBe(0);
 }
 
@@ -62,7 +62,8 @@ it('reattaches anonymous volumes, and names every kind of storage that a commit 
   push(name, { db: { ...IDLE, volumes: [`${device}:/disk`, inPart('b')] } }, volumes);
   const plan = (await fleet.query('plan', name)).out;
   for (const volume of anonymous) expect(plan).toContain(volume);
-  await apply(name);
+  expect(plan).toContain('DATA_LEFT_BEHIND');
+  await apply(name, '--without-data');
   const { leftBehind = [], conditions } = await get(name);
   expect(leftBehind.map(({ target }) => target).sort()).toEqual(['/declared', '/image', '/part', '/parts']);
   expect(conditions[0]).toMatchObject({ type: 'Ready', status: 'True' });

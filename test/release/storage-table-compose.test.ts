@@ -159,7 +159,7 @@ describe('on Compose', () => {
       [`${NAME}/file2`]: '',
       [`${NAME}/stack.yaml`]: declareStack({ ...UNGATED, node: 'far', backup: declare().backup }),
     });
-    await runCommand(fleet, 'apply', '--yes');
+    await runCommand(fleet, 'apply', `${NAME}@far`, '--without-data', '--yes');
     await table.expectRow(app, 'fourth', await runCommand(fleet, 'get', `${NAME}@far`), 'all');
   });
 });

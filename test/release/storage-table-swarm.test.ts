@@ -63,7 +63,7 @@ describe('on Swarm', () => {
 
   /** Only the anonymous volumes make an operation refuse. Emptying them lets the others be tested. */
   async function expectRefusal(report: string, value: Parameters<MountTable['expectRow']>[1]): Promise<void> {
-    expect(table.listNamed(selectLines(report, 'would delete'))).toEqual(ANONYMOUS);
+    expect(table.listNamed(selectLines(report.replaceAll('; ', '\n'), 'would delete'))).toEqual(ANONYMOUS);
     await table.expectRow(await inTask(), value, report);
     await table.clear(await inTask(), ANONYMOUS);
   }
@@ -143,7 +143,7 @@ describe('on Swarm', () => {
       [`${name}/stack.yaml`]: declareStack({ ...settings, ...UNGATED }),
     });
     await expectRefusal((await tryCommand(fleet, 'apply', '--yes')).report, 'fifth');
-    await runCommand(fleet, 'apply', '--yes');
+    await runCommand(fleet, 'apply', stack, '--without-data', '--yes');
     await table.expectRow(await inTask(), 'fifth', await runCommand(fleet, 'get', stack), 'all');
   });
 });

@@ -32,7 +32,7 @@ const STACK_SETTINGS: Notes = {
     '5m',
   ],
   onDataLeft:
-    '`refuse` a commit that [leaves data behind](deploys.md#changes-to-storage), or only `warn`; `allow` also lets Swarm delete anonymous volumes',
+    'by default, a change is held if a service would [go on without its data](start-check.md#data); `refuse` holds every commit that leaves data behind, `warn` none, and `allow` also lets Swarm delete anonymous volumes',
   onFailure:
     '`hold` leaves a failed deploy in place, `rollback` rolls it back, and `rollback-if-safe` does so only if the update cannot have changed data',
   safeUpdates:

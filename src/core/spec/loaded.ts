@@ -110,7 +110,8 @@ export interface LoadedStack {
   readonly adopt: boolean;
   readonly onFailure: OnFailure;
   /** What happens to a commit that cuts a service off from its data. `allow` also lets Swarm delete it. */
-  readonly onDataLeft: 'refuse' | 'warn' | 'allow';
+  /** Null if it is not set. Then only a change after which a service would go on without its data is held. */
+  readonly onDataLeft: 'refuse' | 'warn' | 'allow' | null;
   /** Whether updates are rehearsed and backed up first. A default of the fleet gives `with-backups`. */
   readonly safeUpdates?: 'always' | 'with-backups';
   /** Set by `safeUpdates: when-possible`, which lets an update go on after an inconclusive rehearsal. */

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SLOWDOWN } from '../system/slowdown.ts';
 
-export type Guarantee = 'G1' | 'G2' | 'G3' | 'G4' | 'G5' | 'G6' | 'G7' | 'G8';
+export type Guarantee = 'G1' | 'G2' | 'G3' | 'G4' | 'G5' | 'G6' | 'G7' | 'G8' | 'G9';
 
 /** Many times what a step takes on a busy machine, and far below the ten minutes after which a deploy gives up. */
 const BOUND_MS = 90_000;

@@ -1,5 +1,5 @@
 // The steps that copy or lose data: signed moves, a deleted volume, a lost state, and those of restores.ts.
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { findDataMount } from '../judges/records.ts';
 import { Violation, waitFor } from '../judges/violation.ts';
@@ -107,19 +107,14 @@ const DELETE_VOLUME: Step = {
     if (isArchived && !archive) throw new Violation('G7', `the status names no archive of ${volume}`);
     if (archive && !(await windlass.tryCommand('backups', 'remove', archive, '--yes')).err.includes('ARCHIVE_IN_USE'))
       throw new Violation('G7', `archive ${archive} is not kept for ${volume}`);
-    const fleetFile = join(world.repository.path, 'fleet.yaml');
-    const isRefused = existsSync(fleetFile) && readFileSync(fleetFile, 'utf8').includes('onDataLeft: refuse');
-    if (!isRefused) await expectHead(scene, { replaced: [service] });
-    else {
-      await judge.waitForStatus(
-        'G2',
-        'the heal is refused',
-        (now) => findCondition(now, 'Ready')?.reason === 'VolumeChanged',
-      );
-      if ((await world.listContainers()).some((found) => getService(found) === service))
-        throw new Violation('G2', `${service} has started empty`);
-    }
-    note(isRefused ? 'refused, so acknowledge' : 'acknowledge');
+    await judge.waitForStatus(
+      'G9',
+      'the heal is held',
+      (now) => findCondition(now, 'Ready')?.reason === 'VolumeChanged',
+    );
+    if ((await world.listContainers()).some((found) => getService(found) === service))
+      throw new Violation('G9', `${service} has started empty`);
+    note('held, so acknowledge');
     requireSuccess(await runCommand(world, 'stack', 'acknowledge', world.stack));
     judge.records.noteDeletionResolved();
     await judge.waitForHead();

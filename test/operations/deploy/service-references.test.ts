@@ -72,6 +72,8 @@ describe('volumes_from a completed one-shot', () => {
   it('runs the one-shot again if the volume is gone too', async () => {
     sim.world.remove('shop-app-1');
     sim.world.engine.removeVolume('shop_data');
+    await windlass(sim, ['apply', '--yes']);
+    await windlass(sim, ['stack', 'acknowledge', 'shop']);
     const read = trace(sim);
     await sim.apply();
     expect(read()).toContain('+store1');

@@ -225,6 +225,8 @@ describe('data that is deployed from the overlay', () => {
   });
 
   it('is not mounted by an isolated copy', async () => {
+    // The deployed stack plays its own copy here, which leaves its data behind.
+    push({ 'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nonDataLeft: warn\n' });
     Object.assign(sim.source, { variant: () => ({ isolated: true }) });
     sim.crash();
     expect(await sources()).toEqual([inState('data')]);

@@ -36,7 +36,9 @@ async function deployShop(files: Record<string, string>, folder = 'data') {
   };
 }
 
-describe('a commit that leaves data on disk', () => {
+describe('a commit that leaves data on disk, with onDataLeft: warn', () => {
+  const deployWarning = (files: Record<string, string>) => deployShop({ ...files, ...declare('onDataLeft: warn') });
+
   it.each([
     ['another path', './data:/data', mount('./db:/data'), './data'],
     ['a subfolder', './data:/data', mount('./data/db:/data'), './data'],
@@ -47,7 +49,7 @@ describe('a commit that leaves data on disk', () => {
     ['a renamed service and volume', 'one:/data', mount('two:/data', 'postgres'), 'shop_one'],
     ['a removed service', 'one:/data', mount('', 'web'), 'shop_one'],
   ])('is deployed and named: %s', async (_name, before, after, named) => {
-    const { sim, run, converge, planStack, listNamed, countEvents, getReady } = await deployShop(mount(before));
+    const { sim, run, converge, planStack, listNamed, countEvents, getReady } = await deployWarning(mount(before));
     sim.source.push(after);
     expect(await planStack('shop')).toMatchObject({
       warnings: [expect.stringContaining(named.replace('./', 'shop/'))],
@@ -79,7 +81,7 @@ describe('a commit that leaves data on disk', () => {
   });
 
   it('is named although the mount was read-only in between, or the container is gone', async () => {
-    const { sim, converge, listNamed } = await deployShop(mount('./data:/data'));
+    const { sim, converge, listNamed } = await deployWarning(mount('./data:/data'));
     sim.source.push(mount('./data:/data:ro'));
     await converge();
     sim.world.remove('shop-db-1');
@@ -92,7 +94,7 @@ describe('a commit that leaves data on disk', () => {
     ['gone', (sim) => rmSync(inProject(sim, 'data'), { recursive: true })],
     ['mounted again', (sim) => sim.source.push(mount('./data:/data'))],
   ])('is shown until it is %s', async (_name, end) => {
-    const { sim, run, converge, listNamed } = await deployShop(mount('./data:/data'));
+    const { sim, run, converge, listNamed } = await deployWarning(mount('./data:/data'));
     sim.source.push(mount('./db:/data'));
     await converge();
     for (const line of ['get', 'get shop']) expect((await run(line)).out).toContain(inProject(sim, 'data'));
@@ -109,7 +111,7 @@ describe('a commit that leaves data on disk', () => {
   });
 
   it('is named before the first container changes', async () => {
-    const { sim, run, listNamed } = await deployShop(mount('./data:/data'));
+    const { sim, run, listNamed } = await deployWarning(mount('./data:/data'));
     sim.source.push(mount('./db:/data'));
     sim.world.failNext('up');
     expect([(await run('apply --yes')).code, await listNamed()]).toEqual([1, ['./data']]);
@@ -177,7 +179,7 @@ it.each([
 
 it('makes no more engine calls for a no-op plan and a resync than for a stack without storage', async () => {
   const listCalls = async (volumes: string, later: string): Promise<string[]> => {
-    const { sim, run, converge } = await deployShop(mount(volumes));
+    const { sim, run, converge } = await deployShop({ ...mount(volumes), ...declare('onDataLeft: warn') });
     sim.source.push(mount(later));
     await converge();
     sim.crash();

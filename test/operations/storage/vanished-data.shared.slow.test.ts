@@ -14,6 +14,7 @@ import { CONFIGURED, declareShop, SwarmDataWorld } from '../../sim/swarm-data-wo
 import { deployFleet, IMAGE } from '../reconcile/cross-stack-fleet.ts';
 import { COMPOSE, deploy, deployPrograms, execute, planWork, readData, STACK } from '../restore/partial-fixture.ts';
 
+const WARN = 'onDataLeft: warn';
 const REFUSE = 'onDataLeft: refuse';
 const declare = (mounts: string, settings = '') => ({
   'shop/compose.yaml': `services:\n  db: { ${IMAGE}, volumes: [${mounts}] }\nvolumes: { one: {}, two: {} }\n`,
@@ -69,7 +70,7 @@ describe.each<[string, string, (shop: Shop) => unknown]>([
 it.each<[string, string, (shop: Shop) => unknown]>([
   ['an excluded cache', 'two:/cache', () => {}],
   ['a purged volume', 'one:/data', ({ sim }) => unwatchVolume(sim.deps, 'shop', 'shop_one')],
-  ['a volume that git gives up', 'one:/data', ({ sim }) => sim.source.push(declare('two:/data'))],
+  ['a volume that git gives up', 'one:/data', ({ sim }) => sim.source.push(declare('two:/data', WARN))],
   ['a folder from git', './conf:/conf', ({ folder }) => rmSync(join(folder, '../conf'), { recursive: true })],
   [
     'a folder that its copy has replaced',
@@ -390,7 +391,7 @@ it.each([
 });
 
 it('obeys a `refuse` that is newer than the deployed revision', async () => {
-  const shop = await deployShop('one:/data');
+  const shop = await deployShop('one:/data', WARN);
   const commit = shop.sim.source.push(declare('one:/data', REFUSE));
   await shop.startController();
   await shop.until(() => shop.getReady('shop')?.revision === commit);
@@ -401,8 +402,8 @@ it('obeys a `refuse` that is newer than the deployed revision', async () => {
 });
 
 it('obeys a `refuse` that is newer than the loss', async () => {
-  const shop = await deployShop('one:/data');
-  const files = declare('one:/data');
+  const shop = await deployShop('one:/data', WARN);
+  const files = declare('one:/data', WARN);
   shop.down();
   shop.sim.source.push({ ...files, 'shop/compose.yaml': files['shop/compose.yaml'].replace('busybox', 'missing') });
   await shop.run('apply --yes');
@@ -425,7 +426,7 @@ it('still refuses on an observation that is older than the record', async () => 
 });
 
 async function loseArchivedVolume() {
-  const shop = await deployShop('one:/data');
+  const shop = await deployShop('one:/data', WARN);
   const archives = new SimArchives(shop.sim);
   archives.volumes.set('shop_one', { a: '1', b: '2' });
   const archive = (await shop.run('backup shop')).out.trim();
@@ -452,7 +453,7 @@ it.each(['damaged', 'unlisted'])('keeps an archive that is %s for a while, and t
 });
 
 it('names the archive of a named volume that an anonymous mount has inherited', async () => {
-  const shop = await deployShop('one:/data');
+  const shop = await deployShop('one:/data', WARN);
   new SimArchives(shop.sim).volumes.set('shop_one', { a: '1', b: '2' });
   const archive = (await shop.run('backup shop')).out.trim();
   shop.sim.source.push({ 'shop/compose.yaml': `services:\n  db: { ${IMAGE}, volumes: [/data] }\n` });
@@ -474,7 +475,7 @@ it('names an archive that only a replica has', async () => {
 });
 
 it('prunes the last archive from the store and a replica only after the acknowledgement', async () => {
-  const shop = await deployShop('one:/data', 'backup: { keep: { last: 1 } }');
+  const shop = await deployShop('one:/data', `${WARN}\nbackup: { keep: { last: 1 } }`);
   const { sim } = shop;
   const disk = new SimArchives(sim);
   const toPlace = (name: string) => ({ kind: 'dir', directory: join(sim.dir, name) }) as const;

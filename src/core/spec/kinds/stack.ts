@@ -59,9 +59,7 @@ export const stackSettingFields = {
       default: 'hold',
     }),
   ),
-  onDataLeft: Type.Optional(
-    oneOf(['refuse', 'warn', 'allow'], { description: '`refuse`, `warn` or `allow`', default: 'warn' }),
-  ),
+  onDataLeft: Type.Optional(oneOf(['refuse', 'warn', 'allow'], { description: '`refuse`, `warn` or `allow`' })),
   safeUpdates: Type.Optional(
     Type.Union([Type.Boolean(), Type.Literal('when-possible')], {
       description:

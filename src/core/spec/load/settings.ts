@@ -72,7 +72,7 @@ export function resolveSettings(
     prune: setting('prune') ?? true,
     adopt: setting('adopt') ?? false,
     onFailure: setting('onFailure') ?? 'hold',
-    onDataLeft: setting('onDataLeft') ?? 'warn',
+    onDataLeft: setting('onDataLeft') ?? null,
     ...(setting('safeUpdates')
       ? { safeUpdates: doc?.safeUpdates ? ('always' as const) : ('with-backups' as const) }
       : {}),

@@ -1,0 +1,258 @@
+// Without `onDataLeft`, no service goes on without its data, and no other change of storage is held.
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
+import { listDataNotices } from '../../../src/operations/storage/vanished-data.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { deployFleet } from '../reconcile/cross-stack-fleet.ts';
+
+const IMAGES = ['app', 'other', 'postgres', 'redis', 'kafka', 'jellyfin', 'filebrowser'];
+
+/** Each service is its mounts, or its definition. The image is `app` unless the definition names another. */
+type Services = Record<string, string | { readonly volumes: string; readonly [field: string]: unknown }>;
+
+function declare(services: Services, settings = ''): Record<string, string> {
+  const definitions = Object.entries(services).map(([name, service]) => {
+    const { volumes, ...fields } = typeof service === 'string' ? { volumes: service } : service;
+    return [name, { image: 'app', ...fields, volumes: volumes.split(' ').filter(Boolean) }];
+  });
+  const volumes = { one: {}, two: {}, cache: {} };
+  return {
+    'shop/compose.yaml': JSON.stringify({ services: Object.fromEntries(definitions), volumes }),
+    'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${settings}\n`,
+    'shop/conf/app.ini': '1',
+  };
+}
+
+/** The folders `data` and `media` have a file. The simulator cannot look into volumes, so those count as filled. */
+async function deployShop(services: Services, settings = '') {
+  const fleet = await deployFleet(declare({ app: { image: 'windlass-test/busybox:1', volumes: '' } }));
+  const { sim, run } = fleet;
+  for (const image of IMAGES) sim.world.publish(image);
+  const locate = (path: string): string => join(sim.dir, 'stacks/shop/tree/shop', path);
+  const write = (path: string): void => {
+    mkdirSync(dirname(locate(path)), { recursive: true });
+    writeFileSync(locate(path), '42');
+  };
+  for (const path of ['data/app.ini', 'media/film']) write(path);
+  sim.source.push(declare(services, settings));
+  await fleet.converge();
+  return {
+    ...fleet,
+    locate,
+    write,
+    listUp: () =>
+      sim.world
+        .containersOf('shop')
+        .flatMap(({ name, state }) => (state === 'running' ? name.split('-')[1]! : []))
+        .sort(),
+    async expectHeld(): Promise<void> {
+      expect(await fleet.planStack('shop')).toMatchObject({ code: 'DATA_LEFT_BEHIND' });
+      sim.world.clearCalls();
+      const { code, out, err } = await run('apply --yes');
+      expect(code).toBe(1);
+      expect(out + err).not.toContain('onDataLeft');
+      expect(sim.world.mutatingCalls()).toEqual([]);
+    },
+  };
+}
+
+const runs = (image: string, volumes: string) => ({ image, volumes });
+
+describe('a commit', () => {
+  it.each<[string, Services, Services]>([
+    ['renames a volume', { app: 'one:/data' }, { app: 'two:/data' }],
+    ['renames a folder', { app: './data:/data' }, { app: './db:/data' }],
+    ['puts a volume in place of a folder', { app: './data:/data' }, { app: 'one:/data' }],
+    ['mounts an empty volume over a part of a folder', { app: '.:/app' }, { app: '.:/app one:/app/data' }],
+    ['renames a service with its volume', { app: 'one:/data' }, { web: 'two:/data' }],
+    ['renames a service and forgets its volume', { app: 'one:/data' }, { web: '' }],
+    ['renames a folder with its target', { app: './data:/data' }, { app: './state:/state' }],
+    ['changes only the target', { app: 'one:/data' }, { app: 'one:/srv' }],
+    ['takes its volume from a database server', { app: runs('redis', 'one:/data') }, { app: runs('redis', '') }],
+    [
+      'renames the log of a broker',
+      { app: runs('kafka', 'one:/kafka/logs') },
+      { app: runs('kafka', 'two:/kafka/logs') },
+    ],
+    [
+      'shows a player an empty library',
+      { app: runs('jellyfin', './media:/tv') },
+      { app: runs('jellyfin', './shows:/tv') },
+    ],
+  ])('is held if it %s', async (_name, before, after) => {
+    const shop = await deployShop(before);
+    shop.sim.source.push(declare(after));
+    await shop.expectHeld();
+    expect((await shop.run('apply shop --without-data --yes')).code).toBe(0);
+  });
+
+  it.each<[string, Services, Services]>([
+    ['removes a service', { app: '', db: runs('redis', 'one:/data') }, { app: '' }],
+    ['exchanges a service for another program', { app: 'one:/config' }, { web: runs('other', 'two:/config') }],
+    ['drops a mount', { app: 'one:/data two:/more' }, { app: 'one:/data' }],
+    ['drops a mount and adds settings from git', { app: 'one:/data' }, { app: './conf:/conf' }],
+    ['renames a service and keeps its volume', { app: 'one:/data' }, { web: 'one:/data' }],
+    ['renames a cache', { app: 'one:/app/cache' }, { app: 'two:/app/cache' }],
+    [
+      'renames the volume of a caching server',
+      { app: runs('redis', 'cache:/data') },
+      { app: runs('redis', 'two:/data') },
+    ],
+    ['renames the logs', { app: 'one:/var/log/app' }, { app: 'two:/var/log/app' }],
+    ['renames a folder of sockets', { app: 'one:/run/php' }, { app: 'two:/run/php' }],
+    ['renames a folder that never held data', { app: './empty:/data' }, { app: './db:/data' }],
+    ['starts to supply a file from git', { app: './data:/data' }, { app: './data:/data ./conf/app.ini:/data/app.ini' }],
+    ['changes the target with the image', { app: 'one:/data' }, { app: runs('other', 'one:/srv') }],
+    [
+      'shows a player another library',
+      { app: runs('jellyfin', './media:/tv') },
+      { app: runs('jellyfin', './data:/tv') },
+    ],
+    ['shows a file browser more', { app: runs('filebrowser', './data:/srv') }, { app: runs('filebrowser', '.:/srv') }],
+  ])('is deployed if it %s', async (_name, before, after) => {
+    const shop = await deployShop(before);
+    shop.sim.source.push(declare(after));
+    await shop.converge();
+  });
+
+  it('is deployed once the folder has been moved with its files', async () => {
+    const shop = await deployShop({ app: './data:/data' });
+    shop.sim.source.push(declare({ app: './db:/data' }));
+    renameSync(shop.locate('data'), shop.locate('db'));
+    await shop.converge();
+  });
+
+  it('may remove the stack', async () => {
+    const shop = await deployShop({ app: 'one:/data' });
+    shop.sim.source.push({ 'shop/compose.yaml': null, 'shop/stack.yaml': null });
+    await shop.prune('shop');
+    expect(shop.listUp()).toEqual([]);
+  });
+
+  it('may be rolled back, although that leaves its new data behind', async () => {
+    const shop = await deployShop({ app: './data:/data' });
+    shop.sim.source.push(declare({ app: 'one:/data' }));
+    await shop.run('apply shop --without-data --yes');
+    expect((await shop.run('rollback shop --yes')).code).toBe(0);
+  });
+
+  it('that removes a service is held only by `refuse`', async () => {
+    const shop = await deployShop({ app: '', db: 'one:/data' });
+    shop.sim.source.push(declare({ app: '' }, 'onDataLeft: refuse'));
+    expect(await shop.planStack('shop')).toMatchObject({ code: 'DATA_LEFT_BEHIND' });
+  });
+
+  it('is held for all of its stakes at once, each with its cure', async () => {
+    const shop = await deployShop({ app: 'one:/data', db: './data:/data' });
+    shop.sim.world.remove('shop-db-1');
+    rmSync(shop.locate('data'), { recursive: true });
+    shop.sim.source.push(declare({ app: 'two:/data', db: './data:/data' }));
+    await shop.run('apply --yes');
+    const hold = shop.sim.deps.state.stack.startHolds.get('shop');
+    expect(hold?.stakes).toEqual([expect.stringContaining(shop.locate('data')), expect.stringContaining('shop_one')]);
+    expect(hold?.cure).toContain('name: shop_one');
+    expect(hold?.cure).toContain('windlass stack acknowledge shop');
+  });
+
+  it('is held before its hooks and without a rollback if data appears during the pull', async () => {
+    const settings = 'onFailure: rollback\nhooks: { pre_update: [{ sleep: 1s }] }';
+    const shop = await deployShop({ app: './new:/data' }, settings);
+    const { engine } = shop.sim.deps;
+    const pull = engine.pull.bind(engine);
+    vi.spyOn(engine, 'pull').mockImplementation((...input) => {
+      shop.write('new/orders');
+      return pull(...input);
+    });
+    shop.sim.source.push(declare({ app: runs('other', './db:/data') }, settings));
+    await shop.startController();
+    await shop.until(() => shop.getReady('shop')?.reason === 'VolumeChanged');
+    expect(shop.sim.deps.store.attempt('shop')).toMatchObject({ completedPhases: [] });
+    expect(shop.sim.deps.store.attempt('shop')?.touched).toBeFalsy();
+    shop.sim.world.remove('shop-app-1');
+    await shop.until(() => shop.listUp().length === 1);
+    expect(shop.getReady('shop')?.reason).toBe('VolumeChanged');
+  });
+});
+
+describe('a heal', () => {
+  async function loseVolumes(services: Services) {
+    const shop = await deployShop(services);
+    return {
+      ...shop,
+      down(): void {
+        for (const { name } of shop.sim.world.containersOf('shop')) shop.sim.world.remove(name);
+        for (const name of [...shop.sim.world.engine.volumes.keys()]) shop.sim.world.engine.removeVolume(name);
+      },
+    };
+  }
+
+  it('is held if a volume was deleted', async () => {
+    const shop = await loseVolumes({ app: 'one:/data' });
+    shop.down();
+    await shop.expectHeld();
+  });
+
+  it.each([
+    ['no data', ''],
+    ['a cache', 'one:/cache'],
+    ['logs', 'one:/var/log/app'],
+  ])('starts a service that had %s', async (_name, mounts) => {
+    const shop = await loseVolumes({ app: mounts });
+    shop.down();
+    await shop.converge();
+  });
+
+  it.each<[string, readonly ('empty' | 'filled' | number)[], boolean]>([
+    ['has never held data', [1, 'empty', 24, 'empty', 1], false],
+    ['was filled later', [1, 'empty', 'filled'], true],
+    ['was last seen empty long ago', [1, 'empty', 26], true],
+    ['was seen empty only right after the start', ['empty'], true],
+  ])('judges a deleted volume that %s', async (_name, hoursAndLooks, isHeld) => {
+    const shop = await loseVolumes({ app: 'one:/data' });
+    const { sim } = shop;
+    new SimArchives(sim);
+    const findContents = vi.spyOn(sim.deps.payloads!, 'findContents');
+    for (const step of hoursAndLooks)
+      if (typeof step === 'number') sim.clock.jump(sim.clock.nowMs() + step * 3_600_000);
+      else {
+        findContents.mockResolvedValue(step);
+        await shop.run('apply --yes');
+      }
+    shop.down();
+    await shop.run('apply --yes');
+    expect(listDataNotices(sim.deps, 'shop')).toMatchObject([{ kind: 'vanished', isUnplanned: isHeld }]);
+    expect(shop.listUp()).toEqual(isHeld ? [] : ['app']);
+  });
+
+  it('brings back the other services of a held stack, again and again', async () => {
+    const web = { volumes: '', depends_on: ['db'] };
+    const shop = await loseVolumes({ db: 'one:/data', web });
+    shop.down();
+    await shop.startController();
+    await shop.until(() => shop.listUp().length > 0);
+    shop.sim.world.remove('shop-web-1');
+    await shop.until(() => shop.listUp().length > 0);
+    expect(shop.listUp()).toEqual(['web']);
+    expect(shop.getReady('shop')?.reason).toBe('VolumeChanged');
+  });
+
+  it('brings back the deployed version while a commit is held', async () => {
+    const shop = await deployShop({ app: 'one:/data' });
+    shop.sim.source.push(declare({ app: 'two:/data' }));
+    await shop.startController();
+    await shop.until(() => shop.getReady('shop')?.reason === 'VolumeChanged');
+    shop.sim.world.remove('shop-app-1');
+    await shop.until(() => shop.listUp().length > 0);
+    expect(shop.sim.world.container('shop-app-1').spec.mounts).toMatchObject([{ name: 'shop_one' }]);
+  });
+
+  it.each(['start', 'restart'])('is not replaced by a manual %s', async (action) => {
+    const shop = await deployShop({ app: './data:/data' });
+    if (action === 'start') await shop.run('stack stop shop');
+    rmSync(shop.locate('data'), { recursive: true });
+    shop.sim.world.clearCalls();
+    expect((await shop.run(`stack ${action} shop`)).err).toContain('DATA_LEFT_BEHIND');
+    expect(shop.sim.world.mutatingCalls()).toEqual([]);
+  });
+});
