@@ -3,6 +3,7 @@
 import { maskValue } from '../render/secrets/secret-values.ts';
 import { formatNameList } from '../spec/suggest.ts';
 import type { Desired, DesiredService, ValueGap } from '../state/desired.ts';
+import { listVariablePaths, readMaskedFields } from '../state/service-fields.ts';
 
 /** How the name of an unset variable starts if the real name may be a part of a password. */
 export const MASKED_VARIABLE = 'a $variable in ';
@@ -10,14 +11,10 @@ export const MASKED_VARIABLE = 'a $variable in ';
 /** A gap that the deployed version does not have. It either takes a value away, or leaves a secret easy to guess. */
 export type NewGap = ValueGap & { readonly isLoss: boolean };
 
-/** Reads the stored fields at or below `path`, or the digest of the config or secret that `path` names. */
-function readSetting({ fields, mounts }: DesiredService, path: string): readonly string[] {
-  const file = mounts.find(({ kind, source }) => `${kind}s.${source}` === path);
-  if (file) return [file.digest];
-  const exact = fields[path];
-  if (exact !== undefined) return [exact];
-  if (path.includes('.')) return [];
-  return Object.entries(fields).flatMap(([key, value]) => (key.startsWith(`${path}.`) ? value : []));
+/** Reads the stored fields of a setting, or the digest of the config or secret that `path` names. */
+function readSetting(service: DesiredService, path: string): readonly string[] {
+  const file = service.mounts.find(({ kind, source }) => `${kind}s.${source}` === path);
+  return file ? [file.digest] : readMaskedFields(service, path);
 }
 
 /** Whether `after` is `before` with something left out. */
@@ -30,14 +27,21 @@ function isCutFrom(before: string, after: string): boolean {
 /** Replaces the gap of an emptied `env_file` with one for each variable that the deployed service got from the file. */
 function expandGap(gap: ValueGap, deployed: Desired, desired: Desired): ValueGap[] {
   if (gap.kind !== 'emptied' || gap.path !== 'environment') return [gap];
-  const getFields = ({ services }: Desired) => services.find(({ name }) => name === gap.service)?.fields ?? {};
-  const isLost = (path: string): boolean => {
+  const listPaths = ({ services }: Desired): readonly string[] =>
+    services.filter(({ name }) => name === gap.service).flatMap(listVariablePaths);
+  // A commit may give the variable a new value in another place.
+  const replaced = desired.inputDigest === deployed.inputDigest ? [] : listPaths(desired);
+  return listPaths(deployed).flatMap((path) => {
     const files = deployed.values ? deployed.values.sources[gap.service]?.[path] : deployed.hostInputs;
-    // A commit may give the variable a new value in another place.
-    const isReplaced = path in getFields(desired) && desired.inputDigest !== deployed.inputDigest;
-    return path.startsWith('environment.') && files?.includes(gap.file) === true && !isReplaced;
-  };
-  return Object.keys(getFields(deployed)).flatMap((path) => (isLost(path) ? { ...gap, path } : []));
+    return files?.includes(gap.file) && !replaced.includes(path) ? { ...gap, path } : [];
+  });
+}
+
+/** Whether the deployed setting did not lack one of the gap's variables. Earlier releases recorded only the names. */
+function isNewlyUnset({ service, path, variables }: ValueGap, { values, unset = [] }: Desired): boolean {
+  const known = values?.gaps.filter((gap) => gap.kind === 'unset' && gap.service === service && gap.path === path);
+  const names = known?.flatMap((gap) => gap.variables) ?? unset;
+  return variables.some((name) => !names.includes(name));
 }
 
 /** Whether the gap is the reason for a changed setting. A commit may also have added an optional variable to it. */
@@ -50,11 +54,8 @@ function explainsChange(gap: ValueGap, deployed: Desired, desired: Desired): boo
   }
   if (gap.kind !== 'unset') return false;
   if (gap.isBlank) return true;
-  const isNewlyUnset = gap.variables.some((name) => !deployed.unset?.includes(name));
   const after = desired.values?.sources[gap.service]?.[gap.path] ?? [];
-  return (
-    before?.some((name) => !after.includes(name) && (isNewlyUnset || gap.variables.includes(name))) ?? isNewlyUnset
-  );
+  return isNewlyUnset(gap, deployed) && (before?.some((name) => !after.includes(name)) ?? true);
 }
 
 /** Whether the deployed service has the same incomplete secret, although the setting around that secret has changed. */
@@ -63,8 +64,7 @@ function isSecretDeployed(gap: ValueGap, deployed: Desired): boolean {
     return deployed.values.gaps.some(
       ({ service, path, secret }) => service === gap.service && path === gap.path && secret === gap.secret,
     );
-  // The records of earlier releases only name the unset variables.
-  return gap.kind === 'unset' && gap.variables.every((name) => deployed.unset?.includes(name));
+  return gap.kind === 'unset' && !isNewlyUnset(gap, deployed);
 }
 
 /** Lists the gaps of `desired` that make a service worse off than in `deployed`. `salt` is that of the masked fields. */
@@ -82,8 +82,10 @@ export function listNewGaps(desired: Desired, deployed: Desired | undefined, sal
       const hadValue = old.some((value) => !isSame(value, ''));
       const replacesLiteral = gap.kind === 'unset' && isCutFrom(old.join(' '), next.join(' '));
       const wasLiteral = deployed.values !== undefined && !deployed.values.sources[gap.service]?.[gap.path];
-      const isNewlyUnset = gap.variables.some((name) => !deployed.unset?.includes(name));
-      if (hadValue && (explainsChange(gap, deployed, desired) || (replacesLiteral && wasLiteral && isNewlyUnset)))
+      if (
+        hadValue &&
+        (explainsChange(gap, deployed, desired) || (replacesLiteral && wasLiteral && isNewlyUnset(gap, deployed)))
+      )
         return [{ ...gap, isLoss: true }];
       return gap.secret && !isSecretDeployed(gap, deployed) ? [{ ...gap, isLoss: false }] : [];
     });
@@ -110,7 +112,7 @@ export function explainGap(gap: ValueGap): { readonly cause: string; readonly cu
   if (gap.variables.some((name) => name.startsWith(MASKED_VARIABLE)))
     return {
       cause,
-      cure: "to keep a `$` in a value, write `NAME='abc$def'` with single quotes in an env file, or `abc$$def` in a Compose file",
+      cure: "to keep a `$` in a value, write `NAME='abc$def'` with single quotes in an env file, or `abc$$def` in a Compose file; if it is meant as a variable, set it",
     };
   return {
     cause,

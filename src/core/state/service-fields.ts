@@ -78,3 +78,17 @@ export const hasField = ({ fields }: Definition, path: string | RegExp): boolean
 
 export const sharesNetwork = (one: DesiredService, other: DesiredService): boolean =>
   one.networks.some(({ name }) => other.networks.some((network) => network.name === name));
+
+/** Lists the paths of the service's variables, such as `environment.TZ`. */
+export const listVariablePaths = ({ fields }: Definition): readonly string[] =>
+  Object.keys(fields).filter((path) => path.startsWith('environment.'));
+
+/** Returns the value at `path`, or the paths and values below it. They may be masked, and so serve only for comparing. */
+export function readMaskedFields({ fields }: Definition, path: string): readonly string[] {
+  const value = fields[path];
+  return value === undefined
+    ? Object.entries(fields)
+        .filter(([key]) => key.startsWith(`${path}.`))
+        .flat()
+    : [value];
+}

@@ -4,11 +4,8 @@
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
 import { asList, asMap, getAt, isMap } from '../../core/json.ts';
 import { findUnset, interpolate, type Lookup, markUnset, withoutUnset } from '../../core/render/interpolation.ts';
-import {
-  findIncompleteSecret,
-  findSecretReference,
-  isSecretName,
-} from '../../core/render/secrets/incomplete-secrets.ts';
+import { findIncompleteSecret, findSecretReference } from '../../core/render/secrets/incomplete-secrets.ts';
+import { isSecretName } from '../../core/render/secrets/secret-names.ts';
 import { maskValue } from '../../core/render/secrets/secret-values.ts';
 import { describeGaps, explainGap, MASKED_VARIABLE } from '../../core/start-check/value-gaps.ts';
 import type { TracedValues, ValueGap } from '../../core/state/desired.ts';
@@ -67,14 +64,18 @@ function* traceNamedValues(
   lookup: Lookup,
   resolved: unknown,
 ): Generator<[string, Setting]> {
-  for (const [written, value] of listNamedValues(getAt(fields, key.split('.')))) {
+  const entries = listNamedValues(getAt(fields, key.split('.')));
+  // The name of a label often has a variable, as in `traefik.http.routers.${NAME}.rule`.
+  const names = entries.flatMap(([name]) => (key.endsWith('labels') && name.includes('$') ? name : []));
+  if (names.length > 0) yield [key, traceSetting(names, lookup)];
+  for (const [written, value] of entries) {
     const name = withoutUnset(interpolate(written, lookup));
     const outcome = getAt(resolved, [...key.split('.'), name]);
     if (value !== null || key.endsWith('labels')) {
-      if (outcome !== undefined) yield [name, traceSetting(value, lookup)];
+      if (outcome !== undefined) yield [`${key}.${name}`, traceSetting(value, lookup)];
     } else if (lookup(name) !== undefined || outcome == null) {
       const inputs = new Map([[name, lookup(name)]]);
-      yield [name, { traced: lookup(name) ?? markUnset(name), inputs, isOmitted: outcome == null }];
+      yield [`${key}.${name}`, { traced: lookup(name) ?? markUnset(name), inputs, isOmitted: outcome == null }];
     }
   }
 }
@@ -95,8 +96,7 @@ function traceService(inputs: StagedInputs, project: ComposeProject, service: st
       settings.set(key, traceSetting(earlier.get(key), lookup));
     }
     for (const key of NAMED_SETTINGS)
-      for (const [name, setting] of traceNamedValues(key, fields, lookup, resolved))
-        settings.set(`${key}.${name}`, setting);
+      for (const [path, setting] of traceNamedValues(key, fields, lookup, resolved)) settings.set(path, setting);
   }
   for (const { kind, source } of listServiceFiles(project, service)) {
     const { fields, lookup } = inputs.definitions.get(`${kind}s.${source}`) ?? {};

@@ -34,7 +34,7 @@ it('names an unset variable for as long as it is deployed, with one event', asyn
 
   for (const more of ['', 'MORE: 1']) {
     push(withToken('$ADMIN_TOKEN', more));
-    await run('apply', '--yes');
+    await run('apply', 'shop', '--yes', '--accept-loss');
   }
   expect(await readUnset()).toEqual(['ADMIN_TOKEN']);
   for (const args of [['plan', '--detailed-exitcode'], ['get'], ['get', 'shop']])
@@ -48,15 +48,20 @@ it('names an unset variable for as long as it is deployed, with one event', asyn
   expect(await run('plan')).not.toContain('ADMIN_TOKEN');
 });
 
-it('reveals no part of a password in git', async () => {
+async function deployCutPassword(): Promise<SimEnvironment> {
   const { sim } = await deployFleet({ [SHOP]: compose('environment: { DB_PASSWORD: abc$horse }') }, reportUnset);
-  await windlass(sim, ['apply', '--yes']);
+  expect(await windlass(sim, ['apply', 'shop', '--yes', '--accept-loss'])).toMatchObject({ code: 0 });
+  return sim;
+}
+
+it('reveals no part of a password in git', async () => {
+  const sim = await deployCutPassword();
   const { unsetVariables } = await new App(sim.deps).stacks.get({ stack: 'shop' });
   expect(unsetVariables).toEqual([`a $variable in line 4 of ${SHOP}`]);
 });
 
 it('does not show a part of a password that an older version has stored as a name', async () => {
-  const { sim } = await deployFleet({ [SHOP]: compose('environment: { DB_PASSWORD: abc$horse }') }, reportUnset);
+  const sim = await deployCutPassword();
   const { store, state } = sim.deps;
   const applied = store.applied('shop')!;
   store.putApplied({ ...applied, desired: { ...applied.desired, unset: ['horse'] } });

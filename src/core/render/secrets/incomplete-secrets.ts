@@ -3,19 +3,9 @@
 
 import { SECRET_SCHEMES } from '../../spec/ref.ts';
 import { findUnset, splitAtUnset } from '../interpolation.ts';
+import { isSecretName } from './secret-names.ts';
 
-const SECRET_WORD =
-  'pass(?:word|wd|phrase)|secret|token|(?:api|secret|app|master|private)key|requirepass|masterauth|(?:^|_)(?:pass|pw|psk|salt)|(?:db|root|admin|user)pass|_(?:pwd|key)';
-const SECRET_NAME = new RegExp(`(?:(?:${SECRET_WORD})(?:_(?:hash|base|base64|b64|\\d+))?|basicauth_users)$`, 'i');
-/** These words make a switch of the name, as in `ALLOW_EMPTY_PASSWORD`, or say that the value is no secret. */
-const HARMLESS_NAME =
-  /(?:^|_)(?:allow|enable|disable|use|require|skip|show|hide|random|generate|no|max|public|publishable)_|(?:^|_)(?:pub|site|sort|cache|partition|routing|project|license|ssl|tls)_key$|(?:^|_)(?:proxy|fastcgi|uwsgi|grpc)_pass$/i;
 const LOCATION_NAME = /(?:file|path|dir|name)$/i;
-
-export function isSecretName(name: string): boolean {
-  const words = name.replace(/[.-]/g, '_');
-  return SECRET_NAME.test(words) && !HARMLESS_NAME.test(words);
-}
 
 /** Stands for an unset variable, so that the name of the variable cannot match a pattern. */
 const GAP = '\0';

@@ -26,3 +26,16 @@ export const STORED_AS_DIGEST = {
  * count, because the others often hold the name of something.
  */
 export const REDACTED_EVERYWHERE = new RegExp(`${STORED_AS_DIGEST.value.source}|(?:pwd|salt|_pw)$`, 'i');
+
+const SECRET_WORD =
+  'pass(?:word|wd|phrase)|secret|token|(?:api|secret|app|master|private)key|requirepass|masterauth|(?:^|_)(?:pass|pw|psk|salt)|(?:db|root|admin|user)pass|_(?:pwd|key)';
+const SECRET_NAME = new RegExp(`(?:(?:${SECRET_WORD})(?:_(?:hash|base|base64|b64|\\d+))?|basicauth_users)$`, 'i');
+/** These words make a switch of the name, as in `ALLOW_EMPTY_PASSWORD`, or say that the value is no secret. */
+const HARMLESS_NAME =
+  /(?:^|_)(?:allow|enable|disable|use|require|skip|show|hide|random|generate|no|max|public|publishable)_|(?:^|_)(?:pub|site|sort|cache|partition|routing|project|license|ssl|tls)_key$|(?:^|_)(?:proxy|fastcgi|uwsgi|grpc)_pass$/i;
+
+/** Whether a deploy is held if such a variable is blank. That needs more certainty than hiding a value does. */
+export function isSecretName(name: string): boolean {
+  const words = name.replace(/[.-]/g, '_');
+  return SECRET_NAME.test(words) && !HARMLESS_NAME.test(words);
+}
