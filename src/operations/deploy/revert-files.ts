@@ -36,7 +36,7 @@ export async function revertProjectFiles(run: DeployRun, name: string): Promise<
     const stack = snapshot.fleet.stacks.get(name);
     if (stack && areFilesWritten(deps, stack)) return;
     const index = attempt?.touched ? await ctx.observer.observeStacks([evaluated.resolved.desired]) : evaluated.index;
-    const before = await ctx.evaluator.evaluateStack(name, snapshot, index);
+    const before = await ctx.evaluator.evaluateStack(name, snapshot, index, { keepsValues: true });
     if (before.kind !== 'evaluated')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
     if (attempt?.touched && hasReplacedServers(before, evaluated)) return;

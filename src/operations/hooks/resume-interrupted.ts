@@ -98,7 +98,9 @@ export async function resumeInterruptedHooks(
     async (state) => {
       try {
         const { snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
-        const resolved = await ctx.forStack(stack).resolver.resolve(stack, snapshot, options.signal);
+        const resolved = await ctx
+          .forStack(stack)
+          .resolver.resolve(stack, snapshot, options.signal, { keepsValues: true });
         await hideDeployedSecrets(ctx.forStack(stack), stack.name);
         const runs = isPrePhase(state.run.phase) ? 'deployed' : 'this';
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);

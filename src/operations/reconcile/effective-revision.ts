@@ -158,7 +158,9 @@ export class EffectiveRevisions {
     const applied = this.#deps.store.applied(name);
     const snapshot = applied && (await this.#reader.read(applied.revision).catch(() => null));
     if (!snapshot) return null;
-    const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index);
+    const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index, undefined, undefined, {
+      keepsValues: true,
+    });
     // No status is stored for this evaluation, although it may be the only one that finds data gone.
     const evaluated = evaluation && getEvaluatedStack(evaluation);
     if (evaluated) storeWatchUpdate(this.#deps, evaluated);
