@@ -1,0 +1,351 @@
+// A deploy takes no value from a service and gives it no secret that anyone can guess. Harmless changes are not held.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are the variables of Compose
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
+import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
+import { Controller } from '../../../src/controller/controller.ts';
+import { isSecretName } from '../../../src/core/render/secrets/secret-names.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const PASSWORD = 'first-Horse-41';
+const SET = `PW=${PASSWORD}\nZONE=Europe/Berlin\n`;
+
+let sim: SimEnvironment;
+let controller: Controller | undefined;
+
+const hostPath = (name = '.env'): string => join(sim.dir, 'host/shop', name);
+const cli = (...args: string[]) => windlass(sim, args);
+
+/** One state of the stack: its service, the `.env` on the host (null for none), and further keys of both files. */
+interface Version {
+  readonly web?: string;
+  readonly env?: string | null;
+  readonly top?: string;
+  readonly stack?: string;
+  readonly tracked?: string;
+}
+
+function declare({ web = '', env = null, top = '', stack = '', tracked }: Version): void {
+  if (env === null) rmSync(hostPath(), { force: true });
+  else writeFileSync(hostPath(), env);
+  const service = web.replace('ABSOLUTE', hostPath());
+  sim.source.push({
+    'shop/compose.yaml': `services: { web: { image: "windlass-test/busybox:1", ${service} } }\n${top}`,
+    'shop/stack.yaml': `{ apiVersion: windlass/v1, kind: Stack, ${stack} }`,
+    'shop/.env': tracked ?? null,
+  });
+}
+
+async function deploy(version: Version): Promise<void> {
+  declare(version);
+  expect(await cli('apply', 'shop', '--yes', '--accept-loss')).toMatchObject({ code: 0 });
+}
+
+async function readHold() {
+  const [evaluation] = await sim.evaluate();
+  expect(evaluation?.kind).not.toBe('invalid');
+  return evaluation?.kind === 'refused' ? evaluation.fault : null;
+}
+
+/** Leaves the record of the last deploy as the release 0.8.0 wrote it. */
+function forgetTracedValues(): void {
+  const applied = sim.deps.store.applied('shop')!;
+  const { values: _values, ...desired } = applied.desired;
+  sim.deps.store.putApplied({ ...applied, desired });
+}
+
+beforeEach(() => {
+  sim = new SimEnvironment();
+  mkdirSync(hostPath(''), { recursive: true });
+  sim.useOverlay(join(sim.dir, 'host'));
+  const identity = openAgeIdentity({ directory: sim.dir, redactor: { add: sim.deps.hide } });
+  sim.deps = { ...sim.deps, envelope: createAgeEnvelope(identity) };
+  sim.ctx = new OperationContext(sim.deps);
+});
+
+afterEach(async () => {
+  if (controller) await sim.run(controller.stop());
+  controller = undefined;
+  sim.dispose();
+});
+
+const USES: readonly [string, Version][] = [
+  ['environment', { web: 'environment: { A: "${PW}" }' }],
+  ['a variable that is passed through', { web: 'environment: [PW]' }],
+  ['a command', { web: 'command: "redis-server --requirepass ${PW}"' }],
+  ['a label', { web: 'labels: ["rule=Host(${ZONE})"]' }],
+  ['the name of a label', { web: 'labels: ["routers.${ZONE}.rule=a"]' }],
+  ['the target of a mount', { web: 'tmpfs: ["/cache/${ZONE}"]' }],
+  ['an inline config', { web: 'configs: [c]', top: 'configs: { c: { content: "zone ${ZONE}" } }' }],
+  ['a Swarm service', { web: 'environment: { A: "x${PW}" }', stack: 'runtime: swarm' }],
+];
+const FALLBACKS: readonly [string, Version][] = [
+  ['a default', { web: 'environment: { A: "${PW:-changeme}" }' }],
+  ['an option that only a set variable adds', { web: 'command: "redis-server ${PW:+--protected}"' }],
+  ['an env_file', { web: 'env_file: .env' }],
+  ['an env_file with an absolute path', { web: 'env_file: ABSOLUTE' }],
+];
+
+describe.each([
+  ['this release', () => {}],
+  ['an earlier release', forgetTracedValues],
+])('after a deploy by %s', (_release, prepare) => {
+  it.each([...USES, ...FALLBACKS])('holds an emptied .env that takes the value of %s', async (_name, version) => {
+    await deploy({ ...version, env: SET });
+    prepare();
+    expect(await readHold()).toBeNull();
+    writeFileSync(hostPath(), '# nothing\n');
+    expect(await readHold()).toMatchObject({ code: 'VALUE_LOST', data: { flags: ['accept-loss'], editable: [] } });
+  });
+
+  it.each<[string, Version, Version]>([
+    [
+      'a blank secret',
+      { web: 'environment: { DB_PASSWORD: "${PW}" }' },
+      { web: 'environment: { DB_PASSWORD: "${PW}", B: b }' },
+    ],
+    ['a reference', { web: 'environment: { TOKEN: "@secret!" }' }, { web: 'environment: { TOKEN: "@secret!", B: b }' }],
+  ])('does not hold an unrelated update of a stack that runs with %s', async (_name, before, after) => {
+    await deploy(before);
+    prepare();
+    declare(after);
+    expect(await readHold()).toBeNull();
+  });
+});
+
+it.each(USES)(
+  'holds a misspelt variable that takes the value of %s, whatever `onDataLeft` says',
+  async (_name, version) => {
+    await deploy({ ...version, env: SET, stack: `onDataLeft: allow, ${version.stack ?? ''}` });
+    writeFileSync(hostPath(), 'PWW=other\nZONEE=UTC\n');
+    expect(await readHold()).toMatchObject({ code: 'VALUE_LOST' });
+    expect(await cli('apply', 'shop', '--yes', '--accept-loss')).toMatchObject({ code: 0 });
+    expect(await readHold()).toBeNull();
+  },
+);
+
+it.each<[string, Version, Version]>([
+  [
+    'drops a variable from `vars`',
+    { web: 'environment: { A: "a-${B}" }', stack: 'vars: { B: b }' },
+    { web: 'environment: { A: "c-${B}" }' },
+  ],
+  [
+    'renames a variable only where it is used',
+    { web: 'command: "run ${PW}"', env: SET },
+    { web: 'command: "run ${NEW}"', env: SET },
+  ],
+  ['replaces a value with an unset variable', { web: 'environment: { A: a }' }, { web: 'environment: { A: "${A}" }' }],
+  [
+    'replaces a part of a value with an unset variable',
+    { web: 'labels: { a: "Host(a)" }' },
+    { web: 'labels: { a: "Host(${A})" }' },
+  ],
+])('holds a commit that %s', async (_name, before, after) => {
+  await deploy(before);
+  declare(after);
+  expect(await readHold()).toMatchObject({ code: 'VALUE_LOST' });
+});
+
+it.each<[string, Version, Version]>([
+  [
+    'a variable is empty already',
+    { web: 'environment: { DB_PASSWORD: "${PW}" }', env: 'PW=\nA=1' },
+    { web: 'environment: { DB_PASSWORD: "${PW}", B: b }', env: 'A=1' },
+  ],
+  [
+    'a variable is written as NAME=',
+    { web: 'environment: { DB_PASSWORD: "${PW}" }', env: SET },
+    { web: 'environment: { DB_PASSWORD: "${PW}" }', env: 'PW=' },
+  ],
+  [
+    'a variable is written as ${NAME:-}',
+    { web: 'environment: { DB_PASSWORD: "${PW:-}" }', env: SET },
+    { web: 'environment: { DB_PASSWORD: "${PW:-}" }', env: '' },
+  ],
+  [
+    'one variable returns to its default',
+    { web: 'environment: { TZ: "${ZONE:-UTC}" }', env: SET },
+    { web: 'environment: { TZ: "${ZONE:-UTC}" }', env: 'PW=a' },
+  ],
+  [
+    'an emptied file only had the default',
+    { web: 'environment: { TZ: "${ZONE:-UTC}" }', env: 'ZONE=UTC' },
+    { web: 'environment: { TZ: "${ZONE:-UTC}", B: b }', env: '' },
+  ],
+  ['one line leaves an env_file', { web: 'env_file: .env', env: SET }, { web: 'env_file: .env', env: 'ZONE=UTC' }],
+  [
+    'a commit drops a variable beside an env_file that was always empty',
+    { web: 'env_file: .env, environment: { A: a }', env: '' },
+    { web: 'env_file: .env', env: '' },
+  ],
+  [
+    'a commit removes the use of a variable',
+    { web: 'command: "run ${PW} ${EXTRA}"', env: SET },
+    { web: 'command: "run ${EXTRA}"', env: 'A=1' },
+  ],
+  [
+    'a commit removes the service',
+    { web: 'environment: [PW] }, other: { image: "windlass-test/busybox:1"', env: SET },
+    { web: 'profiles: [off], environment: [PW] }, other: { image: "windlass-test/busybox:1"', env: '' },
+  ],
+  [
+    'a commit adds optional variables',
+    { web: 'command: "run ${PW}"', env: SET },
+    { web: 'command: "run ${PW} --level=${LEVEL}", environment: { A: "${A}" }', env: SET },
+  ],
+  [
+    'a command with a blank secret gets another option',
+    { web: 'command: "run --password=${PW}"' },
+    { web: 'command: "run --fast --password=${PW}"' },
+  ],
+])('does not hold a change in which %s', async (_name, before, after) => {
+  await deploy(before);
+  declare(after);
+  expect(await readHold()).toBeNull();
+});
+
+describe('a first install', () => {
+  it.each<[string, Version]>([
+    ['SECRET_INCOMPLETE', { web: 'environment: { ADMIN_PASSWORD: "${UNSET}" }' }],
+    ['SECRET_INCOMPLETE', { web: 'environment: { ADMIN_PASSWORD: "x7$Horse42battery" }' }],
+    ['SECRET_INCOMPLETE', { web: 'environment: { A: "${DB_PASSWORD}" }', env: 'DB_PASSWORD=x7$Horse42battery' }],
+    ['SECRET_INCOMPLETE', { web: 'environment: [JWT_SECRET]', tracked: 'JWT_SECRET=$Horse42battery' }],
+    ['SECRET_INCOMPLETE', { web: 'env_file: .env', env: 'DATABASE_URL="postgres://app:x7$Horse42battery@db/app"' }],
+    ['SECRET_INCOMPLETE', { web: 'command: [redis-server, --requirepass, "${UNSET}"]', stack: 'runtime: swarm' }],
+    ['SECRET_INCOMPLETE', { web: 'labels: ["traefik.http.middlewares.a.basicauth.users=me:$apr1$Horse42battery"]' }],
+    ['SECRET_INCOMPLETE', { web: 'configs: [c]', top: 'configs: { c: { content: "password: ${UNSET}" } }' }],
+    ['SECRET_NOT_OPENED', { web: 'environment: { ADMIN_PASSWORD: "@secret(32,alnum)!" }' }],
+    ['SECRET_NOT_OPENED', { web: 'environment: { A: "${A}" }', env: 'A=ref+vault://admin' }],
+    ['SECRET_NOT_OPENED', { web: 'env_file: .env', tracked: 'DB_PASSWORD=op://Production/shop/password' }],
+    [
+      'SECRET_NOT_OPENED',
+      { web: 'command: "run ${A}"', stack: 'vars: { A: "db://app:ref+env://WINDLASS_SECRET_A@db" }' },
+    ],
+  ])('is held with %s for %j, and no part of the password is shown or stored', async (code, version) => {
+    declare(version);
+    const fault = await readHold();
+    expect(fault).toMatchObject({ code });
+    const validated = await cli('validate');
+    expect(validated).toMatchObject({ code: 0 });
+    expect(validated.out + validated.err).toContain(code);
+    const { values, unset } = sim.deps.store.resolved('shop')!;
+    expect(JSON.stringify([fault?.message, fault?.data, values, unset, validated])).not.toContain('Horse');
+  });
+
+  it.each<Version>([
+    { web: 'environment: { TZ: "${TZ}", KEYCLOAK_URL: "${KEYCLOAK_URL}", DB_PASSWORD_FILE: "${FILE}" }' },
+    { web: 'environment: [SMTP_PASSWORD]' },
+    { web: 'environment: { SMTP_PASSWORD: "${A:-}", DB_PASSWORD: "${B}" }', env: 'B=' },
+    { web: 'environment: { DB_PASSWORD: "x7$$Horse", TOKEN: "${A}" }', env: "A='x7$Horse'" },
+    { web: 'environment: { DATABASE_URL: "postgres://app:long-enough@${HOST}:${PORT}/app" }' },
+    { web: 'healthcheck: { test: "redis-cli -a $REDIS_PASSWORD ping" }' },
+    { web: 'env_file: .env, environment: { DB_PASSWORD: complete }', env: 'DB_PASSWORD=x7$Horse' },
+  ])('is not held for %j', async (version) => {
+    declare(version);
+    expect(await readHold()).toBeNull();
+  });
+
+  it('shows the line that generates a secret, and fails a pull request that writes the marker elsewhere', async () => {
+    declare({ web: 'environment: { ADMIN_PASSWORD: "@secret!" }' });
+    const { data } = (await readHold())!;
+    expect(sim.deps.redact(String(data['cure']))).toContain('ADMIN_PASSWORD: "@secret!"');
+    expect(data['editable']).toHaveLength(1);
+  });
+
+  it('is not held for a secret that the running container has blank already', async () => {
+    await deploy({ web: 'environment: { DB_PASSWORD: "${PW}" }' });
+    sim.deps.store.deleteApplied('shop');
+    declare({ web: 'environment: { DB_PASSWORD: "${PW}", B: b }' });
+    expect(await readHold()).toBeNull();
+    declare({ web: 'environment: { DB_PASSWORD: "${PW}", JWT_SECRET: "${JWT}" }' });
+    expect(await readHold()).toMatchObject({ code: 'SECRET_INCOMPLETE' });
+  });
+});
+
+it.each([
+  ...['PGPASSWORD', 'DB_PASS', 'MYSQL_PWD', 'SECRET_KEY_BASE', 'APP_KEY', 'ADMIN_TOKEN', 'PASSWORD_HASH'].map(
+    (name) => [name, true] as const,
+  ),
+  ...[
+    'PWD',
+    'BYPASS',
+    'PROXY_PASS',
+    'ALLOW_EMPTY_PASSWORD',
+    'PASSWORD_FILE',
+    'TOKEN_TTL',
+    'AUTH_ENABLED',
+    'WG_PUBLIC_KEY',
+    'RECAPTCHA_SITE_KEY',
+  ].map((name) => [name, false] as const),
+])('takes %s for a secret: %s', (name, isSecret) => {
+  expect(isSecretName(name)).toBe(isSecret);
+});
+
+describe('while the change is held', () => {
+  const findWeb = () =>
+    sim.world
+      .containersOf('shop')
+      .find(({ spec, state }) => spec.labels['com.docker.compose.service'] === 'web' && state === 'running');
+  const readSettings = () => JSON.stringify(findWeb()?.spec.settings ?? null);
+  async function until(condition: () => boolean): Promise<void> {
+    for (let tries = 0; tries < 400 && !condition(); tries++) await sim.run(sim.clock.sleep(500));
+    expect(condition()).toBe(true);
+  }
+  const isUnready = () =>
+    sim.deps.store.conditions('shop').some(({ type, status }) => type === 'Ready' && status === 'False');
+
+  it.each<[string, string, string | null]>([
+    ['emptied', 'environment: { A: "${PW}" }', ''],
+    ['emptied, and a variable is required', 'environment: { A: "${PW:?}" }', ''],
+    ['emptied, and has an absolute path', 'env_file: ABSOLUTE', ''],
+    ['deleted', 'environment: { A: "${PW}" }', null],
+  ])('a container comes back with the deployed values if the .env is %s', async (_name, web, env) => {
+    await deploy({ web, env: SET });
+    if (env === null) rmSync(hostPath());
+    else writeFileSync(hostPath(), env);
+    controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
+    await sim.run(controller.start());
+    await until(isUnready);
+    for (const harm of ['stop', 'remove'] as const) {
+      sim.world[harm](findWeb()!.id);
+      await until(() => findWeb() !== undefined);
+      expect(readSettings()).toContain(PASSWORD);
+    }
+    expect(isUnready()).toBe(true);
+
+    writeFileSync(hostPath(), 'PW=second-Horse-42');
+    await until(() => readSettings().includes('second-Horse-42') && !isUnready());
+  });
+
+  it.each(['web', 'tool'])('a job of the service %s gets the deployed values', async (service) => {
+    const tool = 'tool: { image: "windlass-test/busybox:1", profiles: [tools], environment: { DB_PASSWORD: "${PW}" }';
+    sim.source.push({
+      'shop/work.job.yaml': `{ apiVersion: windlass/v1, kind: Job, service: ${service}, script: "true" }`,
+    });
+    await deploy({ web: `environment: { A: "\${PW}" } }, ${tool}`, env: SET });
+    writeFileSync(hostPath(), '');
+    const start = vi.spyOn(sim.deps.jobs, 'start');
+    expect(await cli('job', 'run', 'shop', 'work')).toMatchObject({ code: 0 });
+    expect(start.mock.calls[0]?.[0].model.text).toContain(PASSWORD);
+  });
+
+  it('a rollback is not held, and gets the deployed values', async () => {
+    await deploy({ web: 'environment: { A: "${PW}" }', env: SET });
+    await deploy({ web: 'environment: { A: "${PW}", B: b }', env: SET });
+    writeFileSync(hostPath(), '');
+    expect(await cli('rollback', 'shop', '--yes')).toMatchObject({ code: 0 });
+    expect(sim.deps.store.applied('shop')?.desired.services[0]?.fields).not.toHaveProperty(['environment.B']);
+    expect(readSettings()).toContain(PASSWORD);
+  });
+
+  it('a rollback to a version whose variable is gone for good is not held', async () => {
+    await deploy({ web: 'environment: { A: "${ZONE}" }', env: SET });
+    await deploy({ web: 'environment: { A: "${TZ}" }', env: 'TZ=UTC' });
+    expect(await cli('rollback', 'shop', '--yes')).toMatchObject({ code: 0 });
+  });
+});
