@@ -10,7 +10,9 @@ import {
   createUnrestoredHold,
 } from '../../../src/operations/reconcile/request-holds.ts';
 import { ROUTES } from '../../../src/server/api/routes.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
+import { OPERATOR_TOKEN, READ_ONLY_TOKEN } from '../test-server.ts';
 import { expectDocumentedMessage, expectDocumentedResult, readStream } from './api-client.ts';
 import { compose, serveFleet } from './served-fleet.ts';
 
@@ -122,6 +124,46 @@ it('skips no rehearsal of a commit that the caller has not seen, nor where no up
   // No controller runs here, so the request ends where it would trigger one.
   expect((await post('/stacks/shop/skip-rehearsal')).body.error.code).toBe('CANCELLED');
   expect(sim.deps.state.stack.rehearsalSkips.get('shop')).toBeNull();
+});
+
+it('accepts only the hold that the caller has seen, and records who did', async () => {
+  const { sim, server, get, post } = await serveFleet();
+  await server.startController();
+  const rename = async (volume: string) => {
+    sim.source.push({ 'stacks/shop/compose.yaml': compose().replace(/\bdata:/g, `${volume}:`) });
+    await post('/stacks/shop/reconcile');
+    await sim.run(sim.clock.sleep(5_000));
+    return (await get('/stacks/shop')).body.startHold;
+  };
+  const shown = await rename('first');
+  const { digest } = await rename('second');
+  const stale = await post('/stacks/shop/accept', { withoutData: true, digest: shown.digest });
+  expect(stale.body.error.code).toBe('PLAN_STALE');
+  expect((await post('/stacks/shop/accept', { digest })).body.error.code).toBe('USAGE');
+  expect(sim.deps.state.stack.acceptances.get('shop')).toBeNull();
+
+  expectResult('acceptHold', await post('/stacks/shop/accept', { withoutData: true, digest }));
+  await sim.run(sim.clock.sleep(30_000));
+  expect(sim.deps.store.applied('shop')?.revision).toBe(sim.source.head);
+  expect(sim.deps.store.events({}).filter(({ reason }) => reason === 'LossAccepted')).toMatchObject([
+    { stack: 'shop', message: expect.stringContaining('api:operator') },
+  ]);
+});
+
+it('accepts a hold with --server', async () => {
+  const { sim, server } = await serveFleet();
+  await server.startController();
+  sim.source.push({ 'stacks/shop/compose.yaml': compose().replace(/\bdata:/g, 'other:') });
+  const accept = (token: string) =>
+    sim.run(
+      windlass(null, ['reconcile', 'shop', '--without-data', '--wait'], {
+        env: { WINDLASS_SERVER: server.url, WINDLASS_API_TOKEN: token },
+      }),
+    );
+  expect((await accept(READ_ONLY_TOKEN)).code).not.toBe(0);
+  expect(sim.deps.state.stack.acceptances.get('shop')).toBeNull();
+  expect(await accept(OPERATOR_TOKEN)).toMatchObject({ code: 0, err: expect.stringContaining('shop_data') });
+  expect(sim.deps.store.applied('shop')?.revision).toBe(sim.source.head);
 });
 
 it('acknowledges only the data that was shown', async () => {
