@@ -118,8 +118,8 @@ export interface LoadedStack {
   readonly acceptsInconclusive?: true;
   /** How long after its deploy a stack without an archive is backed up. Absent for the default. */
   readonly firstBackupAfterMs?: number;
-  /** How long a deliberately stopped or paused container is left alone. */
-  readonly healStoppedAfterMs: number;
+  /** How long a deliberately stopped or paused container is left alone. Null if the setting is absent. */
+  readonly healStoppedAfterMs: number | null;
   /** How often the controller runs a failing one-shot service or pre phase per revision. */
   readonly oneShotAttempts: number;
   /** Set if the stack or the fleet sets `oneShotAttempts`, which then also applies to a migration that has run. */

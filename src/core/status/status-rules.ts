@@ -275,12 +275,15 @@ export const STATUS_RULES: readonly StatusRule[] = [
   }),
 ];
 
-function describeDelayedHeal({ stopped, awaitsUp }: OutcomeOf<'drift-found'>, atMs: number): string {
+function describeDelayedHeal({ stopped, awaitsUp, tools }: OutcomeOf<'drift-found'>, atMs: number): string {
   if (!stopped) return 'drift recurred; the next heal is delayed';
   const [services, time] = [stopped.join(', '), new Date(atMs).toISOString()];
-  return awaitsUp
-    ? `Docker Compose was run from another folder, and may still be running; the heal of ${services} waits until ${time} at most`
-    : `stopped or paused: ${services}; because of \`healStoppedAfter\`, the heal waits until ${time}`;
+  if (awaitsUp)
+    return `Docker Compose was run from another folder, and may still be running; the heal of ${services} waits until ${time} at most`;
+  if (!tools) return `stopped or paused: ${services}; because of \`healStoppedAfter\`, the heal waits until ${time}`;
+  return tools.length > 0
+    ? `the heal of ${services} waits for the end of ${tools.join(', ')}, which can write to the same data, until ${time} at most`
+    : `the heal of ${services} waits until the engine lists the containers that can write to the same data`;
 }
 
 function stall(reason: Reason, message: string, requeue: Requeue): RuleResult {

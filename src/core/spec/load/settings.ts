@@ -78,7 +78,7 @@ export function resolveSettings(
       : {}),
     ...(setting('safeUpdates') === 'when-possible' && { acceptsInconclusive: true as const }),
     ...(firstBackupAfter !== undefined && { firstBackupAfterMs: parseDuration(firstBackupAfter) ?? 0 }),
-    healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
+    healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? ''),
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
     ...(setting('oneShotAttempts') !== undefined && { repeatsMigrations: true as const }),
     ...(imageSchedule && listScheduleProblems(imageSchedule).length === 0 ? { imageSchedule } : {}),
