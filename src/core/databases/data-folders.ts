@@ -75,7 +75,7 @@ export const getCommandLine = ({ entrypoint, command }: ContainerSettings): stri
 /** `settings` are those of a Compose service, without what its image adds. */
 export function findDeclaredServer(settings: ContainerSettings): Server | undefined {
   const { image = '', entrypoint, command } = settings;
-  const called = findServerProgram([getCommandLine(settings)]);
+  const called = findServerProgram([getCommandLine(settings), command?.join(' ') ?? '']);
   if (called || entrypoint || !isServerImage(image)) return called;
   // The official images put the server in front of options and of a configuration file.
   return /^$|^-|\.conf$/.test(command?.[0] ?? '')
