@@ -237,7 +237,9 @@ function describeLoss(
     const copy = mounted ?? `${desired.project}-${service}-${posix.basename(target)}`;
     const from = `${container.name}:${isFileMount ? target : `${target}/.`}`;
     const command = `docker cp ${quoteWord(from)} ${quoteWord(copy)}`;
-    const next = place ? `put the copy into ${formatLocation(place.location)}` : `mount the copy at ${target}`;
+    const next = place
+      ? `put the copy into ${formatLocation(place.location)}`
+      : `commit a mount of the copy at ${target}`;
     return toSafeLine(`run \`${command}\`${swarmNode ? ` on ${swarmNode}` : ''}${mounted ? '' : ` and ${next}`}`, 2000);
   });
   const steps = [...new Set(copies)].join(', ');
