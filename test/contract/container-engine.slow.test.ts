@@ -1,10 +1,11 @@
 // The ContainerEngine contract, checked against the simulator and a real engine.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { hashProject, hashWithIds } from '../../src/core/render/config-hash.ts';
 import type { EngineEvent, ObservedContainer } from '../../src/core/state/observed.ts';
+import { findLayerDatabases } from '../../src/operations/storage/layer-databases.ts';
 import type { LogLine, ResolveInput } from '../../src/ports/container-engine.ts';
 import { freePort } from '../servers.ts';
 import { realWorld, simWorld, testLabel, type World } from './container-engine-harness.ts';
@@ -934,3 +935,23 @@ describe.each([
     });
   });
 });
+
+test('a real engine shows the databases in the layer of a container, running or not', async () => {
+  const { runtime, project: createProject, close } = realWorld();
+  onTestFinished(close);
+  const { project, directory } = createProject();
+  const script = [
+    'mkdir -p /app/empty; mkfifo /app/pipe; ln -s orders /app/link; touch /app/new.db',
+    '{ printf "SQLite format 3\\0"; head -c 20000000 /dev/zero; } | tee /tmp/a.db /mounted/a.db >/app/orders',
+    'touch /done; exec sleep 1000',
+  ].join('; ');
+  const text = file({ a: service({ command: ['sh', '-c', script], volumes: [`${directory}:/mounted`] }) });
+  const model = { text: await runtime.resolve({ project, directory, text, files: [], profiles: [], environment: {} }) };
+  await runtime.up({ project, projectDir: directory, model, services: ['a'], forceRecreate: false, signal: signal() });
+  const container = (await runtime.observeProject(project))[0]!;
+  await eventually(() => runtime.readFileStart(container.id, '/done', 1, signal()), Boolean);
+  const find = () => Array.fromAsync(findLayerDatabases(runtime, container, signal()));
+  expect(await find()).toEqual([{ product: 'SQLite', path: '/app/orders', marker: '/app/orders' }]);
+  await runtime.stop(container.id, signal());
+  expect(await find()).toMatchObject([{ path: '/app/orders' }]);
+}, 120_000);

@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
@@ -89,6 +89,7 @@ describe('a database in a container', () => {
     ],
     ['package managers', { '/var/lib/rpm/rpmdb.sqlite': SQLITE, '/var/lib/dnf/history.sqlite': SQLITE }],
     ['browsers', { '/root/.config/chromium/Default/Cookies': SQLITE, '/root/.pki/nssdb/cert9.db': SQLITE }],
+    ['sockets', { '/app/server.sock': '', '/run/postgresql/.s.PGSQL.5432.lock': '1' }],
     ['a file without content', { '/app/shop.db': '' }],
     ['a new PostgreSQL', { '/pg/PG_VERSION': '17', '/pg/base/1/pg_filenode.map': 'x', '/pg/base/5/1259': 'x' }],
     ['a new MariaDB', { '/my/ibdata1': 'x', '/my/performance_schema/db.opt': 'x', '/my/mysql/user.frm': 'x' }],
@@ -193,6 +194,59 @@ describe('a database in a container', () => {
     expect(await updateWith(DATABASE)).toBeUndefined();
   });
 
+  it.each([
+    ['before it has found anything', {}, undefined],
+    ['after it has found a database', DATABASE, 'DATABASE_IN_CONTAINER'],
+  ])('judges a look whose time is up %s', async (_name, files, code) => {
+    await deploy('shop', { app: APP });
+    write({ ...files, '/srv/slow': SQLITE });
+    push('shop', { app: UPDATED });
+    const limit = new AbortController();
+    const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(limit.signal);
+    onTestFinished(() => timeout.mockRestore());
+    const { engine } = sim.deps.nodePorts!.get('local')!;
+    const { readFileStart } = engine;
+    vi.spyOn(engine, 'readFileStart').mockImplementation(async (id, path, maxBytes, signal) => {
+      if (path === '/srv/slow') limit.abort();
+      signal?.throwIfAborted();
+      return readFileStart(id, path, maxBytes, signal);
+    });
+    expect((await findHold())?.code).toBe(code);
+    expect(limit.signal.aborted).toBe(true);
+  });
+
+  it('holds a takeover only if it would replace the container', async () => {
+    await deploy('shop', { app: APP });
+    write(DATABASE);
+    sim.deps.store.deleteApplied('shop');
+    expect(await findHold()).toBeUndefined();
+    push('shop', { app: { ...APP, environment: { A: 'a' } } });
+    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+  });
+
+  it('holds the update of a Swarm service', async () => {
+    await deploy('shop', { app: APP }, {}, 'runtime: swarm');
+    // The simulated Swarm creates no containers for its tasks.
+    const [task] = sim.world.swarm.liveTasks('shop_app');
+    vi.spyOn(sim.world.engine, 'nextId').mockReturnValueOnce(task!.Status.ContainerStatus!.ContainerID!);
+    write(DATABASE, sim.world.addExternalContainer('shop_app.1'));
+    push('shop', { app: UPDATED }, {}, 'runtime: swarm');
+    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+  });
+
+  it.each([
+    ['only a log', { '/app/server.log': 'started' }, undefined],
+    ['a database', DATABASE, 'DATABASE_IN_CONTAINER'],
+  ])('judges a heal that replaces a container with %s', async (_name, files, code) => {
+    await deploy('shop', { vpn: APP, app: { ...APP, network_mode: 'service:vpn' } });
+    const { id } = sim.world.container('shop-app-1');
+    write(files);
+    sim.world.remove('shop-vpn-1');
+    expect((await findHold())?.code).toBe(code);
+    await run('apply --yes');
+    expect(sim.world.container('shop-app-1').id === id).toBe(code !== undefined);
+  });
+
   it('does not look into a container that is only started, or removed with its service', async () => {
     await deploy('shop', { app: APP, web: APP });
     write(DATABASE);
@@ -256,6 +310,7 @@ describe('a second server', () => {
     ['a link', PG, `@/link:${DATA}`],
     ['a parent folder', { ...PG, environment: { PGDATA: '/all/data' } }, '@:/all'],
     ['an option', { ...APP, command: ['sh', '-c', 'exec postgres -D /pg'] }, '@/data:/pg'],
+    ['a command behind a wrapper', { ...PG, entrypoint: ['/wait'], command: ['postgres'] }, `@/data:${DATA}`],
     ['options only', { ...PG, command: ['-c', 'fsync=off'] }, `@/data:${DATA}`],
   ])('is held on %s, until the loss is accepted', async (_name, db, volume) => {
     await deployProduction();
@@ -294,6 +349,19 @@ describe('a second server', () => {
   ])('does not hold %s', async (_name, db, volumes) => {
     await deployProduction();
     push('shop', { db: mount(db, ...volumes) });
+    expect(await findHold()).toBeUndefined();
+  });
+
+  it('does not hold a server on the files of one that is stopped', async () => {
+    await deployProduction();
+    expect((await run('stack stop prod')).code).toBe(0);
+    push('shop', { db: mount(PG, `@/data:${DATA}`) });
+    expect(await findHold()).toBeUndefined();
+  });
+
+  it('does not hold a server beside a file browser that has its files', async () => {
+    await deployProduction(APP, '@:/srv');
+    push('shop', { db: mount(PG, `@/data:${DATA}`) });
     expect(await findHold()).toBeUndefined();
   });
 
@@ -348,6 +416,22 @@ describe('a stack that only the archives have', () => {
     expect((await findHold())?.code).toBe('DATA_IN_ARCHIVE');
     fill('rows');
     expect(await findHold()).toBeUndefined();
+  });
+
+  it('is held whatever `onDataLeft` says', async () => {
+    await archive();
+    push('shop', { app: { ...APP, volumes: ['rows:/rows'] } }, { volumes: { rows: {} } }, 'onDataLeft: allow');
+    expect((await findHold())?.code).toBe('DATA_IN_ARCHIVE');
+  });
+
+  it('is not held if its containers still run', async () => {
+    expect((await run('apply --yes')).code).toBe(0);
+    await archive();
+    sim.deps.store.deleteApplied('shop');
+    sim.deps.state.stack.storage.delete('shop');
+    const runs = vi.spyOn(sim.deps.store, 'runs').mockReturnValue([]);
+    expect(await findHold()).toBeUndefined();
+    runs.mockRestore();
   });
 
   it('is not held if its archive has no data', async () => {
