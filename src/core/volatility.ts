@@ -1,5 +1,6 @@
 // Decides from the kernel's mount table whether files at a path outlast a container and a reboot.
 import { isWithin } from './paths.ts';
+import { parseMountTable } from './storage/mount-table.ts';
 
 export interface Volatility {
   /** Why the files would vanish, worded to follow the path in a sentence. */
@@ -17,10 +18,7 @@ const ANONYMOUS_VOLUME = /\/volumes\/[0-9a-f]{64}\/_data$/;
  * of /proc/self/mountinfo.
  */
 export function judgeVolatility(path: string, table: string, hasContainerMark: boolean): Volatility | null {
-  const mounts = table.split('\n').flatMap((line) => {
-    const [, root = '', point, type = ''] = /^\S+ \S+ \S+ (\S+) (\S+) .*? - (\S+)/.exec(line) ?? [];
-    return point === undefined ? [] : { root, type, point: unescapeField(point) };
-  });
+  const mounts = parseMountTable(table);
   const mount = mounts
     .toSorted((a, b) => a.point.length - b.point.length)
     .findLast(({ point }) => point === '/' || isWithin(path, point));
@@ -37,6 +35,3 @@ export function judgeVolatility(path: string, table: string, hasContainerMark: b
     return { problem: 'is not mounted from the host, so it would vanish with this container', isRefused: true };
   return null;
 }
-
-const unescapeField = (field: string): string =>
-  field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));

@@ -79,7 +79,9 @@ it('keeps the name through a heal and an update, and restores the name of the ar
   docker('exec', `${STACK}-worker-1`, 'sh', '-c', 'echo 1 | tee /data/$(hostname).log /data/$(hostname).lock');
   const { out: archive, err } = await runOk('backup', STACK);
   expect(err).not.toContain('hostname');
-  expect((await fleet.readJson('backups', 'show', archive)).manifest.hostnames).toEqual({ broker: name });
+  expect(JSON.parse((await fleet.query('backups', 'show', archive, '-o', 'json')).out).manifest.hostnames).toEqual({
+    broker: name,
+  });
 
   docker('rm', '--force', `${STACK}-broker-1`, `${STACK}-worker-1`);
   await runOk('apply', '--yes');

@@ -2,7 +2,13 @@
 
 import { awaitAll, forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ContainerDetail, Observed, ObservedContainer, ObservedImage } from '../../core/state/observed.ts';
+import type {
+  ContainerDetail,
+  Observed,
+  ObservedContainer,
+  ObservedImage,
+  ObservedVolume,
+} from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ObserveOptions } from '../../ports/container-engine.ts';
 import type { ApiClient } from './api/client.ts';
@@ -21,6 +27,7 @@ import {
 } from './api/objects.ts';
 import { passGate } from './api/with-engine.ts';
 import type { ContainerCache } from './container-cache.ts';
+import { watchCoveredMounts } from './covered-mounts.ts';
 import { FILES_HELPER, helperLabel } from './helper/temporary-container.ts';
 import { reuseImageList } from './image-list.ts';
 import { findPortsWithoutListener, mayLackListener } from './port-listeners.ts';
@@ -55,6 +62,8 @@ export function createStateReader(
   const isLocal = client.host.url.startsWith('unix://');
   let owners = { network: new Map<string, string>(), volume: new Map<string, string>() };
   let identity: EngineIdentity | null = null;
+  let knownVolumes: readonly ObservedVolume[] = [];
+  const addCoveredMounts = watchCoveredMounts();
   const readCurrentImages = reuseImageList(client, observeImages);
 
   async function identify(signal: AbortSignal | undefined): Promise<EngineIdentity> {
@@ -108,11 +117,12 @@ export function createStateReader(
     await forEachConcurrently(containers, inspectConcurrency, async ({ Id }) => {
       details.set(Id, cache.getDetail(Id) ?? (await readDetail(Id, signal)));
     });
-    return containers
+    const observed = containers
       .filter(({ Id }) => details.get(Id) !== null)
       .map((container) =>
         toObservedContainer(container, cache.wasStoppedManually(container.Id), details.get(container.Id) ?? null),
       );
+    return isLocal ? addCoveredMounts(observed, knownVolumes) : observed;
   }
 
   async function observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]> {
@@ -145,6 +155,7 @@ export function createStateReader(
     if (onlyProjects && isLocal && (await mayLackListener(containers, networks))) return observe(wholeNode);
     const observedNetworks = networks.map(toObservedNetwork);
     const observedVolumes = (volumes.Volumes ?? []).map(toObservedVolume);
+    knownVolumes = observedVolumes;
     owners = {
       network: new Map(observedNetworks.map((network) => [network.id, network.project])),
       volume: new Map(observedVolumes.map((volume) => [volume.name, volume.project])),
@@ -204,7 +215,7 @@ export function createStateReader(
     return {
       engineId: engine.id,
       atMs,
-      containers: observed,
+      containers: isLocal ? await addCoveredMounts(observed, observedVolumes) : observed,
       ...(onlyProjects ? { onlyProjects } : {}),
       networks: observedNetworks,
       volumes: observedVolumes,

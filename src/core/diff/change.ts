@@ -43,6 +43,7 @@ export const CAUSES = {
   'address-lost': 'it does not have its fixed address on the network',
   'resources-changed': 'its resource limits were changed manually',
   'port-deaf': 'nothing listens on its published port',
+  'mount-covered': 'it started before the disk of a folder was mounted',
   'namespace-lost': 'a container whose namespace it shares was started after it',
   'dependency-anew': 'a dependency with `restart: true` is being recreated or restarted',
   'network-removed': 'the network is no longer declared',

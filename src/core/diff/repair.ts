@@ -52,6 +52,20 @@ function repairResources(context: ServiceContext, service: DesiredService, conta
     context.add('update', 'resources-changed', { ...identifyContainer(container), detail: differing.join(', ') });
 }
 
+/**
+ * Lists the covered folders that a restart would exchange for those on the disk. The engine mounts the folder of a
+ * volume only once for all running containers, so restarting one of them changes nothing.
+ */
+function listRemountable({ index }: ServiceContext, { id, mounts, coveredMounts = [] }: ObservedContainer): string[] {
+  const isShared = (volume: string): boolean =>
+    index.observed.containers.some(
+      (other) => other.id !== id && RUNNING.has(other.state) && other.mounts.some(({ name }) => name === volume),
+    );
+  return coveredMounts
+    .filter(({ target }) => !mounts.some(({ name, destination }) => destination === target && name && isShared(name)))
+    .map(({ path }) => path);
+}
+
 /** Starts, restarts or signals the container, for the first reason that applies. */
 function repairProcess(
   context: ServiceContext,
@@ -74,6 +88,7 @@ function repairProcess(
   const lacksExternal =
     service.strangers?.some((external) => findExternalContainer(context.index, external) === undefined) ?? false;
   if (lacksExternal && !RUNNING.has(container.state)) return;
+  const covered = listRemountable(context, container);
   if ((container.state === 'exited' || container.state === 'dead') && !finished) {
     const failedOneShot = service.oneShot === true && container.exitCode !== 0;
     add('start', failedOneShot ? 'one-shot-failed' : 'stopped', {
@@ -81,6 +96,7 @@ function repairProcess(
       detail: `exit code ${container.exitCode ?? '?'}`,
     });
   } else if (container.state === 'created') add('start', 'never-started', subject);
+  else if (covered.length > 0) add('restart', 'mount-covered', { ...subject, detail: covered.join(', ') });
   else if (container.deafPorts.length > 0)
     add('restart', 'port-deaf', { ...subject, detail: container.deafPorts.join(', ') });
   else if (lost !== undefined) add('restart', 'namespace-lost', { ...subject, detail: lost });

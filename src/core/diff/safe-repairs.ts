@@ -11,6 +11,7 @@ const SAFE_CAUSES: ReadonlySet<Cause> = new Set([
   'alias-lost',
   'address-lost',
   'port-deaf',
+  'mount-covered',
   'namespace-lost',
   'container-missing',
 ]);

@@ -2,6 +2,7 @@
 
 import type { Fault } from '../fault.ts';
 import type { VolumeBacking } from '../storage/location.ts';
+import type { Cover } from '../storage/mount-table.ts';
 import type { NamedSpec, ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
 import type { NetworkClaims } from './network-claims.ts';
@@ -24,6 +25,8 @@ export interface ContainerDetail {
    * The containers whose namespaces or volumes this one joined at creation. They stay listed after they are removed.
    */
   readonly shares: readonly { readonly what: 'network' | 'pid' | 'ipc' | 'volumes'; readonly id: string }[];
+  /** The ID of the container's first process on the engine's host, while it runs. */
+  readonly pid?: number;
   readonly startedAt: string;
   readonly finishedAt: string;
   readonly restartCount: number;
@@ -35,6 +38,13 @@ export interface ContainerDetail {
   /** By target, the subpaths of the volumes that are mounted only in part. Absent if there are none. */
   readonly subpaths?: Readonly<Record<string, string>>;
   readonly error: string;
+}
+
+/** A folder that a container has mounted, and over which the host has mounted something else since. */
+export interface CoveredMount extends Cover {
+  readonly target: string;
+  /** Some of the files that the container may have written there, or null if the folder cannot be read. */
+  readonly files: readonly string[] | null;
 }
 
 export interface ObservedContainer {
@@ -77,6 +87,8 @@ export interface ObservedContainer {
    * seen listening on this host.
    */
   readonly deafPorts: readonly number[];
+  /** Absent if there are none, or if this process cannot see the processes of the engine's host. */
+  readonly coveredMounts?: readonly CoveredMount[];
   /** The container's last exit followed a manual `kill` or `stop`. */
   readonly stoppedByHand: boolean;
   readonly detail: ContainerDetail | null;

@@ -24,6 +24,7 @@ import { listJoinedIds, startAtFixedAddresses } from '../runtime/compose/fixed-a
 import { isRunning, selectService } from '../runtime/compose/select-restart.ts';
 import { startInOrder, stopInOrder } from '../runtime/compose/service-order.ts';
 import { finishIfCancelled, stopService } from '../runtime/compose/stop-service.ts';
+import { recordCoveredData } from '../storage/covered-data.ts';
 import { endUnreachedServers, type StopOptions } from './end-servers.ts';
 import { RestartWatch } from './restart-watch.ts';
 
@@ -100,7 +101,9 @@ export async function stopContainers(
   const scope = createScope(ctx, stack, options);
   const { deps, signal } = scope;
   const beforeStop = (container: ObservedContainer): Promise<void> => endUnreachedServers(deps, container, options);
-  const affected = selectQuiesced(await observeProject(ctx, scope.project), quiesced);
+  const index = await ctx.observer.observe([scope.project]);
+  recordCoveredData(deps, stack, index);
+  const affected = selectQuiesced(listProjectContainers(index, scope.project), quiesced);
   await stopInOrder(scope.desired, affected, async (_service, replicas) => {
     const select = (mode: Quiesce): readonly ObservedContainer[] =>
       replicas.filter((container) => quiesced.some(({ id, how }) => id === container.id && how === mode));

@@ -24,6 +24,7 @@ import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { recordLeftData } from '../reconcile/node-change.ts';
 import { recordOrphanedVolumes } from '../runtime/orphaned-volumes.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
+import { recordCoveredData } from '../storage/covered-data.ts';
 import { forgetEmptyVolumes, recordRemovedData } from '../storage/removed-data.ts';
 
 export const UNINSTALL_PHASES = ['pre_uninstall', 'post_uninstall'] as const;
@@ -102,7 +103,8 @@ async function runUninstall(
 
   async function removeResources(): Promise<void> {
     // Observe after the pre hooks, because a job may have created a volume.
-    const current = await observer.observeFor(applied);
+    const current = await observer.observeFor(applied, [applied.project]);
+    recordCoveredData(deps, applied.stack, current);
     recordOrphanedVolumes(deps, applied, current.observed);
     await recordRemovedData(deps, applied, current);
     await recordLeftData(deps, applied);

@@ -18,6 +18,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordExternalNetworks } from '../runtime/external-networks.ts';
 import { trackHold } from '../start-check/record-hold.ts';
+import { describeCovered, recordCoveredData } from '../storage/covered-data.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
 import { findLastDeploy, recordAppliedInputs } from './deploy-causes.ts';
@@ -59,6 +60,7 @@ export function updateStackStatus(
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
   if (evaluated) storeWatchUpdate(deps, evaluated);
+  if (evaluated) recordCoveredData(deps, stack, evaluated.index);
   const isConverged = CONVERGED.some((kind) => kind === outcome.kind);
   if (evaluated && isConverged && !evaluated.rolledBackFrom) storeWindows(deps, evaluated);
   if (evaluated) trackRevert(deps, evaluated, isConverged);
@@ -73,6 +75,9 @@ export function updateStackStatus(
   trackHold(deps, stack, { evaluated, outcome, isDown: applied !== null && health?.state !== 'healthy' });
   const wasFailing = hasUnresolvedFailure(previous);
   const defersRecovery = wasFailing && readHealthRecord(deps, stack).isOnProbation === true;
+  // A stall would put off the delayed heal that starts the container on its disk.
+  const awaitsHeal = outcome.kind === 'drift-found' && outcome.policy === 'heal';
+  const covered = evaluated && !awaitsHeal ? describeCovered(evaluated) : null;
   const status = computeStatus({
     stack,
     nowMs,
@@ -84,7 +89,7 @@ export function updateStackStatus(
     isManualRollback: evaluated?.rolledBackFrom?.isManual,
     causes: outcome.kind === 'failed' && outcome.gaveUpAfter ? findLastDeploy(deps, stack)?.causes : undefined,
     rollbackTarget: evaluated && isRollback(evaluated) ? evaluated.snapshot.revision.commit : undefined,
-    lostData: describeUnplanned(stack, listDataNotices(deps, stack)),
+    lostData: covered ?? describeUnplanned(stack, listDataNotices(deps, stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,

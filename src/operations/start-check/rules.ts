@@ -3,6 +3,7 @@
 import type { Stake } from '../../core/start-check/stake.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { listCoveredWrites } from '../storage/covered-data.ts';
 import { dropAccepted } from './accepted-stakes.ts';
 import { listArchivedData } from './archived-stack.ts';
 import { listContainerDatabases } from './database-in-container.ts';
@@ -18,6 +19,7 @@ export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promi
 const RULES: readonly StartRule[] = [
   listMissingData,
   listLeftData,
+  listCoveredWrites,
   listLostSettings,
   listValueStakes,
   listContainerDatabases,

@@ -59,7 +59,9 @@ async function listOtherStakes(
   const evaluated = await ctx.evaluator.evaluateStack(name, snapshot, await ctx.observer.observeFor(applied, [name]));
   if (evaluated.kind !== 'evaluated') return [];
   const changes = listProjectContainers(evaluated.index, applied.project)
-    .filter(({ service, state }) => services.includes(service) && state !== 'running')
+    .filter(({ service }) => services.includes(service))
+    // A restart takes nothing from a running container, unless that has a folder beneath a disk.
+    .filter(({ state, coveredMounts }) => state !== 'running' || coveredMounts)
     .map(
       ({ service, id, name }): Change => ({
         repair: 'start',

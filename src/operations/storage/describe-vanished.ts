@@ -125,6 +125,11 @@ export async function describeVanished(
     const { use, sighting, archive, unreadArchives, isCache, wasEmpty = false, preparation = '' } = loss;
     const { service, target, location } = use;
     const advice = deps.redact(advise(loss));
+    const mayLackDisk =
+      sighting.state === 'replaced' && !sighting.isUncertain && toBackupSource(deps, evaluated, use).kind === 'host';
+    const warning = mayLackDisk
+      ? `; if its disk is missing, save what ${service} has written to the new folder before the mount hides it`
+      : '';
     return {
       use,
       sighting,
@@ -147,7 +152,7 @@ export async function describeVanished(
         sinceMs: nowMs,
         ...loss.notice,
         archive,
-        message: deps.redact(`${formatLoss(loss)}; ${advice}`),
+        message: deps.redact(`${formatLoss(loss)}${warning}; ${advice}`),
       },
     };
   });

@@ -303,11 +303,17 @@ export function acknowledgeLeftBehind(
   stack: string,
   isSelected: (data: LeftBehind) => boolean,
 ): readonly LeftBehind[] {
-  const { storage, watchedData } = deps.state.stack;
+  const { storage, watchedData, coveredData } = deps.state.stack;
   const selected = listDataNotices(deps, stack).filter(isSelected);
   forgetRemovedData(deps, stack, isSelected);
   const record = storage.get(stack);
   if (record) storage.put(stack, { ...record, leftBehind: record.leftBehind.filter((data) => !isSelected(data)) });
+  const covered = coveredData.get(stack);
+  if (covered)
+    coveredData.put(
+      stack,
+      covered.filter((data) => !isSelected(data)),
+    );
   const watched = watchedData.get(stack);
   if (watched)
     watchedData.put(stack, { ...watched, vanished: watched.vanished.filter(({ notice }) => !isSelected(notice)) });

@@ -1,6 +1,7 @@
 // Notices that a volume or folder of a deployed stack was deleted, and keeps the record of that until the data is restored
 // or the loss is acknowledged. Unless containers have started or are about to, it looks only into storage that may be empty.
 
+import type { Change } from '../../core/diff/change.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { startsContainer } from '../../core/diff/stages.ts';
 import type { Fault } from '../../core/fault.ts';
@@ -28,6 +29,7 @@ import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
+import { readPins, wasReplacedByEmptyDirectory } from '../overlay/pins.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { isAccepted } from '../start-check/accepted-stakes.ts';
 import {
@@ -67,6 +69,7 @@ export function readWatchedData({ state, store }: Dependencies, stack: string): 
 /** Lists the data that was left behind or has vanished. */
 export const listDataNotices = (deps: Dependencies, stack: string): readonly LeftBehind[] => [
   ...(deps.state.stack.watchedData.get(stack)?.vanished.map(({ notice }) => notice) ?? []),
+  ...(deps.state.stack.coveredData.get(stack) ?? []),
   ...(findRemovedData(deps, stack) ?? deps.state.stack.storage.get(stack)?.leftBehind ?? []),
 ];
 
@@ -167,7 +170,7 @@ async function recordFilledStorage(
 }
 
 /**
- * Records the loss of a folder in the overlay. The stack cannot even be resolved without that folder, so there is no
+ * Records the loss of folders in the overlay. The stack cannot even be resolved without such a folder, so there is no
  * evaluation to review.
  */
 export async function recordLostOverlayFolder(
@@ -182,11 +185,23 @@ export async function recordLostOverlayFolder(
   if (isHeld(deps, stack) || listUnfinishedRestores(deps).length > 0) return;
   const before = deps.state.stack.watchedData.get(name);
   const record = readWatchedData(deps, name);
-  const use = record.uses.find(({ location, identity }) => identity !== null && getHostPath(location) === data['path']);
-  if (!use) return;
-  const uses = record.uses.filter(({ location }) => !isSameStorage(location, use.location));
-  const loss = { use, sighting: MISSING, preparation: 'create the folder with a .keep file in it, and ' };
-  const added = await describeVanished(deps, { ...declared, resolved: applied }, stack, [loss], uses.length > 0);
+  const pins = [...readPins(deps.state, name).values()];
+  const isLost = async (path: string | null): Promise<boolean> => {
+    if (path === data['path']) return true;
+    const pin = pins.find(({ location }) => location === path);
+    const info = pin && (await deps.hostFiles.inspect(pin.location).catch(() => undefined));
+    return info === null || Boolean(pin && info && wasReplacedByEmptyDirectory(pin, info));
+  };
+  // The error names only the first folder that is gone.
+  const losses: Loss[] = [];
+  const isKnown = ({ location }: WatchedUse): boolean =>
+    losses.some(({ use }) => isSameStorage(use.location, location));
+  for (const use of record.uses)
+    if (use.identity !== null && !isKnown(use) && (await isLost(getHostPath(use.location))))
+      losses.push({ use, sighting: MISSING, preparation: 'create the folder with a .keep file in it, and ' });
+  if (losses.length === 0) return;
+  const uses = record.uses.filter((use) => !isKnown(use));
+  const added = await describeVanished(deps, { ...declared, resolved: applied }, stack, losses, uses.length > 0);
   storeWatchUpdate(deps, {
     name,
     watchUpdate: { before, after: { ...record, uses, vanished: [...record.vanished, ...added] } },
@@ -203,10 +218,12 @@ export const hasUnwatchedVolume = (desired: Desired, index: ObservedIndex, losse
 const isAtAppliedVersion = ({ applied, attempt, resolved }: EvaluatedStack): boolean =>
   attempt === null && applied?.desired.digest === resolved.desired.digest;
 
+const mountsAnew = (change: Change): boolean => startsContainer(change) || change.cause === 'mount-covered';
+
 /** A container keeps the folder that it was started on for as long as it runs, whatever is at the path by now. */
 function isStillMounted({ index, diff }: EvaluatedStack, observed: readonly WatchedUse[], use: WatchedUse): boolean {
   if (getHostPath(use.location) === null || !observed.some((other) => isSameStart(use, other))) return false;
-  if (diff.changes.some((change) => change.service === use.service && startsContainer(change))) return false;
+  if (diff.changes.some((change) => change.service === use.service && mountsAnew(change))) return false;
   return !index.observed.containers.some(({ id, state }) => id === use.container && state === 'exited');
 }
 
@@ -273,7 +290,7 @@ async function dropReturned(
     );
     const hasStarted =
       findRestarted(entry.use, uses, observed) !== undefined ||
-      evaluated.diff.changes.some((change) => change.service === entry.use.service && startsContainer(change));
+      evaluated.diff.changes.some((change) => change.service === entry.use.service && mountsAnew(change));
     // Unlike a creation time, an inode number is given out again.
     const mayBeBack = isRemounted && readCreationTime(identity) !== null && (entry.notice.isUnplanned || hasStarted);
     const sighting = mayBeBack && !entry.sighting.isEmptied ? await identifyStorage(deps, evaluated, entry.use) : null;

@@ -67,6 +67,8 @@ export function defineStackScope(store: StateStore) {
     storage: define<StorageRecord>('storage/', { clearOn: ['purge', 'drill-end'] }),
     /** Identifies the storage of a deployed stack, and names the data that has vanished from it. */
     watchedData: define<WatchedData>('watched-data/', { clearOn: 'always' }),
+    /** The files that containers have written beneath a disk that was mounted later. They survive an uninstall. */
+    coveredData: define<readonly LeftBehind[]>('covered-data/', { clearOn: ['purge', 'drill-end'] }),
     externalNetworks: define<readonly RecordedNetwork[]>('external-networks/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),

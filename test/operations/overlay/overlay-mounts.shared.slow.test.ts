@@ -318,14 +318,15 @@ describe('an overlay on the node', () => {
   });
 });
 
-it('names a data folder that has vanished from the overlay', async () => {
-  write(inOverlay('data/orders'), '42');
-  push({ 'compose.yaml': compose('./data:/data') });
+it('names each data folder that has vanished from the overlay', async () => {
+  for (const folder of ['data', 'kept', 'uploads']) write(inOverlay(`${folder}/orders`), '42');
+  push({ 'compose.yaml': compose('./data:/data', './kept:/kept', './uploads:/uploads') });
   await converge();
-  rmSync(inOverlay('data'), { recursive: true });
+  for (const folder of ['data', 'uploads']) rmSync(inOverlay(folder), { recursive: true });
   expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
   expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
   expect(sim.deps.state.stack.watchedData.get('shop')?.vanished).toMatchObject([
     { notice: { kind: 'vanished', location: { path: inOverlay('data') } } },
+    { notice: { kind: 'vanished', location: { path: inOverlay('uploads') } } },
   ]);
 });

@@ -53,6 +53,8 @@ export interface SimContainer {
   /** An engine-wide sequence number that orders starts within the same millisecond. */
   startOrder: number;
   finishedAtMs: number;
+  /** Set by a test. The next start ends it. */
+  coveredMounts?: ObservedContainer['coveredMounts'];
   restartCount: number;
   /** The restarts since the last long run, which set the delay. Such a run does not reset `restartCount`. */
   quickRestarts: number;
@@ -301,6 +303,7 @@ export class SimEngine {
 
   /** Does nothing if the container is already running. */
   start(container: SimContainer): void {
+    if (!isAlive(container)) container.coveredMounts = undefined;
     if (container.state === 'running') return;
     if (container.state === 'paused') {
       throw new Fault('ENGINE_REFUSED', 'cannot start a paused container, try unpause instead', {
@@ -469,6 +472,7 @@ export class SimEngine {
       createdAtMs: container.createdAtMs,
       ports: isAlive(container) ? container.ports : [],
       deafPorts: [],
+      ...(isAlive(container) && container.coveredMounts && { coveredMounts: container.coveredMounts }),
       stoppedByHand,
       detail,
     };

@@ -68,6 +68,7 @@ export interface ApiInspect {
   readonly Id: string;
   readonly RestartCount?: number;
   readonly State?: {
+    Pid?: number;
     StartedAt?: string;
     FinishedAt?: string;
     OOMKilled?: boolean;
@@ -232,6 +233,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     aliases,
     addresses,
     shares: listSharedResources(api),
+    ...(api.State?.Pid ? { pid: api.State.Pid } : {}),
     startedAt: api.State?.StartedAt ?? '',
     finishedAt: api.State?.FinishedAt ?? '',
     restartCount: api.RestartCount ?? 0,

@@ -11,6 +11,7 @@ import { getProjectName } from '../../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
 import type { OperationContext } from '../../context.ts';
 import { withQuiesceRecord } from '../../guards/quiesce-records.ts';
+import { recordCoveredData } from '../../storage/covered-data.ts';
 import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
 import { LogMerger, type LogSource } from '../merge-logs.ts';
 import { createStopSettings, loadComposeHookInput } from './compose-hook-input.ts';
@@ -23,12 +24,10 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
   const { deps, observer } = ctx;
   const { stack, action, service: only, signal } = request;
   const applied = deps.store.applied(stack);
-  const index = await observer.observe('known');
-  const containers = orderContainers(
-    listProjectContainers(index, applied?.project ?? getProjectName(stack)),
-    applied,
-    action,
-  );
+  const project = applied?.project ?? getProjectName(stack);
+  const index = await observer.observe([project]);
+  recordCoveredData(deps, stack, index);
+  const containers = orderContainers(listProjectContainers(index, project), applied, action);
   if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
   const affected =
     only === undefined

@@ -8,6 +8,7 @@ import { RUNNING } from '../../../core/diff/containers.ts';
 import { affectsProcess, planStages, type Stage, startsContainer } from '../../../core/diff/stages.ts';
 import { readUpdateConfig } from '../../../core/diff/update-config.ts';
 import { listUnfitMountPoints, removeMountPoint } from '../../mounted-files/mount-points.ts';
+import { recordCoveredData } from '../../storage/covered-data.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import { checkFileVariables } from './check-model.ts';
 import { createAndStart } from './compose-up.ts';
@@ -35,6 +36,7 @@ export async function converge(run: ConvergeRun): Promise<void> {
     await checkFileVariables(run.evaluated, new Set(services), run.signal);
     await keepHostnames(run.deps, { desired: run.desired, index: run.evaluated.index }, services, run.signal);
   }
+  recordCoveredData(run.deps, run.evaluated.name, run.evaluated.index);
   await probeNewNetworks(run);
   clearOwnersOfMissingVolumes(run);
   const stages = planStages(run);
