@@ -2,10 +2,11 @@
 // value is missing, and the start check needs that.
 
 import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
+import { getImageName } from '../../core/images/image-name.ts';
 import { asList, asMap, getAt, isMap } from '../../core/json.ts';
 import { findUnset, interpolate, type Lookup, markUnset, withoutUnset } from '../../core/render/interpolation.ts';
 import { findIncompleteSecret, findSecretReference } from '../../core/render/secrets/incomplete-secrets.ts';
-import { isSecretName } from '../../core/render/secrets/secret-names.ts';
+import { isOutgoingSecret, isSecretName } from '../../core/render/secrets/secret-names.ts';
 import { maskValue } from '../../core/render/secrets/secret-values.ts';
 import { describeGaps, explainGap, MASKED_VARIABLE } from '../../core/start-check/value-gaps.ts';
 import type { TracedValues, ValueGap } from '../../core/state/desired.ts';
@@ -107,8 +108,10 @@ function traceService(inputs: StagedInputs, project: ComposeProject, service: st
 }
 
 /** Returns what is left of a secret in the setting, or null if an unset variable affects no secret. */
-function findSecret(path: string, { traced, inputs, isOmitted }: Setting): string | null {
+function findSecret(path: string, { traced, inputs, isOmitted }: Setting, programs: readonly string[]): string | null {
   if (isOmitted || !SECRET_SETTING.test(path)) return null;
+  const isLeftOut = withoutUnset(traced) === '' && inputs.values().every((value) => value === undefined);
+  if (isLeftOut && isOutgoingSecret(getName(path), programs)) return null;
   const cut = [...inputs].find(([name, value]) => isSecretName(name) && findUnset(value ?? '').length > 0);
   const isFile = path.startsWith('secrets.');
   return findIncompleteSecret(isFile ? 'secret' : getName(path), traced) ?? (cut ? withoutUnset(cut[1] ?? '') : null);
@@ -121,7 +124,7 @@ function listGaps(
   { emptyDotenvFiles }: StagedInputs,
   place: Pick<ValueGap, 'service' | 'path'>,
   setting: Setting,
-  salt: string,
+  { salt, programs }: { readonly salt: string; readonly programs: readonly string[] },
 ): ValueGap[] {
   const gaps: ValueGap[] = [];
   const isInGit = (text: string): boolean =>
@@ -136,7 +139,7 @@ function listGaps(
     }
   if (unset.length > 0) {
     const variables = describeUnset(resolution, unset);
-    const secret = findSecret(place.path, setting);
+    const secret = findSecret(place.path, setting, programs);
     const isCut = variables.some((name) => name.startsWith(MASKED_VARIABLE));
     gaps.push({
       ...place,
@@ -167,12 +170,14 @@ export function traceValues(
   const gaps: ValueGap[] = [];
   const sources: Record<string, Record<string, string[]>> = {};
   const isComplete = (traced = ''): boolean => traced !== '' && findUnset(traced).length === 0;
+  const programs = Object.entries(project.services).flatMap(([name, { image = '' }]) => [name, getImageName(image)]);
+  programs.push(resolution.stack.name);
   for (const service of Object.keys(project.services)) {
     for (const { reference, isEmptyOnHost } of inputs.serviceEnvFiles.get(service) ?? [])
       if (isEmptyOnHost)
         gaps.push({ service, path: 'environment', kind: 'emptied', file: reference.path, variables: [] });
     for (const [path, setting] of traceService(inputs, project, service)) {
-      gaps.push(...listGaps(resolution, inputs, { service, path }, setting, salt));
+      gaps.push(...listGaps(resolution, inputs, { service, path }, setting, { salt, programs }));
       const filled = [...setting.inputs].flatMap(([name, traced]) => (isComplete(traced) ? name : []));
       if (filled.length > 0) sources[service] = Object.assign(sources[service] ?? {}, { [path]: filled });
     }

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
 import { Controller } from '../../../src/controller/controller.ts';
-import { isSecretName } from '../../../src/core/render/secrets/secret-names.ts';
+import { isOutgoingSecret, isSecretName } from '../../../src/core/render/secrets/secret-names.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -214,6 +214,8 @@ describe('a first install', () => {
     ['SECRET_INCOMPLETE', { web: 'environment: { ADMIN_PASSWORD: "${UNSET}" }' }],
     ['SECRET_INCOMPLETE', { web: 'environment: { ADMIN_PASSWORD: "x7$Horse42battery" }' }],
     ['SECRET_INCOMPLETE', { web: 'environment: { A: "${DB_PASSWORD}" }', env: 'DB_PASSWORD=x7$Horse42battery' }],
+    ['SECRET_INCOMPLETE', { web: 'environment: { SHOP_API_KEY: "${UNSET}" }' }],
+    ['SECRET_INCOMPLETE', { web: 'environment: { SMTP_PASSWORD: "${A}" }', env: 'A=$Horse42battery' }],
     ['SECRET_INCOMPLETE', { web: 'environment: [JWT_SECRET]', tracked: 'JWT_SECRET=$Horse42battery' }],
     ['SECRET_INCOMPLETE', { web: 'env_file: .env', env: 'DATABASE_URL="postgres://app:x7$Horse42battery@db/app"' }],
     ['SECRET_INCOMPLETE', { web: 'command: [redis-server, --requirepass, "${UNSET}"]', stack: 'runtime: swarm' }],
@@ -240,6 +242,7 @@ describe('a first install', () => {
   it.each<Version>([
     { web: 'environment: { TZ: "${TZ}", KEYCLOAK_URL: "${KEYCLOAK_URL}", DB_PASSWORD_FILE: "${FILE}" }' },
     { web: 'environment: [SMTP_PASSWORD]' },
+    { web: 'environment: { OPENAI_API_KEY: "${OPENAI_API_KEY}", OIDC_CLIENT_SECRET: "${A}", SMTP_PASSWORD: "${B}" }' },
     { web: 'environment: { SMTP_PASSWORD: "${A:-}", DB_PASSWORD: "${B}" }', env: 'B=' },
     { web: 'environment: { DB_PASSWORD: "x7$$Horse", TOKEN: "${A}" }', env: "A='x7$Horse'" },
     { web: 'environment: { DATABASE_URL: "postgres://app:long-enough@${HOST}:${PORT}/app" }' },
@@ -284,6 +287,17 @@ it.each([
   ].map((name) => [name, false] as const),
 ])('takes %s for a secret: %s', (name, isSecret) => {
   expect(isSecretName(name)).toBe(isSecret);
+});
+
+it.each([
+  ...['GROQ_API_KEY', 'MAPBOX_TOKEN', 'AWS_SECRET_ACCESS_KEY', 'GF_AUTH_GOOGLE_CLIENT_SECRET', 'MAIL_PASSWORD'].map(
+    (name) => [name, true] as const,
+  ),
+  ...['API_KEY', 'ADMIN_API_KEY', 'MEILI_API_KEY', 'STRIPE_WEBHOOK_KEY', 'METRICS_TOKEN', 'GITLAB_ROOT_TOKEN'].map(
+    (name) => [name, false] as const,
+  ),
+])('takes %s for a secret that is presented to another program: %s', (name, isOutgoing) => {
+  expect(isOutgoingSecret(name, ['search', 'meilisearch', 'gitlab-ce'])).toBe(isOutgoing);
 });
 
 describe('while the change is held', () => {

@@ -32,10 +32,32 @@ const SECRET_WORD =
 const SECRET_NAME = new RegExp(`(?:(?:${SECRET_WORD})(?:_(?:hash|base|base64|b64|\\d+))?|basicauth_users)$`, 'i');
 /** These words make a switch of the name, as in `ALLOW_EMPTY_PASSWORD`, or say that the value is no secret. */
 const HARMLESS_NAME =
-  /(?:^|_)(?:allow|enable|disable|use|require|skip|show|hide|random|generate|no|max|public|publishable)_|(?:^|_)(?:pub|site|sort|cache|partition|routing|project|license|ssl|tls)_key$|(?:^|_)(?:proxy|fastcgi|uwsgi|grpc)_pass$/i;
+  /(?:^|_)(?:allow|enable|disable|use|require|skip|show|hide|random|generate|no|max|public|publishable)_|(?:^|_)(?:pub|site|sort|cache|partition|routing|project|license|ssl|tls)_key(?:_base64)?$|(?:^|_)(?:proxy|fastcgi|uwsgi|grpc)_pass$/i;
 
 /** Whether a deploy is held if such a variable is blank. That needs more certainty than hiding a value does. */
 export function isSecretName(name: string): boolean {
   const words = name.replace(/[.-]/g, '_');
   return SECRET_NAME.test(words) && !HARMLESS_NAME.test(words);
+}
+
+/** A login at an identity provider, a mail relay or an outgoing proxy. */
+const CLIENT_LOGIN = /client_?secret$|(?:^|_)(?:smtp|imap|e?mail(?:er)?|relayhost)_(?:\w+_)?pass\w*$|^proxy_password$/i;
+/** The key or token of a hosted service. Its secret for webhooks is not one, because that checks what comes in. */
+const HOSTED_KEY =
+  /(?:^|_)(aws|azure|google|gcp|github|gitlab|cloudflare|cf|slack|discord|telegram|stripe|sentry|mapbox|twilio|hf|huggingface|supabase)_(?!\w*(?:webhook|signing))(?:\w+_)?(?:key|token)$/i;
+const NAMED_API_KEY = /^(\w+)_api_?(?:key|token)$/i;
+/** An API key that is named with such a word guards the service that gets it. */
+const OWN_WORD =
+  /^(?:admin|app|auth|backend|default|http|internal|master|private|rest|root|secret|server|service|web)$/;
+
+/**
+ * Whether a service presents this secret to a program outside its stack. Left blank, it turns a feature off and lets
+ * nobody in. `programs` are the names of the stack, its services and their images.
+ */
+export function isOutgoingSecret(name: string, programs: readonly string[]): boolean {
+  if (CLIENT_LOGIN.test(name)) return true;
+  const [, owner] = HOSTED_KEY.exec(name) ?? NAMED_API_KEY.exec(name) ?? [];
+  const ownWords = programs.flatMap((program) => program.toLowerCase().split(/[^a-z0-9]+/));
+  const isOwn = (word: string): boolean => OWN_WORD.test(word) || ownWords.some((own) => own.startsWith(word));
+  return owner !== undefined && !owner.toLowerCase().split(/_+/).some(isOwn);
 }
