@@ -14,6 +14,7 @@ const NOT_COPIED = new Set(['.git', 'node_modules', 'dist', 'release', 'test', '
 /** Files that every kind of install must have, although the command starts without them. */
 export const PACKAGED_FILES = [
   'LICENSE',
+  'CHANGELOG.md',
   'SECURITY.md',
   'src/engine/README.md',
   'dist/engine/library.d.ts',
