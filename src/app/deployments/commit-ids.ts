@@ -1,7 +1,7 @@
 // Finds the commit that an ID stands for, in each form in which another command prints it.
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listDeployedVersions } from '../../operations/deploy/version-history.ts';
+import { listDeployedVersions } from '../../operations/reconcile/list-versions.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
 

@@ -12,7 +12,7 @@ import type { RunRecord } from '../../core/status/event.ts';
 import { isServiceFailure } from '../../core/status/next-step.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
-import { listDeployedVersions } from '../../operations/deploy/version-history.ts';
+import { listDeployedVersions } from '../../operations/reconcile/list-versions.ts';
 import { isRolledBack, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';

@@ -7,7 +7,8 @@ import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phase
 import type { Desired } from '../../core/state/desired.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { findDeployedVersion, toDeployedVersion } from '../deploy/version-history.ts';
+import { findDeployedVersion } from '../deploy/version-history.ts';
+import { toDeployedVersion } from '../reconcile/list-versions.ts';
 
 type Store = Pick<Dependencies, 'store'>;
 

@@ -6,8 +6,8 @@ import { deleteSyntheticCommits, releaseRestorePins } from '../../state/syntheti
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listDeployedVersions } from '../reconcile/list-versions.ts';
 import { listOlderVersions } from './rollback-target.ts';
-import { listDeployedVersions } from './version-history.ts';
 
 export async function releaseRestoredVersions(ctx: OperationContext): Promise<void> {
   for (const stack of new Set(ctx.deps.state.archive.syntheticCommits.list().map(({ stack }) => stack)))

@@ -13,9 +13,9 @@ import type { OperationContext } from '../context.ts';
 import { isCommitLost } from '../hooks/load-revision.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import { listPinNames } from '../images/needed-images.ts';
+import { listDeployedVersions, toDeployedVersion } from '../reconcile/list-versions.ts';
 import { readRollback } from '../reconcile/wanted-version.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { listDeployedVersions, toDeployedVersion } from './version-history.ts';
 
 export interface RollbackTarget {
   /** The revision that the rollback leaves. */

@@ -10,24 +10,11 @@ import {
   rejectNewerVersions,
   returnToVersion,
 } from '../../core/state/deployed-versions.ts';
-import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listDeployedVersions, listDeploys, rebuildVersions, toDeployedVersion } from '../reconcile/list-versions.ts';
 import { deleteRollback, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-
-export const toDeployedVersion = ({ revision, desired, images, roles }: Applied): DeployedVersion => ({
-  revision,
-  digest: desired.digest,
-  ...(images && { images }),
-  completed: Object.keys(roles).filter((service) => roles[service] === 'completed'),
-});
-
-/** The applied version comes first. The list is empty for a stack that was never deployed. */
-export function listDeployedVersions(deps: Dependencies, stack: string): readonly DeployedVersion[] {
-  const applied = deps.store.applied(stack);
-  return applied ? (deps.state.stack.deployedVersions.get(stack) ?? rebuildVersions(deps, applied)) : [];
-}
 
 /** Looks up a version that was deployed before, even if a rollback rejected it or it is too old for the stored list. */
 export function findDeployedVersion(
@@ -125,33 +112,4 @@ async function listAncestors(
   for (const version of versions.slice(1))
     if (await source.descends(commit, version.revision).catch(ignoreFault)) older.push(version);
   return older;
-}
-
-/** Lists the successful runs that may have changed the version, newest first. */
-const listDeploys = ({ store }: Dependencies, stack: string): readonly RunRecord[] =>
-  store.runs({ stack, outcome: 'succeeded', operations: ['deploy', 'rollback', 'restore'] });
-
-/**
- * Builds the list for a stack that an earlier release of Windlass deployed. Those releases stored only the previous
- * version, even if it was rejected, so the rest comes from the run history.
- */
-function rebuildVersions(deps: Dependencies, applied: Applied): readonly DeployedVersion[] {
-  const { stack, desired } = applied;
-  const { previous: stored, rollbacks, rejectedImages } = deps.state.stack;
-  const runs = listDeploys(deps, stack);
-  let versions: readonly DeployedVersion[] = [];
-  for (const { operation, revision, digest } of runs.toReversed()) {
-    const version = { revision, digest };
-    versions =
-      operation === 'deploy' ? addVersion(versions, version) : (returnToVersion(versions, version) ?? [version]);
-  }
-  const older = versions[0]?.digest === desired.digest ? versions.slice(1) : versions;
-  const previous = stored.get(stack);
-  if (!previous) return [toDeployedVersion(applied), ...older];
-  const hasDigest = ({ digest }: DeployedVersion): boolean => digest === previous.digest;
-  const isRejected =
-    previous.digest === desired.digest
-      ? Object.values(previous.images ?? {}).some(({ id }) => rejectedImages.get(stack)?.includes(id))
-      : rollbacks.get(stack)?.digest === previous.digest || (runs.some(hasDigest) && !older.some(hasDigest));
-  return [toDeployedVersion(applied), ...(isRejected ? older : addVersion(older, previous))];
 }
