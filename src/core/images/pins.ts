@@ -21,12 +21,12 @@ export function createPin(desired: Desired, service: DesiredService, id: string,
   const build = findBuildDigest(desired, service);
   // The containerd store gives a built image a digest too, which no registry knows.
   if (build !== undefined) return { reference: service.image, build, id, digest: null };
-  const digests = findObservedImage(index, id)?.digests ?? [];
+  const { digests = [], builtAtMs } = findObservedImage(index, id) ?? {};
   const digest =
     digests.find((candidate) => isSameReference(candidate, service.image)) ??
     digests.find((candidate) => getRepository(candidate) === getRepository(service.image)) ??
     digests[0];
-  return { reference: service.image, id, digest: digest ?? null };
+  return { reference: service.image, id, digest: digest ?? null, ...(builtAtMs ? { builtAtMs } : {}) };
 }
 
 /** Returns the images of the last successful deploy. */

@@ -131,6 +131,7 @@ export interface ObservedImage {
   /** The tags by which controllers keep the image on the engine. They are not among `tags`. */
   readonly keepTags?: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
+  readonly builtAtMs?: number;
 }
 
 export interface Observed {

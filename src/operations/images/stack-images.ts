@@ -36,16 +36,13 @@ export function selectStackImages(
     registry: Object.fromEntries(findings),
     rejected: state.stack.rejectedImages.get(stack.name) ?? [],
   };
+  const selection = desired.swarm
+    ? { ...selectSwarmImages(input), ...(stack.imageSchedule ? { unfollowed: listUnpinnedServices(input) } : {}) }
+    : selectImages(input);
+  const isDeployed = input.applied?.desired.digest === desired.digest && !input.attempt && !hasImageUpdates(selection);
   // A restore brings back the data of its images, and with `drift: warn` or `off`, only a command repairs drift.
-  const isUnhealed =
-    stack.drift !== 'heal' && options.updates !== 'manual' && input.applied?.desired.digest === desired.digest;
-  const guard = 'archived' in options || isUnhealed ? {} : { outside: {} };
-  if (!desired.swarm) return { ...selectImages(input), ...guard };
-  return {
-    ...selectSwarmImages(input),
-    ...guard,
-    ...(stack.imageSchedule ? { unfollowed: listUnpinnedServices(input) } : {}),
-  };
+  const isUnhealed = stack.drift !== 'heal' && options.updates !== 'manual' && isDeployed;
+  return 'archived' in options || isUnhealed ? selection : { ...selection, outside: {} };
 }
 
 /** A deploy keeps the images that it was planned with, but they stop being updates once it has recorded them. */

@@ -64,6 +64,7 @@ import {
 import { checkRenamedData, listKeptStacks } from './renamed-stacks.ts';
 import { rediscoverRetirement } from './retired-marks.ts';
 import { assertSameRuntime } from './runtime-change.ts';
+import { followRecordedImages, trackOutsideImages, withOutsideImages } from './track-outside-images.ts';
 
 /** Divides the stacks into groups that are evaluated one after another. It can let other work run between them. */
 export type Slicer = (names: readonly string[]) => AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
@@ -314,6 +315,7 @@ export class StackEvaluator {
       resolved = await this.#resolver.resolve(stack, snapshot, undefined, { keepsValues });
       await assertSameRuntime(this.#deps, stack, resolved.desired, index);
       await recordUnchangedContainers(this.#deps, stack, resolved, index);
+      await trackOutsideImages(this.#deps, name, index);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {
@@ -365,7 +367,9 @@ export class StackEvaluator {
 
   /** Compares the stack again, and carries over what was decided for its deploy, such as an allowed loss of data. */
   async #compareAgain(evaluated: EvaluatedStack): Promise<EvaluatedStack> {
-    const { stack, snapshot, resolved, images, index, rolledBackFrom, allowedLoss, excusableOneShots } = evaluated;
+    const { stack, snapshot, resolved, index, rolledBackFrom, allowedLoss, excusableOneShots } = evaluated;
+    if (evaluated.images.outside) await trackOutsideImages(this.#deps, stack.name, index);
+    const images = followRecordedImages(this.#deps, evaluated);
     return {
       ...(await this.#compare(stack, snapshot, resolved, images, index)),
       rolledBackFrom,
@@ -392,7 +396,7 @@ export class StackEvaluator {
       return this.#compare(stack, snapshot, resolved, selection, await this.#node.observer.observe([desired.project]));
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
-    const images = dropRecordedUpdates(selection, applied);
+    const images = withOutsideImages(this.#deps, stack.name, dropRecordedUpdates(selection, applied));
     const isReverting = hasPartialDeploy(attempt, desired.digest, images.updates);
     const failedOneShots = listFailedOneShots({ applied, desired, images, isReverting }, attempt);
     const isEmptied = hasLostSharedData(

@@ -9,6 +9,7 @@ import { listArchivedData } from './archived-stack.ts';
 import { listContainerDatabases } from './database-in-container.ts';
 import { listLeftData } from './left-data.ts';
 import { listMissingData } from './missing-data.ts';
+import { listOlderImages } from './older-image.ts';
 import { listSecondServers } from './second-server.ts';
 import { listLostSettings } from './takeover-settings.ts';
 import { listValueStakes } from './values.ts';
@@ -24,6 +25,7 @@ const RULES: readonly StartRule[] = [
   listValueStakes,
   listContainerDatabases,
   listSecondServers,
+  listOlderImages,
   listArchivedData,
 ];
 

@@ -20,8 +20,8 @@ import { CrashError, type SimWorld } from './world.ts';
 function listImages(engine: SimWorld['engine']): readonly ObservedImage[] {
   const tags = new Map<string, string[]>();
   for (const [tag, id] of engine.tags) tags.set(id, [...(tags.get(id) ?? []), tag]);
-  return [...engine.images.values()].map(({ id, digests, labels }) =>
-    separateKeepTags({ id, tags: tags.get(id) ?? [], digests, labels }),
+  return [...engine.images.values()].map(({ id, digests, labels, builtAtMs }) =>
+    separateKeepTags({ id, tags: tags.get(id) ?? [], digests, labels, ...(builtAtMs ? { builtAtMs } : {}) }),
   );
 }
 

@@ -87,6 +87,7 @@ export interface SimImage {
   readonly digests: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   readonly behaviour: Behaviour | null;
+  readonly builtAtMs?: number | undefined;
 }
 
 export interface SimEvent {

@@ -112,12 +112,13 @@ export class SimWorld {
       readonly version?: string;
       readonly behaviour?: Behaviour;
       readonly labels?: Readonly<Record<string, string>>;
+      readonly builtAtMs?: number | undefined;
     } = {},
   ): string {
     const id = computeSimImageId(reference, options.version ?? '1');
     const digests = this.hasContainerdStore ? [`${reference.replace(/:[^:/]*$/, '')}@${id}`] : [];
     this.engine.addImage(
-      { id, digests, labels: options.labels ?? {}, behaviour: options.behaviour ?? null },
+      { id, digests, labels: options.labels ?? {}, behaviour: options.behaviour ?? null, builtAtMs: options.builtAtMs },
       reference,
     );
     return id;

@@ -61,6 +61,8 @@ export interface ApiImage {
   readonly Id: string;
   readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
+  /** In seconds since the epoch. */
+  readonly Created?: number;
   readonly Labels?: Labels | null;
 }
 
@@ -211,6 +213,7 @@ export function toObservedImage(api: ApiImage): ObservedImage {
     tags: (api.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
     digests: (api.RepoDigests ?? []).filter((digest) => digest !== '<none>@<none>'),
     labels: api.Labels ?? {},
+    ...(api.Created ? { builtAtMs: api.Created * 1000 } : {}),
   });
 }
 

@@ -14,6 +14,7 @@ import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { stopUntilReplaced } from '../../hooks/stopped-services.ts';
 import { expectChanges } from '../../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { assertNoNewImage } from '../../start-check/older-image.ts';
 import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, toCheckResult } from '../deploy-run.ts';
 import { excuseFailedOneShots, mayFail } from '../failed-one-shots.ts';
@@ -127,7 +128,8 @@ export function converge(
           );
           confirmStorage(run.deps, evaluated);
           if (changes.length === 0 && !hasOwnerCorrections(evaluated)) break;
-          if (!hasBegun) await beginChanges(run, ctx, evaluated, changes, uninstallPredecessors);
+          if (hasBegun) await assertNoNewImage(run.deps, run.stacks.get(payload.stack), evaluated);
+          else await beginChanges(run, ctx, evaluated, changes, uninstallPredecessors);
           hasBegun = true;
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (!(await applyChanges(run, ctx, { ...evaluated, diff: { ...evaluated.diff, changes } }))) {
