@@ -1,6 +1,7 @@
 // Formats a fault: its code and message, data fields, last log lines and help.
 import { oneLine } from '../../core/escape-text.ts';
 import type { Fault, FaultCode } from '../../core/fault.ts';
+import { readHoldFacts } from '../../core/start-check/stake.ts';
 import type { KeptLog } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
 
@@ -9,6 +10,9 @@ export const LABEL_WIDTH = 8;
 
 /** The general help of these codes presumes one cause, so it is untrue of a fault that has its own cure. */
 const PRESUMING_HELP: readonly FaultCode[] = ['LOCK_HELD', 'ARCHIVE_INVALID'];
+
+/** These fields of a hold are for programs. Its message and its cure say the same. */
+const HOLD_FIELDS: readonly string[] = ['stakes', 'flags', 'editable'];
 
 export const formatHealthCheck = (output: string): readonly string[] => [
   'the health check printed:',
@@ -22,7 +26,10 @@ export const formatKeptLog = ({ service, lines }: KeptLog): readonly string[] =>
 
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {
   const { output, log = output, healthCheck, ...data } = fault.data;
-  const rows = Object.entries({ ...extraFields, ...data }).filter(([, value]) => value !== '' && value !== null);
+  const hidden = readHoldFacts(fault) ? HOLD_FIELDS : [];
+  const rows = Object.entries({ ...extraFields, ...data }).filter(
+    ([key, value]) => value !== '' && value !== null && !hidden.includes(key),
+  );
   const stack = rows.find(([key]) => key === 'stack')?.[1];
   const help = typeof stack === 'string' ? fault.help.replace(/\bSTACK\b/g, () => stack) : fault.help;
   return [

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { formatFault } from '../../../src/cli/views/fault.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { createHoldFault } from '../../../src/core/start-check/stake.ts';
 
 const painter = { paint: (_colour: string, text: string) => text };
 
@@ -10,4 +11,11 @@ it('names the stack in the commands of the help, if it is known', () => {
   expect(formatFault(painter, fault(), { stack: 'shop' })).toContain('`windlass reconcile shop`');
   expect(formatFault(painter, fault({ stack: 'attic/shop' }))).toContain('`windlass reconcile attic/shop`');
   expect(formatFault(painter, fault())).toContain('`windlass reconcile STACK`');
+});
+
+it('names each stake of a hold once', () => {
+  const stake = { code: 'VALUE_LOST', services: ['web'], acceptedBy: 'accept-loss', endsByEdit: true } as const;
+  const text = formatFault(painter, createHoldFault('shop', [{ ...stake, message: 'web loses A', cure: 'set A' }])!);
+  expect(text.match(/web loses A/g)).toHaveLength(1);
+  expect(text).toContain('set A; to go ahead, run `windlass reconcile shop --accept-loss`');
 });
