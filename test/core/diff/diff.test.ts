@@ -5,6 +5,9 @@ import { formatChange } from '../../../src/core/plan/format.ts';
 import type { ContainerDetail, ObservedContainer } from '../../../src/core/state/observed.ts';
 import { applied, container, desired, NO_LIMITS, observed, service } from './builders.ts';
 
+const COVERED = { path: '/mnt/disk', coveredAt: '/mnt/disk', beneath: '/', target: '/data', files: [] };
+const SHARED_VOLUME = { kind: 'volume', name: 'disk', source: '', destination: '/data', isReadOnly: false } as const;
+
 const diff = (overrides: Partial<DiffInput> = {}) =>
   diffStack({
     desired: desired(),
@@ -196,6 +199,21 @@ describe('the drift matrix', () => {
       'a published port without a listener restarts its container',
       { index: observed([container({ deafPorts: [8080] })]) },
       ['restart web: port-deaf'],
+    ],
+    [
+      'a disk that was mounted over a folder restarts its container',
+      { index: observed([container({ coveredMounts: [COVERED] })]) },
+      ['restart web: mount-covered'],
+    ],
+    [
+      'a covered volume that another container keeps mounted restarts nothing',
+      {
+        index: observed([
+          container({ mounts: [SHARED_VOLUME], coveredMounts: [COVERED] }),
+          container({ id: 'other', name: 'other', project: 'other', mounts: [SHARED_VOLUME] }),
+        ]),
+      },
+      [],
     ],
     [
       'a manually created network is refused',

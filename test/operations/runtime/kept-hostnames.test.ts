@@ -66,6 +66,22 @@ it('gives a removed container its name back, although that was never kept before
   expect(readSetName()).toBe(name);
 });
 
+it('keeps the name of a container that it takes over', async () => {
+  sim.source.push({
+    'stacks/shop/compose.yaml': `services: { mq: { ${BASE} } }\nvolumes: { data: {} }\n`,
+    'stacks/shop/stack.yaml': '{ apiVersion: windlass/v1, kind: Stack, adopt: true }',
+  });
+  const [stack] = await sim.evaluate();
+  const model = await stack.resolved.model();
+  const input = { project: 'shop', projectDir: '/srv/shop', services: ['mq'], forceRecreate: false };
+  const { signal } = new AbortController();
+  await sim.run(sim.deps.engine.up({ ...input, model, signal }));
+  const name = writeUnderName();
+  await deploy();
+  expect(sim.world.container('shop-mq-1').id).not.toContain(name);
+  expect(readSetName()).toBe(name);
+});
+
 it('hands the name on to a renamed service', async () => {
   await deploy();
   const name = writeUnderName();
