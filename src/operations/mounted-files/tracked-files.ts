@@ -7,10 +7,11 @@ import { getRealSource } from '../../core/state/desired.ts';
 import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import { listContainerMounts } from '../../core/state/service-mounts.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
-import { addGenerationCopies } from '../../state/data-generations.ts';
+import { addGenerationCopies, stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasBlob } from '../overlay/local-data.ts';
 import { filesToWrite, getTreeDir } from '../stack-paths.ts';
+import { selectIgnored } from './ignored-files.ts';
 import { listMountPoints } from './mount-points.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
@@ -80,6 +81,22 @@ export async function describeFiles(deps: Dependencies, subject: ResolvedStack):
     };
   });
   return { directory, files, before, isKnown: (oid) => hasBlob(source, oid) };
+}
+
+/** Forgets the files under writable mounts that the revision has stopped tracking and ignores, so that they stay. */
+export async function releaseIgnoredFiles(deps: Dependencies, subject: ResolvedStack): Promise<void> {
+  const { store, state, source } = deps;
+  const { stack, snapshot } = subject;
+  const written = store.written(stack.name);
+  const wanted = new Set(listWantedFiles(state, stack).map(({ path }) => path));
+  const dropped = Object.keys(written).filter((path) => !wanted.has(path));
+  if (dropped.length === 0 || snapshot.origin === 'archive') return;
+  const ownership = await loadOwnership(deps, subject);
+  const writable = dropped.filter((path) => ownership(path).keepsEdits);
+  const ignored = new Set(await selectIgnored(source, snapshot.listing, writable.map(stripGenerationPrefix)));
+  const released = new Set(writable.filter((path) => ignored.has(stripGenerationPrefix(path))));
+  if (released.size > 0)
+    store.putWritten(stack.name, Object.fromEntries(Object.entries(written).filter(([path]) => !released.has(path))));
 }
 
 /** Removes the unmodified files. Returns records for the service's files, by which a reinstall detects conflicts. */

@@ -1,12 +1,16 @@
 // Writes git's changes into the mounts that are used directly from the overlay, as `git pull` would. Local changes are
 // never overwritten.
 import { join } from 'node:path';
+import { isWithin } from '../../core/paths.ts';
 import { isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
+import { listContainerMounts, listWritableSources } from '../../core/state/service-mounts.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import type { OverlayRecord } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { selectIgnored } from '../mounted-files/ignored-files.ts';
 import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
-import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
+import { listStackMounts, type ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { getSavedDir } from '../mounted-files/tracked-files.ts';
 import { filesToWrite, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { findLocalData, hasBlob } from './local-data.ts';
@@ -33,6 +37,7 @@ export class OverlayRoot {
     const tracked = listTrackedFiles(subject, paths);
     const before = this.#relevantRecords(paths, tracked);
     const ownership = await loadOwnership(deps, subject, directory);
+    for (const path of await this.#listReleased(subject, before, tracked)) delete before[path];
     const deployed = deps.store.applied(this.#stack)?.desired.overlay?.paths ?? [];
     const files: FileToWrite[] = [];
     for (const file of tracked) {
@@ -106,6 +111,25 @@ export class OverlayRoot {
       ...(signal ? { signal } : {}),
     });
     this.putWritten(written);
+  }
+
+  /** Lists the files that the revision has stopped tracking and ignores, and that this or another stack can write to. */
+  async #listReleased(
+    subject: ResolvedStack,
+    before: Written,
+    tracked: readonly FileToWrite[],
+  ): Promise<readonly string[]> {
+    const { store, source } = this.#deps;
+    const wanted = new Set(tracked.map(({ path }) => path));
+    const dropped = Object.keys(before).filter((path) => !wanted.has(path));
+    if (dropped.length === 0) return [];
+    const deployed = store.allApplied().filter(({ stack }) => getNodeName(stack) === subject.stack.node);
+    const folders = listWritableSources([
+      ...listStackMounts(subject).flat(),
+      ...deployed.flatMap(({ desired }) => desired.services.flatMap(listContainerMounts)),
+    ]).filter((folder) => isWithin(folder, this.#directory));
+    const writable = dropped.filter((path) => folders.some((folder) => isWithin(join(this.#directory, path), folder)));
+    return selectIgnored(source, subject.snapshot.listing, writable);
   }
 
   #read(): OverlayRecord {

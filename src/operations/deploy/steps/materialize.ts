@@ -12,7 +12,7 @@ import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { listReplacedMountPoints } from '../../mounted-files/mount-points.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { planRetention } from '../../mounted-files/retention.ts';
-import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
+import { areFilesWritten, describeFiles, getSavedDir, releaseIgnoredFiles } from '../../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -146,6 +146,7 @@ async function writeFiles(
 ): Promise<void> {
   const { files, store, state, settings, source } = deps;
   const { name } = evaluated;
+  await releaseIgnoredFiles(deps, evaluated);
   const { kept, emptied, folders, lost } = planRetention(deps, evaluated, hasOldContainers);
   const input = await describeFiles(deps, evaluated);
   // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
