@@ -6,7 +6,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   API_VERSION_UNKNOWN: 'a document must declare `apiVersion: windlass/v1`',
   APP_UNKNOWN: 'a stack uses an app that is in neither the fleet nor the bundled catalog; see `windlass catalog list`',
   BACKUP_FILE_UNUSED: 'a plain Compose project does not use backup.yaml; its backup settings belong in stack.yaml',
-  MOUNT_NOT_SHARED: "a relative mount outside the stack's folder is not shared with other stacks",
+  MOUNT_NOT_SHARED: 'the stack has its own copy of a relative mount, which other stacks do not see',
   HOST_INPUT_ASSUMED: '`check` used stand-ins for variables or env files that are not in git',
   COMPOSE_VARIABLE_UNSET: 'a Compose file uses a variable that is set in neither `vars` nor a .env file',
   MOUNT_VARIABLE_UNSET: 'the source of a bind mount contains an unset variable, so another host path would be mounted',
@@ -122,7 +122,8 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   DiskFull:
     'The disk of the state directory is full, so the stored status may be out of date. Run `windlass doctor` to see what takes the space.',
   SourceUnreachable: 'the repository cannot be fetched; the last good commit keeps running',
-  ImageReplaced: 'something else has started another image on the data of a service, so the deployed one is not put back',
+  ImageReplaced:
+    'something else has started another image on the data of a service, so the deployed one is not put back',
   ImageMissing: 'an image is not on the engine and cannot be pulled',
   BuildFailed: 'an image cannot be built',
   PortConflict: 'a port that the stack publishes is already in use',

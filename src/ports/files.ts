@@ -60,6 +60,8 @@ export interface WritablePath {
   /** The container's user, who gets write access to the files and folders that are created at or below the path. */
   readonly user: NumericUser | null;
   readonly createsFolder: boolean;
+  /** Another stack may have had the folder created first. If it is still empty and root's, it counts as new. */
+  readonly isShared?: boolean;
 }
 
 export interface Files {

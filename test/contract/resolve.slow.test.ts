@@ -115,11 +115,7 @@ describe('diagnostics', () => {
     ['an unused LFS pointer', { ...app(''), 'shop/a': LFS }, []],
     ['a missing config', app('configs: [a]', 'configs: { a: { file: a } }'), ['REFERENCE_MISSING']],
     ['an unused missing secret', app('', 'secrets: { a: { file: a } }'), []],
-    [
-      'a folder that is not shared',
-      { ...app('volumes: ["../media:/m"]'), 'media/.gitkeep': '' },
-      ['?MOUNT_NOT_SHARED'],
-    ],
+    ['a folder that is not shared', { ...app('volumes: ["../media:/m"]'), 'media/logo': '' }, ['?MOUNT_NOT_SHARED']],
     [
       'tracked files behind a variable',
       { ...app('volumes: ["$X/a:/m:ro"]'), 'shop/.env': 'X=../conf', 'conf/a/b': '' },

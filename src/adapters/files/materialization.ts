@@ -2,12 +2,12 @@
 // so a full disk or a missing object leaves the folder as it was. Only unmodified files that Windlass wrote are removed.
 import { randomBytes } from 'node:crypto';
 import { type BigIntStats, constants } from 'node:fs';
-import { type FileHandle, mkdir, open, rename, rmdir, symlink, unlink } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, rename, rmdir, symlink, unlink } from 'node:fs/promises';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
-import type { Files, FileToWrite, Written } from '../../ports/files.ts';
+import type { Files, FileToWrite, WritablePath, Written } from '../../ports/files.ts';
 import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from './file-fingerprint.ts';
 import { type PlannedWrite, planFiles } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
@@ -92,7 +92,7 @@ export class Materialization {
       }
       const alreadyRemoved = new Set(obstacles);
       await this.#remove(obsolete.filter((path) => !alreadyRemoved.has(path)));
-      for (const { path, createsFolder } of writable) if (createsFolder) await this.#createMountFolder(path);
+      for (const mount of writable) if (mount.createsFolder) await this.#createMountFolder(mount);
     } catch (error) {
       for (const [path, list] of staged) await this.#unstage(path, list);
       if (this.#changed.size > 0) this.#input.onPartialWrite?.(this.#getPartialRecords());
@@ -141,13 +141,28 @@ export class Materialization {
 
   /**
    * Creates the missing source folder of a bind mount, which the engine would create writable for root only. Anything
-   * that already exists at the path stays as it is.
+   * that already exists at the path stays as it is, unless it `isShared`.
    */
-  async #createMountFolder(path: string): Promise<void> {
+  async #createMountFolder({ path, isShared }: WritablePath): Promise<void> {
     try {
-      await (await this.#openOrCreate(path)).close();
+      const folder = await this.#openOrCreate(path);
+      try {
+        if (isShared) await this.#claimUnused(folder);
+      } finally {
+        await folder.close();
+      }
     } catch (error) {
       if (!(error instanceof PathBlockedError) && !isAccessDenied(error)) throw error;
+    }
+  }
+
+  async #claimUnused(folder: OpenFolder): Promise<void> {
+    if ((await readdir(folder.entryPath('.'))).length > 0) return;
+    const handle = await open(folder.entryPath('.'), constants.O_RDONLY | constants.O_DIRECTORY);
+    try {
+      if ((await handle.stat()).uid === 0) await this.#grantAccess(handle, folder.path);
+    } finally {
+      await handle.close();
     }
   }
 

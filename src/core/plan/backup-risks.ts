@@ -8,6 +8,7 @@ import { isIncludedInBackup } from '../spec/backup-selection.ts';
 import { type Backup, getQuiesceSettings } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
+import { findMountRoot } from '../state/relative-bind.ts';
 import { type ContainerMount, listServiceMounts } from '../state/service-mounts.ts';
 import { nextRunMs, type Schedule } from '../status/schedule.ts';
 import { readBackupSettings } from './setting-changes.ts';
@@ -65,7 +66,7 @@ function isCovered(settings: Settings, desired: Desired, treeDir: string, mount:
   }
   if (mount.kind !== 'bind') return false;
   const source = mount.path;
-  const root = [treeDir, desired.overlay?.directory].find((folder) => folder && isWithin(source, folder));
+  const root = findMountRoot(desired, treeDir, source);
   if (!root) return (settings.hostPaths ?? []).some((path) => isWithin(source, posix.resolve(path)));
   const path = posix.relative(root, source);
   const written = posix.relative(desired.projectDir, posix.join(treeDir, path));

@@ -126,6 +126,8 @@ export interface LoadedStack {
   readonly repeatsMigrations?: true;
   /** All services of the Compose files, whatever their profiles. Absent if the loader could not read them all. */
   readonly declaredServices?: readonly string[];
+  /** The relative bind mounts of the Compose files, which show what other stacks mount without resolving them. */
+  readonly binds?: readonly DeclaredBind[];
   /** Only with an overlay on the node: the settings that the Stack document leaves to Compose's defaults. */
   readonly defaultedSettings?: readonly ('name' | 'files')[];
   /** The cron expression for checking the registry for moved tags. Absent unless the stack opted in. */
@@ -244,4 +246,14 @@ export interface LoadInput {
   readonly nameRecords?: ReadonlyMap<string, NameRecord>;
   /** By repository path. */
   readonly fileRoles?: ReadonlyMap<string, FileRole>;
+}
+
+export interface DeclaredBind {
+  /** The source, relative to the repository root. */
+  readonly path: string;
+  /** The Compose file that declares the mount. */
+  readonly file: string;
+  readonly isWritable: boolean;
+  /** The source has a variable, and `path` is only the part before it. */
+  readonly isPrefix?: true;
 }

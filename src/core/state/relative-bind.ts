@@ -5,7 +5,12 @@ import type { Desired } from './desired.ts';
 
 /** Where a job's bind source is on the host. A job must see the same `./data` as the stack's services. */
 export function locateBindSource(
-  { projectDir, overlay, privatePaths = {} }: Pick<Desired, 'projectDir' | 'overlay' | 'privatePaths'>,
+  {
+    projectDir,
+    overlay,
+    privatePaths = {},
+    mountRoots = [],
+  }: Pick<Desired, 'projectDir' | 'overlay' | 'privatePaths' | 'mountRoots'>,
   source: string,
 ): string {
   const path = resolve(projectDir, source);
@@ -16,5 +21,16 @@ export function locateBindSource(
     const location = resolve(overlay.directory, overlay.projectPath, source);
     if (overlay.paths.some((path) => isWithin(location, join(overlay.directory, path)))) return location;
   }
-  return path;
+  const shared = mountRoots.findLast(({ declared }) => isWithin(path, declared));
+  return shared ? shared.location + path.slice(shared.declared.length) : path;
+}
+
+/** Returns the folder that stands for the repository's root in a bind source, or undefined for any other host path. */
+export function findMountRoot(
+  { overlay, mountRoots = [] }: Desired,
+  treeDir: string,
+  source: string,
+): string | undefined {
+  const shared = mountRoots.find(({ root, path }) => isWithin(source, join(root, path)))?.root;
+  return [treeDir, shared, overlay?.directory].find((folder) => folder !== undefined && isWithin(source, folder));
 }

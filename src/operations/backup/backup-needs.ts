@@ -8,6 +8,7 @@ import { type BackupDataSource, isIncludedInBackup, matchesAnyGlob } from '../..
 import { type BackupConfig, hasDumpJobs } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
+import { findMountRoot } from '../../core/state/relative-bind.ts';
 import { hasField, listFieldPaths } from '../../core/state/service-fields.ts';
 import { listServiceMounts } from '../../core/state/service-mounts.ts';
 import { cleanPath } from '../../core/storage/location.ts';
@@ -131,7 +132,7 @@ function judgePath(deps: Dependencies, stack: LoadedStack, desired: Desired, { s
   const settings = getBackupSettings(stack);
   const { stateDir, hostRoots = [] } = deps.settings;
   const tree = getTreeDir(stateDir, stack.name);
-  const root = [tree, desired.overlay?.directory].find((folder) => folder !== undefined && isWithin(source, folder));
+  const root = findMountRoot(desired, tree, source);
   if (root !== undefined) {
     const name = stripGenerationPrefix(relative(root, source));
     // A mounted file from git is no data, even if it is writable: `:ro` is often forgotten. On Swarm, such files become

@@ -43,7 +43,7 @@ export function listDataMounts(
   stateDir: string,
   stack: LoadedStack,
   model: ComposeProject,
-  overlay?: Desired['overlay'],
+  { overlay, mountRoots = [] }: Pick<Desired, 'overlay' | 'mountRoots'>,
 ): { readonly folders: readonly MountedFolder[]; readonly hostPaths: readonly string[] } {
   const tree = getTreeDir(stateDir, stack.name);
   const hostPaths: string[] = [];
@@ -52,7 +52,8 @@ export function listDataMounts(
     const source = cleanPath(mount.source);
     if (mount.type !== 'bind' || isStrictlyWithin(source, getDecryptedDir(stateDir, stack.name))) continue;
     const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
-    const path = inOverlay ?? relative(tree, source);
+    const shared = mountRoots.find(({ root, path }) => join(root, path) === source);
+    const path = inOverlay ?? relative(shared?.root ?? tree, source);
     if (inOverlay === undefined && leavesRepository(path)) hostPaths.push(source);
     else paths.add(path);
   }
@@ -89,7 +90,7 @@ export async function validateBackupGlobs(
   if (!appBackup && !stackBackup && !stack.databases) return [];
   const { desired } = resolved;
   const model = await resolved.project();
-  const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, model, desired.overlay);
+  const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, model, desired);
   const locations = [
     ...listDataLocations(desired, folders),
     ...hostPaths.map((name) => ({ kind: 'host' as const, name })),
@@ -146,7 +147,7 @@ export async function validateBackupGlobs(
       model,
       locateBind(mount) {
         const alone = { services: { [mount.service]: { volumes: [mount] } } };
-        const found = listDataMounts(settings.stateDir, stack, alone, desired.overlay);
+        const found = listDataMounts(settings.stateDir, stack, alone, desired);
         return found.folders[0]?.location ?? found.hostPaths.map((name) => ({ kind: 'host' as const, name }))[0];
       },
       findPlace: (path) =>

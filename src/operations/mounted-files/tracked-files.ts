@@ -10,6 +10,7 @@ import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import { addGenerationCopies, stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasBlob } from '../overlay/local-data.ts';
+import { listLentFolders } from '../overlay/mount-roots.ts';
 import { filesToWrite, getTreeDir } from '../stack-paths.ts';
 import { selectIgnored } from './ignored-files.ts';
 import { listMountPoints } from './mount-points.ts';
@@ -108,6 +109,7 @@ export async function removeTrackedFiles(deps: Dependencies, stack: string, sign
     directory: getTreeDir(settings.stateDir, stack),
     files: [],
     before,
+    writable: listLentFolders(deps, stack),
     read: () => Promise.reject(new Error('an uninstall writes no file')),
     signal,
   });

@@ -16,8 +16,8 @@ import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { listWritablePaths } from '../mounted-files/writable-paths.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import { findLocalData, listWrittenFiles } from './local-data.ts';
-import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
-import { readPins } from './pins.ts';
+import { isAtOrBelow, leavesRepository, overlaps, trackedBelow } from './paths.ts';
+import { listCreatedFolders, readPins } from './pins.ts';
 
 interface DeclaredStack {
   readonly deps: Dependencies;
@@ -44,18 +44,13 @@ export async function startsInOverlay(declared: DeclaredStack, path: string): Pr
   if (!(await isCheckout(deps, overlay, layout.files)) || (await existsInState(declared, path))) return false;
   if (!isOverlayOnNode && (await hostFiles.getSides())) return false;
   // Stay out of the overlay if another stack has this folder in the state directory, because the two would conflict.
-  const overlaps = (source: string): boolean => isAtOrBelow(source, path) || isAtOrBelow(path, source);
+  const isInTheWay = (source: string): boolean => overlaps(source, path);
   return !store
     .allApplied()
-    .some(({ desired }) => getNodeName(desired.stack) === stack.node && listStateSources(deps, desired).some(overlaps));
+    .some(
+      ({ desired }) => getNodeName(desired.stack) === stack.node && listStateSources(deps, desired).some(isInTheWay),
+    );
 }
-
-/**
- * Whether Windlass created this overlay folder for another stack. Two stacks of one Compose project, such as staging
- * and production, must not come to share a folder by accident.
- */
-export const wasCreatedForOtherStack = (declared: DeclaredStack, path: string): boolean =>
-  listFolderMates(declared).some(({ name }) => readPins(declared.deps.state, name).get(path)?.isNew);
 
 /** The other stacks on the node whose relative paths start from the same folder. */
 function listFolderMates({ stack: { name, node, layout }, fleet }: DeclaredStack): readonly LoadedStack[] {
@@ -106,15 +101,19 @@ export async function createNewFolders(
   paths: readonly string[],
   signal: AbortSignal | undefined,
 ): Promise<readonly string[]> {
-  const missing: string[] = [];
+  const [missing, shared]: [string[], string[]] = [[], []];
+  const pins = readPins(deps.state, subject.stack.name);
+  const createdForOthers = listCreatedFolders(deps.state);
   for (const path of paths) {
     const isUntracked = !leavesRepository(path) && trackedBelow(subject.stack.files, path).length === 0;
-    if (isUntracked && (await deps.hostFiles.stat(join(directory, path))) === null) missing.push(path);
+    if (!isUntracked) continue;
+    if ((await deps.hostFiles.stat(join(directory, path))) === null) missing.push(path);
+    else if (!pins.has(path) && createdForOthers.includes(join(directory, path))) shared.push(path);
   }
-  if (missing.length === 0) return missing;
+  if (missing.length + shared.length === 0) return missing;
   const mounts = listMounts(await subject.resolved.project(signal));
   const users = (await listWritablePaths(subject, directory, signal)).filter(({ user }) => user !== null);
-  for (const path of missing) {
+  for (const path of [...missing, ...shared]) {
     const location = join(directory, path);
     const mayCreate = mounts.some((mount) => trimSlashes(mount.source ?? '') === location && createsHostPath(mount));
     if (!mayCreate) continue;
@@ -122,7 +121,7 @@ export async function createNewFolders(
     // Git needs to write into a folder of which it tracks a `.gitkeep`.
     const isKept = own.length === 0 && subject.stack.files.some((file) => isAtOrBelow(file.path, path));
     const forOwner = await describeGitFolders(deps, directory, isKept ? path : dirname(path));
-    for (const writable of [forOwner, [...own, { path, user: null, createsFolder: true }]])
+    for (const writable of [forOwner, [...own, { path, user: null, createsFolder: true, isShared: true }]])
       await deps.files
         .materialize({ directory, files: [], before: {}, writable, read: async () => new Uint8Array() })
         // The engine creates the folder if this process may not.

@@ -24,6 +24,8 @@ export const toTreeName = (path: string): string => (leavesRepository(path) ? to
 export const isAtOrBelow = (path: string, folder: string): boolean =>
   folder === '' ? !leavesRepository(path) : isWithin(path, folder);
 
+export const overlaps = (a: string, b: string): boolean => isAtOrBelow(a, b) || isAtOrBelow(b, a);
+
 export function trackedBelow<File extends { readonly path: string }>(
   files: readonly File[],
   folder: string,

@@ -12,6 +12,12 @@ export function readPins(state: State, stack: string): ReadonlyMap<string, Pin> 
   return new Map(state.stack.overlayPins.get(stack));
 }
 
+/** The folders of the overlay that deploys have created, as absolute paths. */
+export const listCreatedFolders = (state: State): readonly string[] =>
+  [...state.stack.overlayPins.entries()].flatMap(([, pins]) =>
+    pins.flatMap(([, { location, isNew }]) => (isNew ? location : [])),
+  );
+
 export function arePinned(state: State, { stack, overlay }: Desired): boolean {
   const pins = readPins(state, stack);
   if (!overlay) return true;

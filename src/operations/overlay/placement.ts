@@ -1,17 +1,19 @@
 // Decides for each relative mount source whether it is used in place from the overlay or lives in the state directory.
+
 import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { MountSource } from '../../core/render/mounts/mount-sources.ts';
 import type { Variant } from '../../core/render/variant.ts';
-import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Pin } from '../../state/records/files.ts';
-import type { Dependencies } from '../dependencies.ts';
 import { createNotOnNodeFault } from '../mounted-files/remote-mounts.ts';
+import { type RootChoice, RootChooser, type RootContext } from './choose-root.ts';
+import { listDeployedPlaces } from './folder-users.ts';
 import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
-import { startsInOverlay, wasCreatedForOtherStack } from './new-folders.ts';
+import { startsInOverlay } from './new-folders.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
-import { readPins, wasReplacedByEmptyDirectory } from './pins.ts';
+import { listCreatedFolders, readPins, wasReplacedByEmptyDirectory } from './pins.ts';
 
 export interface RelativeMount {
   /** Relative to the repository root. */
@@ -19,31 +21,31 @@ export interface RelativeMount {
   readonly isWritable: boolean;
 }
 
-export interface PlacementContext {
-  readonly deps: Dependencies;
-  readonly stack: LoadedStack;
-  readonly fleet: LoadedFleet;
-  readonly treeDir: string;
+export interface PlacementContext extends RootContext {
   readonly variant: Variant;
-  /** True for a restore, clone or drill. */
-  readonly isFromArchive: boolean;
 }
 
-/**
- * Maps the paths that are used in place to their paths in the overlay. The paths of `mounts` are relative to the
- * repository root. Throws OVERLAY_UNAVAILABLE or OVERLAY_CONFLICT.
- */
-export async function placeMounts(
-  context: PlacementContext,
-  mounts: readonly MountSource[],
-): Promise<ReadonlyMap<string, string>> {
-  const { deps, stack, variant } = context;
+/** Both maps have the declared paths as their keys. A path that is in neither is in the stack's own project folder. */
+export interface Placement {
+  /** The paths in the overlay. */
+  readonly inOverlay: ReadonlyMap<string, string>;
+  /** The paths that are in the project folder of another stack, or that must stay in the stack's own. */
+  readonly roots: ReadonlyMap<string, RootChoice>;
+}
+
+/** Settings and certificates, which are often mounted without `:ro` although the service only reads them. */
+const SETTINGS_FILE =
+  /(?:\.(?:conf|cnf|cfg|ini|toml|ya?ml|xml|properties|env|pem|crt|key)|file)$|(?:config|settings)\.\w+$/;
+
+/** The paths of `mounts` are relative to the repository root. Throws OVERLAY_UNAVAILABLE or OVERLAY_CONFLICT. */
+export async function placeMounts(context: PlacementContext, mounts: readonly MountSource[]): Promise<Placement> {
+  const { deps, stack, variant, treeDir } = context;
+  const [inOverlay, roots] = [new Map<string, string>(), new Map<string, RootChoice>()];
   // A sandboxed temporary stack, as for a rehearsal, may not even read the overlay.
-  if (variant.enclosed) return new Map();
+  if (variant.enclosed || mounts.length === 0) return { inOverlay, roots };
   const isTrial = variant.isolated === true;
   const pins = isTrial ? new Map<string, Pin>() : readPins(deps.state, stack.name);
-  const placed = new Map<string, string>();
-  if (deps.hostFiles.overlay === null && pins.size === 0) return placed;
+  const chooser = new RootChooser(context, mounts);
   // Sorting puts a directory before the mounts inside it, which must see the same files.
   for (const declared of [...new Set(mounts.map(({ path }) => path))].sort()) {
     if (Object.hasOwn(variant.generation?.folders ?? {}, declared)) continue;
@@ -52,16 +54,34 @@ export async function placeMounts(
     if (stack.files.some((file) => file.isSealed && file.path === path)) continue;
     const mount = { path, isWritable: isWrittenTo(declared, mounts) };
     const pin = pins.get(path);
-    if (!pin && mount.isWritable && (context.isFromArchive || isTrial)) continue;
-    const isNested = [...placed.values()].some((outer) => isAtOrBelow(path, outer));
+    const isLive = deps.store.applied(stack.name)?.desired.overlay?.paths.includes(path);
+    const choice: RootChoice =
+      isTrial || (pin && isLive) ? { root: treeDir } : await chooser.choose(declared, pin !== undefined);
+    // Another copy of the application may have taken the folder over while this stack did not mount it.
+    if (pin && !choice.isCopy) {
+      if (await staysInOverlay(context, mount, pin)) inOverlay.set(declared, path);
+      continue;
+    }
+    const isPrivate = choice.isPrivate && !(choice.isCopy && (await isSettingsFile(context, path)));
+    const isNested = [...inOverlay.values()].some((outer) => isAtOrBelow(path, outer));
     // A folder inside another mount must be where that mount is, so it cannot start in the overlay by itself.
     const mayBeNew =
       mount.isWritable &&
       mounts.every((other) => (other.path === declared ? other.kind === 'bind' : !isAtOrBelow(declared, other.path)));
-    if (await (pin ? staysInOverlay(context, mount, pin) : entersOverlay(context, mount, { isNested, mayBeNew })))
-      placed.set(declared, path);
+    const startsThere = async (): Promise<boolean> =>
+      choice.isNewInOverlay ?? (mayBeNew && choice.root === treeDir && (await startsInOverlay(context, path)));
+    const mayEnter = !isPrivate && !(mount.isWritable && (context.isFromArchive || isTrial));
+    if (mayEnter && (await entersOverlay({ ...context, treeDir: choice.root }, mount, { isNested, startsThere })))
+      inOverlay.set(declared, path);
+    else if (isPrivate || choice.root !== treeDir) roots.set(declared, choice);
   }
-  return placed;
+  return { inOverlay, roots };
+}
+
+async function isSettingsFile({ deps: { hostFiles }, stack }: PlacementContext, path: string): Promise<boolean> {
+  if (hostFiles.overlay === null || !SETTINGS_FILE.test(path) || trackedBelow(stack.files, path).length > 0)
+    return false;
+  return (await hostFiles.stat(join(hostFiles.overlay, path)))?.kind === 'file';
 }
 
 /** Whether a service can write at or below the path through any of its stack's mounts. */
@@ -105,10 +125,11 @@ async function staysInOverlay(context: PlacementContext, mount: RelativeMount, p
   );
 }
 
+/** `context.treeDir` is the project folder that has the path otherwise, which may be that of another stack. */
 async function entersOverlay(
   context: PlacementContext,
   mount: RelativeMount,
-  { isNested, mayBeNew }: { readonly isNested: boolean; readonly mayBeNew: boolean },
+  { isNested, startsThere }: { readonly isNested: boolean; readonly startsThere: () => Promise<boolean> },
 ): Promise<boolean> {
   const { deps, stack, treeDir } = context;
   const { overlay } = deps.hostFiles;
@@ -119,8 +140,9 @@ async function entersOverlay(
   // Unfinished edits in the checkout must not move a mount that is already served from git.
   if (isTracked && isDeployedFrom(context, inState)) return false;
   const info = await deps.hostFiles.inspect(location);
-  if (info === null && !isNested) return mayBeNew && !isTracked && (await startsInOverlay(context, mount.path));
-  if (wasCreatedForOtherStack(context, mount.path)) return false;
+  if (info === null && !isNested) return !isTracked && startsThere();
+  // A folder that a deploy of another stack has created must not draw a deployed mount to it.
+  if (listCreatedFolders(deps.state).includes(location) && isMounted(context, inState)) return false;
   const hasData = async (): Promise<boolean> =>
     (await findLocalData(deps, { ...mount, location, files: stack.files })).length > 0;
   // A remote node cannot mount the controller's overlay. It uses git's files, or the copy that the operator made there.
@@ -137,6 +159,10 @@ async function entersOverlay(
   const isPlaceholder = info?.kind === 'file' && info.isEmpty;
   const mayBeShared = stack.layout.kind === 'compose' && !isAtOrBelow(mount.path, stack.layout.directory);
   return isPlaceholder || mayBeShared || hasCustomPermissions(deps, location);
+}
+
+function isMounted({ deps, stack }: PlacementContext, location: string): boolean {
+  return listDeployedPlaces(deps, stack.name)?.some(({ root, path }) => join(root, path) === location) ?? false;
 }
 
 function isDeployedFrom({ deps, stack }: PlacementContext, location: string): boolean {

@@ -1,4 +1,4 @@
-// The resolve stage that points mount sources at the overlay.
+// The resolve stage that points mount sources at the overlay, or at the folder of another stack.
 
 import { join, relative, resolve } from 'node:path';
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
@@ -7,12 +7,15 @@ import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { OverlayContent } from '../../core/render/project-context.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import type { Desired, RootedMount } from '../../core/state/desired.ts';
+import { listServiceMounts } from '../../core/state/service-mounts.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
-import { getProjectPath, getTreeDir } from '../stack-paths.ts';
-import { leavesRepository, toOutsidePath, trackedBelow } from './paths.ts';
-import { isWrittenTo, placeMounts } from './placement.ts';
+import { getProjectPath, getTreeDir, pathWithin } from '../stack-paths.ts';
+import type { RootChoice } from './choose-root.ts';
+import { areCopies, describeUser, listOtherUsers } from './folder-users.ts';
+import { leavesRepository, toOutsidePath, toTreeName, trackedBelow } from './paths.ts';
+import { isWrittenTo, type Placement, placeMounts } from './placement.ts';
 import { requireOverlay } from './setting.ts';
 
 /** A larger secret or config file is compared by its metadata. */
@@ -58,12 +61,69 @@ export async function relocateMounts(resolution: Resolution, model: string): Pro
 export async function isPlacementCurrent(
   deps: Dependencies,
   request: ResolveRequest,
-  { placement }: Desired,
+  desired: Desired,
 ): Promise<boolean> {
+  const { placement, mountRoots = [], stack, swarm } = desired;
+  // Without an overlay, only other stacks decide about a mount, and only until it is deployed.
+  if (!placement && (swarm || deps.store.applied(stack)?.desired.digest === desired.digest)) return true;
+  const { mounts, roots } = await findOverlayMounts(deps, request, placement?.sources ?? listOwnBinds(deps, desired));
   return (
-    !placement ||
-    placement.digest === sha256Hex(JSON.stringify(await findOverlayMounts(deps, request, placement.sources)))
+    JSON.stringify(toRootedMounts(getTreeDir(deps.settings.stateDir, stack), roots)) === JSON.stringify(mountRoots) &&
+    (!placement || placement.digest === sha256Hex(JSON.stringify(mounts)))
   );
+}
+
+/** Lists the relative binds of a result that has all of them in its own project folder. */
+function listOwnBinds({ settings }: Dependencies, { stack, services }: Desired): readonly MountSource[] {
+  return services.flatMap(listServiceMounts).flatMap((mount) => {
+    const path = mount.kind === 'bind' ? pathWithin(getTreeDir(settings.stateDir, stack), mount.path) : null;
+    return path === null ? [] : { kind: 'bind', path, isWritable: mount.isWritable };
+  });
+}
+
+const toRootedMounts = (treeDir: string, roots: Placement['roots']): readonly RootedMount[] =>
+  [...roots].map(([path, { root, isCopy }]) => ({
+    root,
+    path,
+    ...(isCopy && { isCopy }),
+    declared: join(treeDir, path),
+    location: join(root, toTreeName(path)),
+  }));
+
+/** Warns of a data folder of which another stack has a separate one, because both were deployed that way. */
+function reportSplitFolder(resolution: Resolution, path: string, choice: RootChoice | undefined): void {
+  const { deps, stack, snapshot, treeDir } = resolution;
+  const isData = (folder: string): boolean => trackedBelow(snapshot.listing.entries, folder).length === 0;
+  const root = choice?.root ?? treeDir;
+  const self = describeUser(stack, path, []);
+  const other = listOtherUsers(deps, snapshot.fleet, stack, path, true).find(
+    (user) => !areCopies(self, user) && user.places.some((place) => !isWithin(place.root, root) && isData(place.path)),
+  );
+  if (other && !choice?.isCopy && isData(path))
+    resolution.warn({
+      code: 'MOUNT_NOT_SHARED',
+      summary: `${other.name} and ${stack.name} do not see each other's files in ${path}`,
+      detail: 'each has a folder of its own in the state directory, and a deployed mount never moves',
+      help: 'move the data to one folder on the host, and mount that by its absolute path',
+    });
+}
+
+/** Says what a new copy of an application does not get from the overlay. */
+async function reportPrivateMounts(resolution: Resolution, roots: Placement['roots']): Promise<void> {
+  const { deps, stack } = resolution;
+  const { overlay } = deps.hostFiles;
+  for (const [path, { root, keeper }] of roots) {
+    if (overlay === null || keeper === undefined || trackedBelow(stack.files, path).length > 0) continue;
+    const found = await deps.hostFiles.stat(join(overlay, path));
+    if (found === null) continue;
+    const own = join(root, toTreeName(path));
+    const summary = `${keeper} writes to ${join(overlay, path)}, so ${stack.name} mounts ${own} instead`;
+    const help = 'mount it with `:ro` if it is only read, or by its absolute path if both stacks are to write there';
+    // The engine would create a folder in place of a missing file.
+    if (found.kind === 'file' && (await resolution.statHost(own)) === null)
+      resolution.block({ code: 'REFERENCE_MISSING', summary, help: `create that file; or ${help}` });
+    else resolution.warn({ code: 'MOUNT_NOT_SHARED', summary, help });
+  }
 }
 
 async function planLocations(resolution: Resolution, model: string): Promise<ReadonlyMap<string, string>> {
@@ -72,9 +132,20 @@ async function planLocations(resolution: Resolution, model: string): Promise<Rea
   const sources = listMountSources(parseProject(model))
     .filter(({ path }) => isWithin(path, treeDir))
     .map((source) => ({ ...source, path: relative(treeDir, source.path) }));
-  const mounts = await findOverlayMounts(deps, resolution, sources);
+  const { mounts, roots } = await findOverlayMounts(deps, resolution, sources);
+  const mountRoots = toRootedMounts(treeDir, roots);
+  if (mountRoots.length > 0) {
+    const placement = { sources, digest: sha256Hex(JSON.stringify(mounts)) };
+    resolution.desiredFields = { ...resolution.desiredFields, placement, mountRoots };
+  }
   await recordMounts(resolution, sources, mounts);
+  await reportPrivateMounts(resolution, roots);
+  for (const { path } of sources.filter(
+    ({ kind, path }) => kind === 'bind' && !mounts.some((mount) => mount.path === path),
+  ))
+    reportSplitFolder(resolution, path, roots.get(path));
   const locations = new Map(mounts.map(({ path, location }) => [path, location]));
+  for (const { path, declared, location } of mountRoots) if (location !== declared) locations.set(path, location);
   for (const { path } of sources) {
     if (!leavesRepository(path) || locations.has(path)) continue;
     // A clone gets a private folder instead of the original's.
@@ -129,17 +200,18 @@ async function findOverlayMounts(
   deps: Dependencies,
   request: ResolveRequest,
   sources: readonly MountSource[],
-): Promise<readonly OverlayMount[]> {
+): Promise<{ readonly mounts: readonly OverlayMount[]; readonly roots: Placement['roots'] }> {
   const { stack, snapshot, variant } = request;
   const treeDir = getTreeDir(deps.settings.stateDir, stack.name);
-  const placed = await placeMounts(
-    { deps, stack, fleet: snapshot.fleet, treeDir, variant, isFromArchive: snapshot.origin === 'archive' },
+  const { fleet, listing } = snapshot;
+  const { inOverlay, roots } = await placeMounts(
+    { deps, stack, fleet, listing, treeDir, variant, isFromArchive: snapshot.origin === 'archive' },
     sources,
   );
   const { overlay } = deps.hostFiles;
   const mounts: OverlayMount[] = [];
   for (const source of sources) {
-    const overlayPath = placed.get(source.path);
+    const overlayPath = inOverlay.get(source.path);
     if (overlay === null || overlayPath === undefined) continue;
     const location = join(overlay, overlayPath);
     const isTracked = trackedBelow(stack.files, overlayPath).length > 0;
@@ -147,7 +219,7 @@ async function findOverlayMounts(
     const fingerprint = isTracked || isData ? null : await fingerprintFile(deps, source.kind, location);
     mounts.push({ ...source, overlayPath, location, isTracked, fingerprint });
   }
-  return mounts;
+  return { mounts, roots };
 }
 
 async function fingerprintFile(

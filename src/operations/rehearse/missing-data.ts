@@ -136,16 +136,19 @@ async function listForeignData(
   { settings }: Dependencies,
   { stack, resolved }: EvaluatedStack,
 ): Promise<readonly { readonly source: string; readonly location: BackupDataSource }[]> {
-  const { overlay } = resolved.desired;
+  const { overlay, mountRoots = [] } = resolved.desired;
   return listMounts(await resolved.project()).flatMap((mount): { source: string; location: BackupDataSource }[] => {
     if (mount.read_only || SYSTEM_PATHS.test(mount.source)) return [];
     if (mount.named?.external) return [{ source: mount.named.name, location: { kind: 'volume', name: mount.source } }];
     const alone = { services: { [mount.service]: { volumes: [mount] } } };
-    const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, alone, overlay);
+    const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, alone, resolved.desired);
     const source = cleanPath(mount.source);
     if (hostPaths.length > 0) return [{ source, location: { kind: 'host', name: source } }];
     return folders.flatMap(({ path, location }) =>
-      overlay && source === join(overlay.directory, path) ? { source, location } : [],
+      (overlay && source === join(overlay.directory, path)) ||
+      mountRoots.some((mount) => mount.location === source && source !== mount.declared)
+        ? { source, location }
+        : [],
     );
   });
 }

@@ -7,8 +7,8 @@ import { isWithin } from '../../core/paths.ts';
 import { parseDockerignore } from '../../core/render/mounts/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
-import { basename } from '../../core/spec/repository-path.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { trackedBelow } from '../overlay/paths.ts';
 import { getProjectPath, getStacksDir, pathWithin } from '../stack-paths.ts';
 import { RevisionFiles } from './digests/revision-files.ts';
 import { describeUntraced } from './inputs/input-files.ts';
@@ -81,13 +81,13 @@ async function checkRepositoryPath(
   if (stack.layout.kind === 'compose' && !isWithin(path, getProjectPath(stack))) {
     const inGit = snapshot.listing.entries.filter((entry) => isWithin(entry.path, path) && !isRefValue(entry));
     if (problems.length === 0 && inGit.length > files.length) return resolution.block(describeUntraced(path));
-    const isEmpty = files.every((entry) => /^\.(?:git)?(?:keep|ignore)$/.test(basename(entry.path)));
-    if (used.kind === 'bind' && !isSwarm(resolution) && (isEmpty || (used.isWritable && !tracked.get(path))))
+    const isFromGit = trackedBelow(files, path).length > 0;
+    if (used.kind === 'bind' && !isSwarm(resolution) && isFromGit && used.isWritable && !tracked.get(path))
       resolution.warn({
         code: 'MOUNT_NOT_SHARED',
         summary: `${used.user} mounts this stack's own copy of ${path || 'the repository'}`,
-        detail: 'another stack that mounts the same path does not see what is written there',
-        help: 'to share data, use an untracked folder in the overlay, an absolute path or an external volume',
+        detail: 'git tracks files in it, so another stack that mounts the same path does not see what is written there',
+        help: 'to share data, use an untracked folder, an absolute path or an external volume',
       });
   }
   // The operator may have put the file into the project folder.

@@ -43,7 +43,7 @@ export async function findTakenData(
   for (const folder of plan.folders) {
     const { isOnHost, ...location } = await locateLivePath(deps, plan, folder);
     if (isOnHost) locations.push(location);
-    else if (plan.overlayPaths?.includes(folder.path)) {
+    else if (plan.overlayPaths?.includes(folder.path) || plan.sharedFolders?.some(({ path }) => path === folder.path)) {
       const query = { location: location.path, path: folder.path, files: plan.made.files, isWritable: true };
       if ((await findLocalData(deps, query)).length > 0) locations.push(location);
     }

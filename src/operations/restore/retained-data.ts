@@ -4,7 +4,7 @@ import { isWithin } from '../../core/paths.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { mayMountPath } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import { getHostPath } from '../../core/storage/location.ts';
+import { contains, getHostPath } from '../../core/storage/location.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.ts';
 import { listRestoresWithoutBackup } from '../../state/last-restore.ts';
@@ -17,6 +17,7 @@ import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasEnded, isTaskContainer, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
 import { getRetainedDir, getStacksDir } from '../stack-paths.ts';
+import { listFleetMounts } from '../storage/fleet-mounts.ts';
 
 /** How long the data that a restore replaced is kept. */
 export const RESTORE_GRACE_MS = 7 * 24 * 60 * 60_000;
@@ -51,7 +52,8 @@ function deleteExpiredRecords(state: State, nowMs: number): void {
 }
 
 /** Returns true unless it is certain that the stack no longer uses this data. */
-function mayBeInUse({ deps: { store, state, settings } }: OperationContext, retained: RetainedData): boolean {
+function mayBeInUse({ deps }: OperationContext, retained: RetainedData): boolean {
+  const { store, state, settings } = deps;
   const applied = store.applied(retained.stack);
   // Without applied state, only the operator can tell which copy of the data matters.
   if (applied === null) return true;
@@ -69,6 +71,10 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
       .filter(({ stack }) => getNodeName(stack) === getNodeName(retained.stack))
       .some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
   }
+  // Another stack may share the folder, and need not have a container at the moment.
+  const location = { kind: 'path', node: getNodeName(retained.stack), path: retained.name } as const;
+  const others = listFleetMounts(deps).filter(({ stack }) => stack !== retained.stack);
+  if (others.some(({ uses }) => uses.some((use) => contains(location, use.location)))) return true;
   // A restore does not move a mount that the archive lacks, such as an excluded subfolder or a single file.
   const seen = state.stack.storage.get(retained.stack)?.uses.flatMap(({ location }) => getHostPath(location) ?? []);
   const isRetained = (path: string): boolean => isWithin(path, retained.name);

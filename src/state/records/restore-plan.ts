@@ -10,6 +10,7 @@ import type { ReplacedData } from '../../core/request/discard.ts';
 import type { SkippedAction } from '../../core/request/partial-restore.ts';
 import type { Restore } from '../../core/spec/kinds/request.ts';
 import type { Attempt } from '../../core/state/applied.ts';
+import type { MountPlace } from '../../core/state/desired.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import type { KeptPart } from '../../core/storage/ownership.ts';
 import type { DataLocation } from '../../ports/data-mover.ts';
@@ -192,6 +193,8 @@ export interface RestorePlan {
    * there. Absent if there are none.
    */
   readonly overlayPaths?: readonly string[];
+  /** The folders that the archived stack shared from the project folder of another, if the target has no record of that. */
+  readonly sharedFolders?: readonly MountPlace[];
   /** The volumes and folders into which the data is staged. */
   readonly generation: Generation;
   /** The live data that the restore replaces. */

@@ -49,6 +49,7 @@ describe('the mounted files of a stack', () => {
 
   it('get a warning if they are outside the stack folder, as does an unused backup.yaml', async () => {
     push({ 'compose.yaml': compose().replace('./data', '../media'), 'stack.yaml': HOOK, 'backup.yaml': '' });
+    sim.source.push({ 'stacks/media/logo': '' });
     expect(await sim.evaluate()).toMatchObject([
       {
         stack: { warnings: [{ code: 'BACKUP_FILE_UNUSED' }] },

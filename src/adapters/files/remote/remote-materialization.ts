@@ -164,7 +164,7 @@ export class RemoteMaterialization {
 
   /**
    * Creates the missing source folders of bind mounts, which the engine would create writable for root only. Anything
-   * that already exists at such a path stays as it is.
+   * that already exists at such a path stays as it is, unless it `isShared`.
    */
   async #createMountFolders(): Promise<void> {
     const mounts = (this.#input.writable ?? []).filter(({ createsFolder }) => createsFolder);
@@ -172,6 +172,12 @@ export class RemoteMaterialization {
       mounts.map(({ path }) => listMissingFolders(this.#view, path).catch(returnBlocked)),
     );
     await this.#createFolders(missing.flatMap(omitBlocked));
+    for (const { path } of mounts.filter(({ isShared }) => isShared)) {
+      const [state, { owner }] = [await this.#view.getState(path), this.#getAccess(path)];
+      if (!owner || state.kind !== 'present' || !state.stats.isDirectory() || state.stats.uid !== 0n) continue;
+      if ((await this.#view.list(state.location)).length === 0)
+        await this.#writer.runOrThrow([{ folder: path, actions: [changeOwner('.', owner)] }]);
+    }
   }
 
   // --- writing

@@ -79,6 +79,7 @@ export function buildComposeStack(
     ...(!document && folder !== null && folder !== dirname(place.file) ? { folder } : {}),
     layout,
     files: project.entries,
+    binds: project.binds,
     ...(project.unusable.length > 0 ? { unusable: project.unusable } : {}),
     ...(project.submodules ? { submodules: project.submodules } : {}),
     sourceDigest,

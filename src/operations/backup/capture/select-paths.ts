@@ -14,10 +14,12 @@ import {
 } from '../../../core/spec/backup-selection.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import { listAllServiceFiles } from '../../mounted-files/roots.ts';
+import { listBorrowedFolders } from '../../overlay/mount-roots.ts';
 import { leavesRepository, toTreeName } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getDecryptedDir } from '../../sops/plaintext.ts';
 import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
+import { hasOtherOwner } from '../../storage/fleet-mounts.ts';
 import {
   type BackupSource,
   CAPTURED,
@@ -38,6 +40,8 @@ interface MountedPath {
   readonly hostPath: string;
   /** Relative to the stack's tree or to the overlay. It is absolute for a host path. */
   readonly path: string;
+  /** The project folder of another stack, if the path is shared from there. */
+  readonly root?: string;
   readonly location: BackupDataSource;
   readonly mounts: readonly LiveMount[];
 }
@@ -111,6 +115,10 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
   const pinned = [...(resolved.desired.overlay?.paths ?? []), ...readPins(deps.state, stack.name).keys()];
   const inOverlay = pinned.find((path) => overlay !== null && cleanPath(join(overlay, path)) === hostPath);
   if (inOverlay !== undefined) return inRepository('overlay-path', inOverlay);
+  const borrowed = listBorrowedFolders(deps, stack.name, resolved.desired).find(
+    ({ root, path }) => join(root, path) === hostPath,
+  );
+  if (borrowed) return { ...inRepository('project-path', borrowed.path), root: borrowed.root };
   const copies = join(tree, archivedHostPath('/'));
   // A stack made from another stack's archive keeps that stack's host paths inside its own project files. Its backup
   // settings still name the original host path, so that is the name to match.
@@ -208,16 +216,18 @@ async function inspectPath(input: CaptureInput, mounted: MountedPath): Promise<P
 
 /** Returns why the backup does not read the path, or null if it does. */
 function findOmission(
-  { subject, settings, optOuts, skipsMissing, isChosen }: CaptureInput,
-  { hostPath, path, location, mounts }: MountedPath,
+  { deps, subject, settings, optOuts, skipsMissing, isChosen }: CaptureInput,
+  { hostPath, path, root, location, mounts }: MountedPath,
   { exists, isFile, isOnHost, isListed, tracked }: PathFacts,
 ): Decision | null {
+  const isOnlyRead = !mounts.some((mount) => mount.isWritable);
+  if (root !== undefined && isOnlyRead && hasOtherOwner(deps, subject.stack, hostPath)) return { verdict: null };
   const isSealed =
     tracked?.isSealed === true || (!isOnHost && subject.resolved.hostFiles.some((file) => file.path === hostPath));
   if (isSealed) return { verdict: { status: 'captured', reason: 'encrypted', detail: 'in the archive, encrypted' } };
   // A secret or config with an absolute path is encrypted, or else reported with its own reason.
   const isAbsoluteFile = isFile && !isListed && subject.resolved.absoluteFiles?.some((file) => file.path === hostPath);
-  if ((tracked || isAbsoluteFile) && !mounts.some((mount) => mount.isWritable)) return { verdict: null };
+  if ((tracked || isAbsoluteFile) && isOnlyRead) return { verdict: null };
   if (!isChosen(hostPath)) return { verdict: unchosen(location) };
   const isExcluded =
     isOnHost || location.kind === 'host' ? matchesAnyGlob(optOuts, location) : !isIncludedInBackup(settings, location);
@@ -287,19 +297,19 @@ const tryStat = ({ deps }: CaptureInput, path: string) =>
  */
 async function findPayloadName(input: CaptureInput, mounted: MountedPath, real: string): Promise<string | null> {
   const { deps, subject } = input;
-  const { type, hostPath, path } = mounted;
+  const { type, hostPath, path, root = getTreeDir(deps.settings.stateDir, subject.stack.name) } = mounted;
   for (const { kind, source, isWritable } of input.mounts)
     if (kind === 'bind' && isWritable && source !== hostPath && isWithin(hostPath, source))
       if (real !== join(await resolveRealPath(deps, source), relative(source, hostPath))) return null;
   if (type !== 'project-path') return toTreeName(path);
-  const inTree = relative(await resolveRealPath(deps, getTreeDir(deps.settings.stateDir, subject.stack.name)), real);
+  const inTree = relative(await resolveRealPath(deps, root), real);
   if (inTree === path) return path;
   const isCommitted = subject.stack.files.some((file) => file.mode === '120000' && isWithin(path, file.path));
   return isCommitted && inTree !== '' && !leavesRepository(inTree) ? inTree : null;
 }
 
-function locateSource({ deps, subject }: CaptureInput, { type }: MountedPath, real: string, name: string) {
-  const tree = getTreeDir(deps.settings.stateDir, subject.stack.name);
+function locateSource({ deps, subject }: CaptureInput, { type, root }: MountedPath, real: string, name: string) {
+  const tree = root ?? getTreeDir(deps.settings.stateDir, subject.stack.name);
   return type === 'project-path' ? { path: join(tree, name), within: tree } : { path: real, within: dirname(real) };
 }
 

@@ -14,6 +14,7 @@ import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-fil
 import { planRetention } from '../../mounted-files/retention.ts';
 import { areFilesWritten, describeFiles, getSavedDir, releaseIgnoredFiles } from '../../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
+import { areMountRootsRecorded, listLentFolders, recordMountRoots } from '../../overlay/mount-roots.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { listMissingStandIns, writeStandIns } from '../../resolve/host-stand-ins.ts';
@@ -45,7 +46,9 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);
       const { kept, emptied } = planRetention(deps, evaluated, true);
       const isRecorded =
-        areFilesWritten(deps, evaluated.stack, { ...kept, ...emptied }) && areWritableFilesRecorded(deps, evaluated);
+        areFilesWritten(deps, evaluated.stack, { ...kept, ...emptied }) &&
+        areWritableFilesRecorded(deps, evaluated) &&
+        areMountRootsRecorded(deps, evaluated.resolved.desired);
       const isOverlayWritten = openOverlayRoot(deps, evaluated.name)?.isWritten(evaluated) ?? true;
       const isDecrypted = await isPlaintextCurrent(deps, evaluated.resolved.desired);
       return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
@@ -146,6 +149,7 @@ async function writeFiles(
 ): Promise<void> {
   const { files, store, state, settings, source } = deps;
   const { name } = evaluated;
+  await recordMountRoots(deps, evaluated, signal);
   await releaseIgnoredFiles(deps, evaluated);
   const { kept, emptied, folders, lost } = planRetention(deps, evaluated, hasOldContainers);
   const input = await describeFiles(deps, evaluated);
@@ -157,8 +161,12 @@ async function writeFiles(
   ];
   if (edits.length > 0) state.stack.editedFiles.put(name, edits);
   const before = Object.fromEntries(Object.entries(input.before).filter(([path]) => !Object.hasOwn(kept, path)));
+  const lent = listLentFolders(deps, name);
   const writable = [
-    ...(await listWritablePaths(evaluated, input.directory, signal)),
+    ...(await listWritablePaths(evaluated, input.directory, signal)).map((mount) =>
+      lent.some(({ path }) => path === mount.path) ? { ...mount, isShared: true } : mount,
+    ),
+    ...lent,
     ...folders.map((path) => ({ path, user: null, createsFolder: false })),
   ];
   store.putWritten(name, { ...recordIntent(before, input.files), ...kept });

@@ -7,6 +7,8 @@ import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
 import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
+import type { MountPlace } from '../../../core/state/desired.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { RestorePlan, StagedFolder } from '../../../state/records/restore-plan.ts';
@@ -15,6 +17,7 @@ import { findHostPathObstacle, resolveRealPath } from '../../backup/capture/host
 import { cleanPath } from '../../backup/capture/live-mounts.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { followTrackedLinks, type ResolvedStack } from '../../mounted-files/stack-mounts.ts';
+import { listBorrowedFolders, readMountRoots } from '../../overlay/mount-roots.ts';
 import { leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getTreeDir } from '../../stack-paths.ts';
@@ -36,21 +39,45 @@ export function findFolderPayload({ payloads }: Manifest, { kind, payload }: Sta
 
 /** Lists the bind mounts of a model by the path in the stack's tree that stands for each. */
 export function listMountedPaths(
-  { settings, hostFiles: { overlay }, state }: Dependencies,
+  deps: Dependencies,
   stack: string,
   model: ComposeProject,
 ): readonly { readonly path: string; readonly isReadOnly: boolean }[] {
+  const { settings, state } = deps;
+  const { overlay } = deps.hostFiles;
+  const borrowed = listBorrowedFolders(deps, stack);
   const tree = getTreeDir(settings.stateDir, stack);
   const pinned = [...readPins(state, stack).keys()];
   const toPath = (source: string): string => {
     if (isWithin(source, tree)) return relative(tree, source);
-    const path = pinned.find((other) => overlay !== null && cleanPath(join(overlay, other)) === source);
+    const path =
+      borrowed.find((other) => join(other.root, other.path) === source)?.path ??
+      pinned.find((other) => overlay !== null && cleanPath(join(overlay, other)) === source);
     if (path === undefined) return archivedHostPath(source);
     return leavesRepository(path) ? toOutsidePath(path) : path;
   };
   return listMounts(model)
     .filter(({ type }) => type === 'bind')
     .map(({ source, read_only: isReadOnly = false }) => ({ path: toPath(cleanPath(source)), isReadOnly }));
+}
+
+/**
+ * Lists the folders that the archived stack wrote in the project folder of another stack. They go back there if the
+ * stack is recovered under its own name, on whichever node, so that both share them again. A stack with a new name
+ * keeps its data to itself.
+ */
+export function listSharedFolders(deps: Dependencies, target: string, manifest: Manifest): readonly MountPlace[] {
+  if (getProjectName(target) !== getProjectName(manifest.stack) || deps.store.applied(target)) return [];
+  const recorded = readMountRoots(deps, target);
+  return (manifest.mounts ?? []).flatMap(({ type, source }) => {
+    // The old state directory may have been elsewhere.
+    const [, project = '', path = ''] = /\/stacks\/([a-z0-9][\w-]*)(?:@[^/]+)?\/tree\/(.+)$/.exec(source) ?? [];
+    const holder = formatStackId(project, getNodeName(target));
+    const isArchived = manifest.payloads.some(({ kind, name }) => kind === 'bind' && name === path);
+    if (type !== 'project-path' || !isArchived || holder === target || recorded.some((place) => place.path === path))
+      return [];
+    return { root: getTreeDir(deps.settings.stateDir, holder), path };
+  });
 }
 
 /**
@@ -101,7 +128,7 @@ export const listStagedMounts = (folders: readonly StagedFolder[]): Record<strin
  */
 export async function locateLivePath(
   parent: Dependencies,
-  plan: Pick<RestorePlan, 'target' | 'made' | 'overlayPaths' | 'volumeNodes'>,
+  plan: Pick<RestorePlan, 'target' | 'made' | 'overlayPaths' | 'sharedFolders' | 'volumeNodes'>,
   folder: StagedFolder,
 ): Promise<Exclude<DataLocation, { kind: 'volume' }> & { readonly isOnHost: boolean }> {
   const { target, made, overlayPaths = [] } = plan;
@@ -112,8 +139,9 @@ export async function locateLivePath(
   const inOverlay = isShared ? null : await findOverlayPath(deps, target, folder.path, overlayPaths);
   const declared = isShared ? folder.payload : inOverlay?.location;
   if (declared === undefined) {
-    const path = `${tree}/${folder.path}`;
-    return { kind, path, within: tree, isOnHost: false };
+    const borrowed = [...(plan.sharedFolders ?? []), ...listBorrowedFolders(deps, target)];
+    const root = borrowed.find(({ path }) => path === folder.path)?.root ?? tree;
+    return { kind, path: `${root}/${folder.path}`, within: root, isOnHost: false };
   }
   const path = await resolveRealPath(deps, declared);
   const isOnHost = !inOverlay || leavesRepository(inOverlay.path);

@@ -18,9 +18,12 @@ function listReplacedData(
   if (!applied) return [];
   const tree = `${deps.settings.stateDir}/stacks/${applied.stack}/tree`;
   const current: Generation = deps.state.stack.generations.get(applied.stack) ?? NO_GENERATION;
-  const { overlay } = applied.desired;
+  const { overlay, mountRoots = [] } = applied.desired;
+  const findRoot = (path: string): string => mountRoots.find((place) => place.path === path)?.root ?? tree;
   const locate = (path: string): string =>
-    overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${current.folders[path] ?? path}`;
+    overlay?.paths.includes(path)
+      ? `${overlay.directory}/${path}`
+      : `${findRoot(path)}/${current.folders[path] ?? path}`;
   return [
     ...applied.desired.volumes
       .filter((volume) => !volume.external && restored.volumes.includes(volume.key))
@@ -67,7 +70,7 @@ export function listDataReplacedByArchive(
 /** Throws PAYLOAD_NO_WAY for a host path that windlass.yaml does not allow. */
 export async function listReplacedByPlan(
   deps: Dependencies,
-  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders' | 'volumeNodes' | 'overlayPaths'>,
+  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders' | 'volumeNodes' | 'overlayPaths' | 'sharedFolders'>,
 ): Promise<readonly ReplacedData[]> {
   const applied = deps.store.applied(plan.target);
   if (!applied) return [];

@@ -32,10 +32,13 @@ export async function listDataDroppedByGit(
     const options = { generation: generation ?? { volumes: {}, folders: {} } };
     const resolved = await ctx.resolver.resolve(stack, snapshot, signal, options);
     const { directory = '', paths = [] } = resolved.desired.overlay ?? {};
-    // Whether a relative path is in the overlay is decided by the restore, and git then follows that.
+    const places = [...paths.map((path) => ({ root: directory, path })), ...(resolved.desired.mountRoots ?? [])];
+    // Whether a relative path is in the overlay or shared is decided by the restore, and git then follows that.
     return listModelUses(await resolved.project(signal), { node: ctx.node.name, inherited }).map((use) => {
       const { location } = use;
-      const path = paths.find((used) => location.kind === 'path' && join(directory, used) === location.path);
+      const path = places.find(
+        (used) => location.kind === 'path' && join(used.root, used.path) === location.path,
+      )?.path;
       return path === undefined
         ? use
         : { ...use, location: { kind: 'path', node: location.node, path: join(tree, toTreeName(path)) } };

@@ -26,13 +26,14 @@ import type { KeptData } from '../../../state/records/restore-plan.ts';
 import { createLinkResolver, type LinkResolver, resolveMountLinks } from '../../backup/capture/resolve-links.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { listBorrowedFolders } from '../../overlay/mount-roots.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { isUnrestoredHold } from '../../reconcile/request-holds.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { listFleetMounts } from '../../storage/fleet-mounts.ts';
 import { isExcludedPath, listArchivedGlobs } from '../switch/excluded-paths.ts';
 import { mayHoldData } from '../switch/kept-data.ts';
-import { isPathPayload, toTreePath } from './archived-paths.ts';
+import { isPathPayload, listSharedFolders, toTreePath } from './archived-paths.ts';
 import { toRepositoryPath } from './overlay-data.ts';
 import { mayKeepName } from './private-data.ts';
 
@@ -207,8 +208,9 @@ function locate(deps: Dependencies, { target, manifest }: RestoredArchive, paylo
   const { overlay } = deps.hostFiles;
   const isInOverlay = readPins(deps.state, target).has(path) || (!applied && hasSameName && !wasInTree);
   const folder = deps.state.stack.generations.get(target)?.folders[treePath] ?? treePath;
-  const live =
-    overlay !== null && isInOverlay ? join(overlay, path) : join(getTreeDir(deps.settings.stateDir, target), folder);
+  const borrowed = [...listSharedFolders(deps, target, manifest), ...listBorrowedFolders(deps, target)];
+  const root = borrowed.find((place) => place.path === path)?.root ?? getTreeDir(deps.settings.stateDir, target);
+  const live = overlay !== null && isInOverlay ? join(overlay, path) : join(root, folder);
   return {
     location: { kind: 'path', ...host, path: live },
     written: listWritten((source) => findBelow(source, suffix)),

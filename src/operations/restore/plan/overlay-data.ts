@@ -13,6 +13,7 @@ import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { findLocalData, listWrittenFiles } from '../../overlay/local-data.ts';
+import { putMountRoots, readMountRoots } from '../../overlay/mount-roots.ts';
 import { isAtOrBelow, leavesRepository, toTreeName, trackedBelow } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getTreeDir } from '../../stack-paths.ts';
@@ -98,11 +99,13 @@ export async function planOverlayPaths(
 }
 
 /**
- * Records that the plan's `overlayPaths` live in the overlay. Call this once the restored data is in place. It is safe
- * to repeat.
+ * Records where the plan's `overlayPaths` and `sharedFolders` live. Call this once the restored data is in place.
+ * It is safe to repeat.
  */
-export async function pinOverlayPaths(deps: Dependencies, { target, made, overlayPaths }: RestorePlan): Promise<void> {
+export async function pinOverlayPaths(deps: Dependencies, plan: RestorePlan): Promise<void> {
   const { hostFiles, files, state } = deps;
+  const { target, made, overlayPaths, sharedFolders } = plan;
+  if (sharedFolders) putMountRoots(deps, target, [...listOtherRoots(deps, plan), ...sharedFolders]);
   if (!overlayPaths || hostFiles.overlay === null) return;
   const pins = new Map(readPins(state, target));
   for (const path of overlayPaths) {
@@ -117,7 +120,13 @@ export async function pinOverlayPaths(deps: Dependencies, { target, made, overla
   state.stack.overlayPins.put(target, [...pins]);
 }
 
-export function unpinOverlayPaths({ state }: Dependencies, { target, overlayPaths }: RestorePlan): void {
+const listOtherRoots = (deps: Dependencies, { target, sharedFolders = [] }: RestorePlan) =>
+  readMountRoots(deps, target).filter(({ path }) => sharedFolders.every((shared) => shared.path !== path));
+
+export function unpinOverlayPaths(deps: Dependencies, plan: RestorePlan): void {
+  const { state } = deps;
+  const { target, overlayPaths, sharedFolders } = plan;
+  if (sharedFolders) putMountRoots(deps, target, listOtherRoots(deps, plan));
   if (!overlayPaths) return;
   const others = [...readPins(state, target)].filter(([path]) => !overlayPaths.includes(path));
   state.stack.overlayPins.put(target, others);

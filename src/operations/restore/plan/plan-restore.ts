@@ -29,6 +29,7 @@ import {
 } from '../swarm/restore-context.ts';
 import { planRestorePlacement, type RestorePlacement } from '../swarm/restore-placement.ts';
 import { describeSecretCopies, planVaultWrites, previewVault } from '../vault-values.ts';
+import { listSharedFolders } from './archived-paths.ts';
 import { type BackupNeeds, checkBackup } from './backup-needs.ts';
 import {
   assertArchivedLayout,
@@ -283,6 +284,7 @@ async function draftPlan(rendered: RenderedRestore, members: readonly RestoredAr
   const origins = listOverlayOrigins(deps, restored, manifest, model);
   const overlayPaths = await planOverlayPaths(deps, restored, origins);
   const inOverlay = overlayPaths.length > 0 ? { overlayPaths } : {};
+  const sharedFolders = listSharedFolders(deps, target, manifest);
   // Nothing else mounts the data of a drill.
   const sharing = request.enclosed ? null : await reviewSharing(nodeCtx, { target, manifest }, members, signal);
   const plan: RestorePlan = {
@@ -307,6 +309,7 @@ async function draftPlan(rendered: RenderedRestore, members: readonly RestoredAr
     volumes,
     folders,
     ...inOverlay,
+    ...(sharedFolders.length > 0 && { sharedFolders }),
     generation: toGeneration({ volumes, folders }),
     replaced: await listReplacedByPlan(deps, {
       ...placed,

@@ -44,6 +44,13 @@ function listRoutes({ deps }: OperationContext, { plan, manifest, origins }: Rec
       : `give node ${node} an \`overlay\`, and move any such folder in the state directory away`;
     return { ...routePath(from, isPinned ? from : toPrivate(from)), label: path, isRestored: isCertain, cure };
   });
+  // Stacks that shared a folder in the state directory have archived it from the same source.
+  const inState = (manifest.mounts ?? [])
+    .filter(({ type }) => type === 'project-path')
+    .map(({ source, status }): Route => {
+      const route = routePath(source, isRenamed ? toPrivate(source) : source);
+      return { ...route, label: source, isRestored: status === 'captured', cure: keepNames };
+    });
   const hostPaths = [
     ...manifest.payloads.flatMap(({ kind, name }) => (kind === 'host' ? name : [])),
     ...(manifest.mounts ?? []).flatMap(({ type, source }) =>
@@ -65,7 +72,7 @@ function listRoutes({ deps }: OperationContext, { plan, manifest, origins }: Rec
     const cure = isRenamed ? keepNames : 'pin their services to the same node';
     return { target, from, to, label: formatLocation(from), isRestored: payload !== null, cure };
   });
-  return [...inOverlay, ...onHost, ...inVolumes];
+  return [...inOverlay, ...inState, ...onHost, ...inVolumes];
 }
 
 export interface SharedData {

@@ -2,6 +2,7 @@
 
 import { isWithin } from '../../../paths.ts';
 import type { Place } from '../../diagnostic.ts';
+import type { DeclaredBind } from '../../loaded.ts';
 import { dirname, join, resolvePath } from '../../repository-path.ts';
 import { type Parsed, parseDocuments } from '../../yaml.ts';
 import type { Reading } from '../batch-reads.ts';
@@ -32,6 +33,7 @@ export class ComposeGraph {
   /** The top-level `name` values in file order, uninterpolated. */
   readonly names: { readonly text: string; readonly place: Place }[] = [];
   readonly includes = new Set<string>();
+  readonly binds: DeclaredBind[] = [];
   /**
    * The files that are included by a path with variables. If such a path cannot be interpolated, this has the folder
    * that the file would be in.
@@ -75,6 +77,7 @@ export class ComposeGraph {
         for (const reference of yield* this.#interpolate(references, base, environment, overrides)) {
           if (namesComposeFile(reference)) this.#enqueue(reference, base);
           else {
+            this.#addBind(reference, base);
             const path = this.#resolve(reference.text, reference, base);
             if (path !== null) yield* this.#files.addThroughLinks(path, reference.place);
           }
@@ -264,7 +267,16 @@ export class ComposeGraph {
     return null;
   }
 
+  #addBind({ kind, text, place, isReadOnly }: Reference, base: string): void {
+    const prefix = literalPrefix(text);
+    const path = kind === 'bind' && !text.startsWith('~') ? locatePath(prefix, base, ROOT_PLACEHOLDER) : null;
+    if (path === null || path.startsWith('/')) return;
+    const isPrefix = prefix !== text.replaceAll('$$', '$');
+    this.binds.push({ path, file: place.file, isWritable: !isReadOnly, ...(isPrefix && { isPrefix }) });
+  }
+
   #addPath(reference: Reference, base: string): void {
+    this.#addBind(reference, base);
     const { place } = reference;
     const path = this.#resolve(literalPrefix(reference.text), reference, base);
     if (path === null || this.#files.add(path, place) || isWithin(path, this.#files.folder)) return;

@@ -50,6 +50,7 @@ export interface Project {
   readonly includes: readonly string[];
   readonly variableIncludes: readonly string[];
   readonly readPaths: readonly string[];
+  readonly binds: NonNullable<LoadedStack['binds']>;
   readonly extensions: Readonly<Record<string, Extension>>;
   /** Variables of the folder's `.env`, which Compose would miss because the first file is in another folder. */
   readonly environment: Readonly<Record<string, string>>;
@@ -151,6 +152,7 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
     includes: [...graph.includes],
     variableIncludes: [...graph.variableIncludes],
     readPaths: [...files.readPaths],
+    binds: graph.binds,
     extensions: graph.extensions,
     environment: passesDotenvAsVars ? publicValues : {},
     ...collected,

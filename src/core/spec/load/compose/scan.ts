@@ -18,6 +18,7 @@ export interface Reference extends Partial<FileLink> {
   readonly place: Place;
   /** The path is a guess, or may be the host's, so it is no error if it leaves the repository. */
   readonly isOptional?: true;
+  readonly isReadOnly?: boolean;
 }
 
 /** The `x-windlass` settings of a service. */
@@ -86,8 +87,12 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
     for (const [index, item] of asList(volumes).entries()) {
       if (isText(item)) {
         const source = parseShortSource(item);
-        if (source !== null) add('bind', source, servicePath('volumes', index));
-      } else if (asMap(item).type === 'bind') add('bind', asMap(item).source, servicePath('volumes', index, 'source'));
+        const isReadOnly = /:(?:[^:]*,)?ro(?:,[^:]*)?$/.test(item);
+        if (source !== null) add('bind', source, servicePath('volumes', index), { isReadOnly });
+      } else if (asMap(item).type === 'bind') {
+        const { source, read_only: readOnly } = asMap(item);
+        add('bind', source, servicePath('volumes', index, 'source'), { isReadOnly: readOnly === true });
+      }
     }
     scanEnvironment(service.environment, servicePath('environment'));
     const secretFile = asMap(service.credential_spec).file;
