@@ -6,12 +6,14 @@ import { parseCommandLine } from '../../src/cli/cli.ts';
 import type { Flags } from '../../src/cli/command.ts';
 import { EXIT } from '../../src/cli/exit-codes.ts';
 import { formatApproveCommand, formatRejectCommand, formatRestoreCommand } from '../../src/core/request/commands.ts';
+import { formatAccept } from '../../src/core/start-check/stake.ts';
 import { listSourceTexts, UNKNOWN } from './source-texts.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
 /** The values of expressions that hold a command's name or a flag. Without an entry here, such a suggestion fails. */
 const EXPRESSIONS: Record<string, Record<string, string[]>> = {
+  'src/cli/commands/deploy/reconcile.ts': { flag: ['without-data', 'accept-loss', 'skip-rehearsal'] },
   'src/cli/commands/requests/approve.ts': {
     action: ['approve', 'reject', 'withdraw'],
     "path.join(' ')": ['approve', 'reject', 'withdraw', 'request sign'],
@@ -125,6 +127,7 @@ describe('suggested commands', () => {
     const commands = [
       formatApproveCommand({ id: 'undo', subject: 'a'.repeat(64) }),
       formatRejectCommand('undo'),
+      formatAccept('shop', ['without-data', 'accept-loss']),
       formatRestoreCommand({ ...restore, target: { stack: 'shop' }, publish: '--pr' }),
       formatRestoreCommand({ ...restore, target: { stacks: ['shop', 'db'] }, publish: '--push' }),
     ];

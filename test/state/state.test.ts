@@ -51,6 +51,7 @@ const KEYS = {
     overlayPins: 'overlay-pins/',
     hookRuns: 'hook-run/',
     openPhases: 'open-phase/',
+    outsideImages: 'outside-images/',
     restoredProviders: 'restored-provider/',
     clientStops: 'client-stop/',
     keptOutputs: 'kept-outputs/',

@@ -6,11 +6,11 @@ import { type AcceptFlag, formatAccept, readHoldFacts } from '../../core/start-c
 import { FLEET } from '../../core/state/stack-id.ts';
 import { FAULT_REASONS } from '../../core/status/fault-reason.ts';
 import type { VanishedData } from '../../core/storage/watched-data.ts';
+import { isSameChange } from '../../operations/accepted-stakes.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
-import { isSameChange } from '../../operations/start-check/accepted-stakes.ts';
 import { digestHold } from '../../operations/start-check/read-hold.ts';
 import { addAwaitedData, listAwaitedData, namesLoss, toHoldRecord } from '../../operations/start-check/record-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';

@@ -2,10 +2,10 @@
 
 import type { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { isSameChange } from '../../operations/accepted-stakes.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { recordCurrentNeeds } from '../../operations/protection/record-needs.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
-import { isSameChange } from '../../operations/start-check/accepted-stakes.ts';
 import type { Call, ConfirmedCall, Detailed } from '../call.ts';
 import { type AcceptInput, type FoundHold, findHold, isCovered, storeAcceptance } from './accept-hold.ts';
 import { acceptWithoutDeploy, applyPlan } from './apply-plan.ts';

@@ -47,7 +47,7 @@ export interface HoldFacts {
 
 /** `reconcile` works with and without a controller, and from another machine. */
 export const formatAccept = (stack: string, flags: readonly AcceptFlag[]): string =>
-  ['windlass reconcile', stack, ...flags.map((flag) => `--${flag}`)].join(' ');
+  [`windlass reconcile ${stack}`, ...flags.map((flag) => `--${flag}`)].join(' ');
 
 /** Returns the error that names all stakes with their cures, or null if there are none. The first stake gives its code. */
 export function createHoldFault(stack: string, stakes: readonly Stake[]): Fault | null {

@@ -16,7 +16,7 @@ import { filterByNode } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { beginStorageChange } from '../storage/track-storage.ts';
+import { beginStorageChange } from '../start-check/begin-change.ts';
 import type { HookSubject } from './load-revision.ts';
 
 const POLL_MS = 500;

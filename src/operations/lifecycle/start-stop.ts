@@ -10,7 +10,7 @@ import { withStackAccess } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
-import { checkManualStart } from '../storage/check-start.ts';
+import { checkManualStart } from '../start-check/manual-start.ts';
 import { unquiesceStack } from './quiesce.ts';
 
 /**

@@ -13,9 +13,9 @@ import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
 import type { Location } from '../../core/storage/location.ts';
 import type { LeftBehind, StorageUpdate } from '../../core/storage/record.ts';
+import type { StorageReview } from '../../core/storage/review.ts';
 import type { WatchUpdate } from '../../core/storage/watched-data.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import type { StorageReview } from '../storage/review-storage.ts';
 import type { Resolved } from './resolved.ts';
 
 export interface EvaluatedStack {

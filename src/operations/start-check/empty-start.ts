@@ -8,14 +8,13 @@ import type { DesiredService } from '../../core/state/desired.ts';
 import { hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
 import { classifyMount, describePlace, isExpendable } from '../../core/storage/expendable.ts';
 import { contains, formatLocation, getHostPath, isSameLocation } from '../../core/storage/location.ts';
+import type { Contents, DataFinding, DeployReview } from '../../core/storage/review.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackedBelow } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
-import type { DataFinding } from '../storage/check-storage.ts';
-import { type Contents, holdsData, inspectLocation } from '../storage/inspect-location.ts';
-import type { DeployReview } from '../storage/review-deploy.ts';
+import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
 
 /** The settings that can tell a program where its data is. */

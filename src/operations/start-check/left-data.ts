@@ -1,18 +1,18 @@
 // The rule for a change that would delete data or leave it unmounted.
+
 import { join, relative } from 'node:path';
 import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Stake } from '../../core/start-check/stake.ts';
 import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
 import { DELETION_CURE, describeDeletion, isSameData } from '../../core/storage/record.ts';
+import type { Contents, DataFinding, StorageReview } from '../../core/storage/review.ts';
 import { listUsesToUpgrade } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
-import type { DataFinding } from '../storage/check-storage.ts';
-import { type Contents, formatFiles, holdsData } from '../storage/inspect-location.ts';
+import { formatFiles, holdsData } from '../storage/inspect-location.ts';
 import { getReplacementState, isInOverlay, toLeftBehind } from '../storage/review-deploy.ts';
-import type { StorageReview } from '../storage/review-storage.ts';
 import { isTakenOver, listUnadoptedData } from '../storage/takeover.ts';
 import { findDeprivedService, listMovedTargets } from './empty-start.ts';
 

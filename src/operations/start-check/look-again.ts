@@ -1,10 +1,12 @@
 // Repeats the start check right before containers change. Since the plan, images may have been pulled, empty storage may
 // have been written to, and `docker compose down --volumes` removes the volumes after the containers.
+
 import type { Stake } from '../../core/start-check/stake.ts';
+import type { StorageReview } from '../../core/storage/review.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { Confirmation } from '../storage/copied-data.ts';
-import { reviewStorage, type StorageReview } from '../storage/review-storage.ts';
+import { reviewStorage } from '../storage/review-storage.ts';
 import { recheckWatchedData } from '../storage/vanished-data.ts';
 import { listStakes } from './rules.ts';
 

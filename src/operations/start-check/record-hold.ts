@@ -8,9 +8,9 @@ import { CONVERGED } from '../../core/status/status-rules.ts';
 import { formatAcknowledge, type LeftBehind } from '../../core/storage/record.ts';
 import type { VanishedData } from '../../core/storage/watched-data.ts';
 import type { ServiceHold, StartHoldRecord } from '../../state/records/start-hold.ts';
+import { identifyChange, isAccepted, isSameChange } from '../accepted-stakes.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
-import { identifyChange, isAccepted, isSameChange } from './accepted-stakes.ts';
 
 /** Lists the vanished data that the stack waits for. An evaluation may know of more than is stored. */
 export const listAwaitedData = (

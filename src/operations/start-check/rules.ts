@@ -1,10 +1,10 @@
 // The check before a container is created or started. Each rule only reads, and lists what the changes would take away.
 
 import type { Stake } from '../../core/start-check/stake.ts';
+import { dropAccepted } from '../accepted-stakes.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listCoveredWrites } from '../storage/covered-data.ts';
-import { dropAccepted } from './accepted-stakes.ts';
 import { listArchivedData } from './archived-stack.ts';
 import { listContainerDatabases } from './database-in-container.ts';
 import { listLeftData } from './left-data.ts';

@@ -1,12 +1,14 @@
 // Compares a stack's mounts before and after a change. Each finding, such as a volume that is no longer mounted, is
 // then checked for data. Without a finding, nothing is read from a node.
+
 import { join } from 'node:path';
 import { type Carried, compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
+import type { Contents, DataFinding } from '../../core/storage/review.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { pathWithin } from '../stack-paths.ts';
-import { type Contents, holdsData, type InspectOptions, inspectLocation } from './inspect-location.ts';
+import { holdsData, type InspectOptions, inspectLocation } from './inspect-location.ts';
 
 export interface StorageCheck extends Pick<InspectOptions, 'guessesInPreview'> {
   /** The stack that has the data now. */
@@ -20,10 +22,6 @@ export interface StorageCheck extends Pick<InspectOptions, 'guessesInPreview'> {
   /** Selects the findings to look into. By default, those about storage that a service can write to. */
   readonly isRelevant?: (finding: Finding) => boolean;
   readonly findTracked?: (finding: Finding) => InspectOptions['tracked'];
-}
-
-export interface DataFinding extends Finding {
-  readonly contents: Contents;
 }
 
 /**

@@ -1,7 +1,9 @@
 // Looks whether a location holds data. It only reads, and what it cannot read counts as data.
+
 import { join } from 'node:path';
 import { asFault, ignoreFault } from '../../core/fault.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
+import type { Contents } from '../../core/storage/review.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findLocalData, type LocalDataQuery, listWrittenFiles } from '../overlay/local-data.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
@@ -9,15 +11,6 @@ import { getTreeDir, pathWithin } from '../stack-paths.ts';
 const LOOK_TIMEOUT_MS = 30_000;
 const MAX_MOUNT_POINT_ENTRIES = 100;
 export const MAX_FILES_SHOWN = 5;
-
-export interface Contents {
-  /** A folder is `empty` if git can reproduce all that it holds, and a volume if it holds only mount points. */
-  readonly state: 'filled' | 'empty' | 'missing' | 'unreadable';
-  /** Some of the files in a folder that are not from git. */
-  readonly files: readonly string[];
-  /** Why it is unreadable. */
-  readonly problem?: string;
-}
 
 export const holdsData = ({ state }: Contents): boolean => state === 'filled' || state === 'unreadable';
 

@@ -1,10 +1,12 @@
 // Finds the data that a new stack would leave behind when it replaces one with another name, node or runtime.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { formatLocation, isAnonymous } from '../../core/storage/location.ts';
 import { isVolume } from '../../core/storage/record.ts';
+import type { DataFinding } from '../../core/storage/review.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { checkStorage, type DataFinding, type StorageCheck } from './check-storage.ts';
+import { checkStorage, type StorageCheck } from './check-storage.ts';
 import { createLocator } from './swarm-nodes.ts';
 
 export interface Predecessor {

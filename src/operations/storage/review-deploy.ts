@@ -19,6 +19,7 @@ import {
   type RecordedUse,
   type ReplacementState,
 } from '../../core/storage/record.ts';
+import type { DeployReview } from '../../core/storage/review.ts';
 import {
   isSameMount,
   listCoveredUses,
@@ -34,19 +35,10 @@ import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { type DataFinding, inspectFindings } from './check-storage.ts';
+import { inspectFindings } from './check-storage.ts';
 import { findMovedUses, readImageVolumes } from './image-volumes.ts';
 import { createLocator, observeWorkers } from './swarm-nodes.ts';
 import { findCheckoutFiles, isTakenOver, needsMount } from './takeover.ts';
-
-export interface DeployReview {
-  /** All known mounts of the stack's services before the deploy. */
-  readonly uses: readonly RecordedUse[];
-  /** The mounts after the deploy. */
-  readonly after: readonly Use[];
-  /** The mounts whose storage the deploy affects, including those whose storage is empty. */
-  readonly findings: readonly DataFinding[];
-}
 
 /** Whether the deploy is part of a restore, which replaces the storage on purpose and reports that itself. */
 export const isRestoring = (deps: Dependencies, { name, applied, attempt, snapshot }: EvaluatedStack): boolean =>

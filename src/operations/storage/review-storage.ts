@@ -1,23 +1,13 @@
 // Collects what the start check needs to know about a change of storage: the data that it leaves behind, apart from the
 // data that the operator has copied to its new place.
-import type { Location } from '../../core/storage/location.ts';
+
 import type { LeftBehind } from '../../core/storage/record.ts';
+import type { StorageReview } from '../../core/storage/review.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type Confirmation, reviewCopies } from './copied-data.ts';
 import { holdsData } from './inspect-location.ts';
-import { type DeployReview, getReplacementState, reviewDeploy, toLeftBehind } from './review-deploy.ts';
-
-export interface StorageReview extends DeployReview {
-  /** The findings whose locations hold data. */
-  readonly leftBehind: readonly LeftBehind[];
-  /** The data that has a copy where its service will look for it. It is not among the findings. */
-  readonly copied: readonly Location[];
-  /** Says why the confirmation of a copy failed. */
-  readonly doubts: readonly string[];
-  /** Whether the copies were confirmed. A plan only expects them to be complete. */
-  readonly isConfirmed: boolean;
-}
+import { getReplacementState, reviewDeploy, toLeftBehind } from './review-deploy.ts';
 
 /** Only the deploy itself passes a `confirmation`. */
 export async function reviewStorage(

@@ -8,12 +8,12 @@ import type { Stake } from '../../core/start-check/stake.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { Finding } from '../../core/storage/compare-storage.ts';
 import { formatLocation, getHostPath } from '../../core/storage/location.ts';
+import type { DataFinding } from '../../core/storage/review.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findCheckoutRoot, trackedBelow } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
-import type { DataFinding } from './check-storage.ts';
 import { formatFiles, holdsData, type InspectOptions } from './inspect-location.ts';
 
 const MOVE_ON_NODE =

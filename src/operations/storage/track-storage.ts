@@ -3,12 +3,10 @@
 
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
-import { createHoldFault } from '../../core/start-check/stake.ts';
-import { hasPartialDeploy, listStoppedServices } from '../../core/state/applied.ts';
 import { hasField } from '../../core/state/service-fields.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
-import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
+import { contains, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import { withEmptyVolume } from '../../core/storage/moved-data.ts';
 import {
   formatAcknowledge,
@@ -19,22 +17,15 @@ import {
   type StorageRecord,
   type StorageUpdate,
 } from '../../core/storage/record.ts';
-import {
-  isSameMount,
-  listObservedUses,
-  listOtherUses,
-  listVolumesOfPruned,
-  mergeUses,
-} from '../../core/storage/stack-uses.ts';
+import type { DataFinding } from '../../core/storage/review.ts';
+import { isSameMount, listObservedUses, listOtherUses, mergeUses } from '../../core/storage/stack-uses.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import { classifyVolume, listVolumeMounts } from '../../core/swarm/volume-placement.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { lookAgain } from '../start-check/look-again.ts';
-import { checkStorage, type DataFinding } from './check-storage.ts';
-import type { Confirmation } from './copied-data.ts';
+import { checkStorage } from './check-storage.ts';
 import { findMovedUses } from './image-volumes.ts';
 import { holdsData, inspectLocation } from './inspect-location.ts';
 import { forgetDeletedVolumes, forgetMountedData, forgetRemovedData } from './removed-data.ts';
@@ -44,67 +35,13 @@ import { listDataNotices } from './vanished-data.ts';
 
 const NO_RECORD: StorageRecord = { atMs: 0, uses: [], leftBehind: [] };
 
-function announce(deps: Dependencies, stack: string, entries: readonly LeftBehind[]): void {
+export function announceLeftBehind(deps: Dependencies, stack: string, entries: readonly LeftBehind[]): void {
   for (const { message, revision } of entries)
     publishEvent(deps, { stack, level: 'warning', reason: 'VolumeLeft', message, revision });
 }
 
-const listNew = (entries: readonly LeftBehind[], record: StorageRecord | null): readonly LeftBehind[] =>
+export const listUnrecorded = (entries: readonly LeftBehind[], record: StorageRecord | null): readonly LeftBehind[] =>
   entries.filter((entry) => !record?.leftBehind.some((known) => isSameData(known, entry)));
-
-/**
- * Records the data that the deploy will leave behind. Call this before the first container changes. It repeats the
- * start check, and throws its hold.
- */
-export async function beginStorageChange(
-  deps: Dependencies,
-  evaluated: EvaluatedStack,
-  confirmation: Confirmation,
-): Promise<void> {
-  const { note } = confirmation;
-  const { name, diff, attempt, images, index, resolved } = evaluated;
-  const { storage } = deps.state.stack;
-  const { atMs } = index.observed;
-  if (isRestoring(deps, evaluated)) {
-    const record = storage.get(name);
-    // The restore has filled these volumes in place, and no container of their pruned owner can show them again.
-    const uses = listVolumesOfPruned(
-      resolved.desired,
-      listProjectContainers(index, resolved.desired.project),
-      record?.uses,
-    );
-    if (record) storage.put(name, { ...record, atMs, uses });
-    return;
-  }
-  const { stakes, storage: review } = await lookAgain(deps, evaluated, confirmation);
-  const { uses, findings, leftBehind, copied } = review;
-  const fault = createHoldFault(name, stakes);
-  if (fault) throw fault;
-  for (const { message } of leftBehind) note(message);
-  for (const location of copied)
-    note(deps.redact(`${formatLocation(location)} is equal to its copy, and stays on disk`));
-  const record = storage.get(name);
-  if (!record && uses.length === 0) return;
-  // If a heal cannot mount some data again, nobody asked for that loss. It is therefore not recorded as planned, but
-  // reported once the new containers show which storage they got instead.
-  const isHeal = diff.situation === 'drift' && !hasPartialDeploy(attempt, resolved.desired.digest, images.updates);
-  const isPlanned = ({ kind }: Pick<LeftBehind, 'kind'>): boolean => !isHeal || kind === 'deleted';
-  const named = leftBehind.filter(isPlanned);
-  const remaining = uses.flatMap((use): RecordedUse[] => {
-    if (copied.some((location) => isSameLocation(location, use.location))) return [];
-    if (!findings.some((finding) => isPlanned(finding) && isSameData(finding.use, use))) return [use];
-    return use.isEphemeral || named.some((entry) => isSameData(entry, use)) ? [] : [{ ...use, isLeaving: true }];
-  });
-  const added = listNew(named, record);
-  const kept = [...(record?.leftBehind ?? []), ...added.filter(({ kind }) => kind !== 'deleted')];
-  const current = deps.store.attempt(name);
-  const copies = current &&
-    copied.length > 0 && {
-      copies: { originals: copied, attemptAtMs: current.startedAtMs, stopped: listStoppedServices(current) },
-    };
-  storage.put(name, { ...record, atMs, uses: remaining, leftBehind: kept, ...copies });
-  announce(deps, name, added);
-}
 
 /**
  * Reports data that a new image no longer looks for. This is for a runtime that pulls an image only as it starts the
@@ -122,14 +59,14 @@ export async function reportMovedData(
   const after = [...uses, ...before.map(withEmptyVolume)];
   const findings = await checkStorage({ stack: name, before, after, locate: createLocator(deps, index) });
   const record = deps.state.stack.storage.get(name) ?? NO_RECORD;
-  const added = listNew(
+  const added = listUnrecorded(
     findings.map((finding) => toLeftBehind(deps, evaluated, finding)),
     record,
   );
   if (added.length === 0) return;
   deps.state.stack.storage.put(name, { ...record, leftBehind: [...record.leftBehind, ...added] });
   for (const { message } of added) note(message);
-  announce(deps, name, added);
+  announceLeftBehind(deps, name, added);
 }
 
 /** Returns the record that a converged stack should have, or undefined if it has it. It only reads. */
@@ -181,7 +118,7 @@ export async function reviewRunningStack(
   const open: LeftBehind[] = [];
   for (const entry of record.leftBehind)
     if (!isMountedAgain(entry, uses, others) && !(await isGone(deps, evaluated, entry))) open.push(entry);
-  const after = toRecord([...open, ...listNew(found, toRecord(open))]);
+  const after = toRecord([...open, ...listUnrecorded(found, toRecord(open))]);
   return isUnchanged(after) ? undefined : { before, after: { ...after, atMs: index.observed.atMs } };
 }
 
@@ -264,8 +201,8 @@ export function storeStorageUpdate(deps: Dependencies, evaluated: EvaluatedStack
   if (!storageUpdate || JSON.stringify(storage.get(name)) !== JSON.stringify(storageUpdate.before)) return [];
   forgetMountedData(deps, storageUpdate.after.uses);
   storage.put(name, storageUpdate.after);
-  const added = listNew(storageUpdate.after.leftBehind, storageUpdate.before);
-  announce(deps, name, added);
+  const added = listUnrecorded(storageUpdate.after.leftBehind, storageUpdate.before);
+  announceLeftBehind(deps, name, added);
   return added;
 }
 
@@ -288,7 +225,7 @@ export function handOverLeftBehind({ state }: Dependencies, stack: string, targe
   const source = storage.get(stack);
   if (!source?.leftBehind.length || stack === target) return;
   const record = storage.get(target) ?? NO_RECORD;
-  const added = listNew(source.leftBehind, record).map((entry) => ({
+  const added = listUnrecorded(source.leftBehind, record).map((entry) => ({
     ...entry,
     message: `${entry.message} (from ${stack})`,
     // The new stack has the data that its request asked for, so this warning must not keep it from being Ready.

@@ -27,11 +27,11 @@ import {
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { isAccepted } from '../accepted-stakes.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import { readPins, wasReplacedByEmptyDirectory } from '../overlay/pins.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { isAccepted } from '../start-check/accepted-stakes.ts';
 import {
   describeVanished,
   EMPTY_FOR_MS,

@@ -9,9 +9,9 @@ import { findBuildDigest } from '../../core/images/pins.ts';
 import { createHoldFault, type Stake } from '../../core/start-check/stake.ts';
 import { formatImage } from '../../core/state/image-pin.ts';
 import { LABELS } from '../../core/state/labels.ts';
+import { dropAccepted } from '../accepted-stakes.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { dropAccepted } from '../start-check/accepted-stakes.ts';
 
 /** An image that another tool built, and that a build of the commit replaces. */
 interface ForeignBuild {

@@ -7,6 +7,7 @@ import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts'
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import { endAcceptance } from '../../accepted-stakes.ts';
 import { rememberRepairs } from '../../ask/known-answers.ts';
 import type { OperationContext } from '../../context.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
@@ -23,7 +24,6 @@ import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { recordRunningInputs } from '../../resolve/running-inputs.ts';
-import { endAcceptance } from '../../start-check/accepted-stakes.ts';
 import { recheckWatchedData } from '../../storage/vanished-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { dropRetriedFailure } from '../report-waiting.ts';

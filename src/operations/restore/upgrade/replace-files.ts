@@ -28,7 +28,7 @@ import { runTool } from '../../databases/side-container.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
-import { beginStorageChange } from '../../storage/track-storage.ts';
+import { beginStorageChange } from '../../start-check/begin-change.ts';
 import { recordLiveUses } from '../dropped-data.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { removeStagedData } from '../stage-data.ts';

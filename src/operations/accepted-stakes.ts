@@ -1,10 +1,10 @@
 // Leaves out of the start check what an operator has accepted. An acceptance covers the stakes that were named, for one
 // change, until that change is deployed or replaced.
 
-import type { Stake } from '../../core/start-check/stake.ts';
-import type { HeldChange } from '../../state/records/start-hold.ts';
-import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { Stake } from '../core/start-check/stake.ts';
+import type { HeldChange } from '../state/records/start-hold.ts';
+import type { Dependencies } from './dependencies.ts';
+import type { EvaluatedStack } from './resolve/evaluated-stack.ts';
 
 type Change = Pick<EvaluatedStack, 'name' | 'resolved' | 'snapshot'>;
 

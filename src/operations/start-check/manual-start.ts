@@ -20,12 +20,12 @@ import {
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { toMissingStakes } from '../start-check/missing-data.ts';
-import { listStakes } from '../start-check/rules.ts';
-import { describeVanished, holdsStart } from './describe-vanished.ts';
-import { examineStorage } from './examine-storage.ts';
-import { identifyStorage, readCreationTime } from './identify-storage.ts';
-import { hasUnwatchedVolume, readWatchedData, storeWatchUpdate } from './vanished-data.ts';
+import { describeVanished, holdsStart } from '../storage/describe-vanished.ts';
+import { examineStorage } from '../storage/examine-storage.ts';
+import { identifyStorage, readCreationTime } from '../storage/identify-storage.ts';
+import { hasUnwatchedVolume, readWatchedData, storeWatchUpdate } from '../storage/vanished-data.ts';
+import { toMissingStakes } from './missing-data.ts';
+import { listStakes } from './rules.ts';
 
 /** Throws the hold if the start of the services would take anything from them. */
 export async function checkManualStart(
