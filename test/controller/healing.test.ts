@@ -121,7 +121,7 @@ describe('a completed one-shot whose container was removed', () => {
     sim.world.engine.removeVolume('shop_data');
     await startController();
     await until(() => sim.deps.state.stack.startHolds.get('shop') !== null);
-    await acknowledgeData(new OperationContext(sim.deps), { stack: 'shop' });
+    await sim.run(acknowledgeData(new OperationContext(sim.deps), { stack: 'shop' }));
     await until(() => isRunning('app') && isReady());
     expect(countStarts('migrate')).toBe(2);
   });

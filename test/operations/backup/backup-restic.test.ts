@@ -143,7 +143,10 @@ describe('a backup into a repository', () => {
     const { sim, repository, run } = await setUp();
     const compose = `${FILES['apps/shop/compose.yaml']}x-note: 1\n`.replace('spool:/spool', 'spool:/queue');
     sim.source.push({ ...FILES, 'apps/shop/compose.yaml': compose });
-    expect((await windlass(sim, ['apply', '--yes'])).out).toMatch(/recreate/);
+    expect(await windlass(sim, ['apply', 'shop', '--yes', '--without-data'])).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('recreate'),
+    });
     sim.source.push({
       ...FILES,
       'apps/shop/compose.yaml': compose,

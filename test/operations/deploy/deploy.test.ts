@@ -76,14 +76,17 @@ describe('converging', () => {
   it.each([
     ['its name', 'data: { name: two }', 'data', 'two'],
     ['its key', 'store:', 'store', 'shop_store'],
-  ])('renaming a volume (%s) keeps the old one and warns once', async (...row) => {
+  ])('renaming a volume (%s) with `onDataLeft: warn` keeps the old one and warns once', async (...row) => {
     const [, definition, key, name] = row;
     const sim = open();
     const compose = (uses: string, volumes: string) =>
       `services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: ["${uses}:/d"]\nvolumes: { ${volumes} }\n`;
     sim.source.push({ 'stacks/shop/compose.yaml': compose('data', 'data: { name: one }') });
     await sim.apply();
-    sim.source.push({ 'stacks/shop/compose.yaml': compose(key, definition) });
+    sim.source.push({
+      'stacks/shop/compose.yaml': compose(key, definition),
+      'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nonDataLeft: warn\n',
+    });
     const warning = expect.stringMatching(new RegExp(`^volume one .*web \\(/d\\).*empty volume ${name}$`));
     const [evaluation] = await sim.evaluate();
     expect(evaluation?.kind === 'evaluated' && evaluation.diff.warnings).toEqual([warning]);

@@ -182,8 +182,9 @@ describe('inline files', () => {
     sim.source.push({
       'shop/compose.yaml': JSON.stringify({ services, secrets: { key: { environment: 'MISTYPED' } } }),
     });
-    const fault = (await sim.apply())?.failures.get('shop');
-    expect(fault).toMatchObject({ code: 'COMPOSE_INVALID', data: { variable: 'MISTYPED' } });
+    expect(await sim.evaluate()).toMatchObject([{ kind: 'refused', fault: { code: 'VALUE_LOST' } }]);
+    const { err } = await windlass(sim, ['apply', 'shop', '--yes', '--accept-loss']);
+    expect(err).toMatch(/error\[COMPOSE_INVALID\].*MISTYPED/);
     expect(read()).toBe('');
   });
 });

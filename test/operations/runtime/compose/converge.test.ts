@@ -74,7 +74,7 @@ describe('one apply', () => {
     sim.source.push({
       'apps/db/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
       'apps/db/compose.yaml': `services: { db: { ${image}, volumes: ["data:/data:rw:0700:26:26"] } }\nvolumes: { data: {} }\n`,
-      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: db\n',
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: db\nonDataLeft: warn\n',
     });
     await applied();
     sim.world.remove('shop-db-1');

@@ -14,10 +14,10 @@ describe('a changed volume', () => {
   afterEach(() => world.dispose());
 
   /** Returns the code of the refusal, if any. */
-  async function deploy(host: string, volume: object | null, name = 'data') {
+  async function deploy(host: string, volume: object | null, name = 'data', settings = '') {
     const mounts = volume ? `, volumes: ["${name}:/data"]` : '';
     world.sim.source.push({
-      'shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\n',
+      'shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\n${settings}`,
       'shop/compose.yaml': `services: { db: { image: "web:1"${mounts}, deploy: ${pinTo(host)} } }\nvolumes: { ${name}: ${JSON.stringify(volume ?? {})} }`,
     });
     const [evaluation] = await world.sim.evaluate();
@@ -44,10 +44,11 @@ describe('a changed volume', () => {
     },
   );
 
-  it('is refused for a node that is not configured, and accepted under a new name', async () => {
+  it('is refused for a node that is not configured, and is other storage under a new name', async () => {
     expect(await deploy('w2', share(':/old'))).toBeUndefined();
     expect(await deploy('w2', share(':/new'))).toBe('VOLUME_CHANGED');
-    expect(await deploy('w2', share(':/new'), 'fresh')).toBeUndefined();
+    expect(await deploy('w2', share(':/new'), 'fresh')).toBe('DATA_LEFT_BEHIND');
+    expect(await deploy('w2', share(':/new'), 'fresh', 'onDataLeft: warn')).toBeUndefined();
   });
 
   it('is refused when it returns to the stack, unless the node has it as declared', async () => {
@@ -71,8 +72,8 @@ describe('a service that gives up its data', () => {
   afterEach(() => shop.dispose());
 
   const using = (...volumes: string[]) => ({ ...WEB, volumes });
-  async function deploy(services: object) {
-    shop.declare(services, '', { volumes: { x: {}, y: {}, old: share(':/a'), renamed: share(':/a') } });
+  async function deploy(services: object, settings = '') {
+    shop.declare(services, settings, { volumes: { x: {}, y: {}, old: share(':/a'), renamed: share(':/a') } });
     return (await shop.apply())?.code;
   }
 
@@ -92,7 +93,9 @@ describe('a service that gives up its data', () => {
   it('can swap volumes with a global service', async () => {
     const global = { deploy: { mode: 'global' } };
     await deploy({ a: using('x:/d'), b: { ...using('y:/d'), ...global } });
-    expect(await deploy({ a: using('y:/d'), b: { ...using('x:/d'), ...global } })).toBeUndefined();
+    const swapped = { a: using('y:/d'), b: { ...using('x:/d'), ...global } };
+    expect(await deploy(swapped)).toBe('DATA_LEFT_BEHIND');
+    expect(await deploy(swapped, 'onDataLeft: warn')).toBeUndefined();
     expect([shop.listTaskIds('a').length, shop.listTaskIds('b').length]).toEqual([1, 3]);
   });
 
