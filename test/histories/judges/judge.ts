@@ -1,5 +1,5 @@
 // Waits until the stack is at rest (G5, G6), and then asks all the other judges.
-import { dropsData, getJobService, listActive, listServers, type Project } from '../model/project.ts';
+import { deprivesOfData, getJobService, listActive, listServers, type Project } from '../model/project.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Version, World } from '../system/world.ts';
 import { JobLog, requireBracket, requireNoDeployHooks, requireNoOpenPhase, requireOperation } from './job-log.ts';
@@ -74,10 +74,10 @@ export class Judge {
     return this.waitForStatus(guarantee, expectation, test, this.#world.protection ? GATED_BOUND_MS : undefined);
   }
 
-  /** Waits until the newest commit is Ready, or is refused because it would leave data behind. */
+  /** Waits until the newest commit is Ready, or is held because a service would go on without its data. */
   async waitForHead(): Promise<'ready' | 'refused'> {
     const { head } = this.#world;
-    const isRisky = this.#listProjectsSinceVerdict().some((project) => dropsData(project, head.project));
+    const isRisky = this.#listProjectsSinceVerdict().some((project) => deprivesOfData(project, head.project));
     const [status] = await settleBoth(
       this.waitForUpdate('G5', `the stack is Ready at ${head.commit.slice(0, 7)}`, (status) => {
         const ready = findCondition(status, 'Ready');

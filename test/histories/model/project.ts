@@ -83,8 +83,19 @@ export const getDataKey = ({ name, storage }: Service): string | null =>
 export const listDataKeys = (project: Project): string[] =>
   listActive(project).flatMap((service) => getDataKey(service) ?? []);
 
-export const dropsData = (from: Project, to: Project): boolean =>
-  listDataKeys(from).some((key) => !listDataKeys(to).includes(key));
+/**
+ * Whether a service may go on without its data. Removing a service only gives its data up, unless a new service appears
+ * in the same change, which may be its successor.
+ */
+export function deprivesOfData(from: Project, to: Project): boolean {
+  const [before, after] = [listActive(from), listActive(to)];
+  const hasNewService = after.some(({ name }) => !before.some((old) => old.name === name));
+  return before.some((service) => {
+    const key = getDataKey(service);
+    if (key === null || listDataKeys(to).includes(key)) return false;
+    return hasNewService || after.some(({ id }) => id === service.id);
+  });
+}
 
 /** Whether plain Compose accepts the project, no two servers share data by design, and its defect takes effect. */
 export function isValid(project: Project): boolean {

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Violation } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
 import { drawDefect, drawEdit, drawRelease, EDIT_KINDS, type EditKind } from '../model/edits.ts';
-import { dropsData } from '../model/project.ts';
 import { getService } from '../system/engine.ts';
 import { findCondition } from '../system/windlass.ts';
 import type { World } from '../system/world.ts';
@@ -138,13 +137,7 @@ export const COMMIT_STEPS: readonly Step[] = [
     isPossible: (model) => isReady(model) && model.hasEarlierVersion,
     async run(scene) {
       const { model, world, judge, note } = scene;
-      const output = await runCommand(world, 'rollback', world.stack, '--yes');
-      const isRisky = world.versions.some(({ project }) => dropsData(world.head.project, project));
-      if (isRisky && /error\[(DATA|VOLUME)_/.test(output.err)) {
-        note('refused');
-        return expectHead(scene);
-      }
-      requireSuccess(output);
+      requireSuccess(await runCommand(world, 'rollback', world.stack, '--yes'));
       const { applied } = await judge.waitForHold();
       const version = world.versions.find(({ commit }) => commit === applied?.revision);
       if (!version || version.project.defect)
