@@ -95,7 +95,7 @@ it('keeps the last backup of a volume or folder that a new service has initialis
   rmSync(join(fleet.state, 'stacks', `${PREFIX}-folder`, 'tree', 'stacks', `${PREFIX}-folder`, 'data'), {
     recursive: true,
   });
-  await run('apply', ...stacks, '--yes');
+  await run('apply', ...stacks, '--yes', '--without-data');
   await writeAndBackUp('no orders');
   const newest = await writeAndBackUp('one new order');
   await run('backups', 'prune', '--yes');
