@@ -1,5 +1,7 @@
 // The places where a service's definition lacks a value, and what a deploy of that definition would take from the service.
 
+import { getImageName } from '../images/image-name.ts';
+import { isOutgoingSecret, isSecretName } from '../render/secrets/secret-names.ts';
 import { maskValue } from '../render/secrets/secret-values.ts';
 import { formatNameList } from '../spec/suggest.ts';
 import type { Desired, DesiredService, ValueGap } from '../state/desired.ts';
@@ -37,6 +39,25 @@ function expandGap(gap: ValueGap, deployed: Desired, desired: Desired): ValueGap
   });
 }
 
+/** Lists the secrets whose line has left an `env_file` on the host, with no commit and no new variable to explain it. */
+function listDroppedSecrets(desired: Desired, deployed: Desired | undefined): ValueGap[] {
+  if (!deployed?.values || deployed.inputDigest !== desired.inputDigest) return [];
+  const { sources } = deployed.values;
+  const programs = [desired.stack, ...desired.services.flatMap(({ name, image }) => [name, getImageName(image)])];
+  return deployed.services.flatMap((before) => {
+    const service = before.name;
+    const had = listVariablePaths(before);
+    const has = desired.services.filter(({ name }) => name === service).flatMap(listVariablePaths);
+    if (has.some((path) => !had.includes(path))) return [];
+    return had.flatMap((path): ValueGap[] => {
+      const name = path.slice('environment.'.length);
+      const file = sources[service]?.[path]?.find((source) => desired.hostInputs?.includes(source));
+      const isDropped = file && !has.includes(path) && isSecretName(name) && !isOutgoingSecret(name, programs);
+      return isDropped ? [{ service, path, kind: 'dropped', file, variables: [] }] : [];
+    });
+  });
+}
+
 /** Whether the deployed setting did not lack one of the gap's variables. Earlier releases recorded only the names. */
 function isNewlyUnset({ service, path, variables }: ValueGap, { values, unset = [] }: Desired): boolean {
   const known = values?.gaps.filter((gap) => gap.kind === 'unset' && gap.service === service && gap.path === path);
@@ -52,7 +73,8 @@ function explainsChange(gap: ValueGap, deployed: Desired, desired: Desired): boo
     const hadValues = deployed.hostDotenvFiles?.includes(gap.file) === true;
     return hadValues && (before?.some((name) => gap.variables.includes(name)) ?? true);
   }
-  if (gap.kind !== 'unset') return false;
+  if (gap.kind === 'defaulted') return before?.some((name) => gap.variables.includes(name)) ?? false;
+  if (gap.kind !== 'unset') return gap.kind === 'dropped';
   if (gap.isBlank) return true;
   const after = desired.values?.sources[gap.service]?.[gap.path] ?? [];
   return isNewlyUnset(gap, deployed) && (before?.some((name) => !after.includes(name)) ?? true);
@@ -71,7 +93,7 @@ function isSecretDeployed(gap: ValueGap, deployed: Desired): boolean {
 export function listNewGaps(desired: Desired, deployed: Desired | undefined, salt: string): readonly NewGap[] {
   // The same value may be stored in clear in one version, and masked in the other.
   const isSame = (a = '', b = ''): boolean => a === b || a === maskValue(salt, b) || maskValue(salt, a) === b;
-  return (desired.values?.gaps ?? []).flatMap((found): NewGap[] => {
+  return [...(desired.values?.gaps ?? []), ...listDroppedSecrets(desired, deployed)].flatMap((found): NewGap[] => {
     const after = desired.services.find(({ name }) => name === found.service);
     const before = deployed?.services.find(({ name }) => name === found.service);
     if (!after) return [];
@@ -108,6 +130,11 @@ export function explainGap(gap: ValueGap): { readonly cause: string; readonly cu
       cure: describeReference(gap.form, gap.path),
     };
   if (gap.kind === 'emptied') return { cause: `${gap.file} is empty`, cure: `put the values back into ${gap.file}` };
+  if (gap.kind === 'dropped')
+    return {
+      cause: `${gap.file} no longer sets it`,
+      cure: `put the line back into ${gap.file}, or write \`NAME=\` there if it may be empty`,
+    };
   const cause = `there is no value for ${formatNameList(gap.variables, 5)}`;
   if (gap.variables.some((name) => name.startsWith(MASKED_VARIABLE)))
     return {

@@ -261,6 +261,10 @@ export type ValueGap = {
   | { readonly kind: 'unset'; readonly isBlank: boolean }
   /** `file` is an env file on the host that sets no variable. For an `env_file`, the path is `environment`. */
   | { readonly kind: 'emptied'; readonly file: string }
+  /** A secret has no variable, so it gets the default that the Compose file has for it. */
+  | { readonly kind: 'defaulted' }
+  /** `file` is an `env_file` on the host that no longer has the line of a secret. Only a comparison finds this gap. */
+  | { readonly kind: 'dropped'; readonly file: string }
   | { readonly kind: 'reference'; readonly form: string }
 );
 

@@ -137,6 +137,9 @@ function listGaps(
       const variables = describeUnset(resolution, missing);
       gaps.push({ ...place, kind: 'emptied', file, variables });
     }
+  const defaulted = missing.filter((name) => [name, getName(place.path)].some(isSecretName));
+  if (unset.length === 0 && defaulted.length > 0 && SECRET_SETTING.test(place.path))
+    gaps.push({ ...place, kind: 'defaulted', variables: describeUnset(resolution, defaulted) });
   if (unset.length > 0) {
     const variables = describeUnset(resolution, unset);
     const secret = findSecret(place.path, setting, programs);

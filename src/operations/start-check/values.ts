@@ -13,7 +13,7 @@ const GIVES_VALUES: readonly Change['repair'][] = ['create', 'recreate', 'update
 
 export async function listValueStakes(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly Stake[]> {
   const { resolved, applied, diff } = evaluated;
-  if (!resolved.desired.values?.gaps.length || returnsToEarlierState(evaluated)) return [];
+  if (returnsToEarlierState(evaluated)) return [];
   const gaps: NewGap[] = [];
   for (const gap of listNewGaps(resolved.desired, applied?.desired, deps.state.controller.salt.get() ?? '')) {
     const changes = diff.changes.filter(

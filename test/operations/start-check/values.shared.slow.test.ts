@@ -117,6 +117,14 @@ describe.each([
   });
 });
 
+it.each(FALLBACKS)('holds a .env that has lost only the line of a secret, for %s', async (_name, version) => {
+  await deploy({ ...version, env: SET });
+  writeFileSync(hostPath(), 'ZONE=Europe/Berlin\n');
+  expect(await readHold()).toMatchObject({ code: 'VALUE_LOST', data: { stakes: [expect.any(String)] } });
+  writeFileSync(hostPath(), 'ZONE=Europe/Berlin\nPW=\n');
+  expect(await readHold()).toBeNull();
+});
+
 it.each(USES)(
   'holds a misspelt variable that takes the value of %s, whatever `onDataLeft` says',
   async (_name, version) => {
@@ -177,7 +185,22 @@ it.each<[string, Version, Version]>([
     { web: 'environment: { TZ: "${ZONE:-UTC}" }', env: 'ZONE=UTC' },
     { web: 'environment: { TZ: "${ZONE:-UTC}", B: b }', env: '' },
   ],
-  ['one line leaves an env_file', { web: 'env_file: .env', env: SET }, { web: 'env_file: .env', env: 'ZONE=UTC' }],
+  ['a setting leaves an env_file', { web: 'env_file: .env', env: SET }, { web: 'env_file: .env', env: 'PW=a' }],
+  [
+    'a secret of an env_file gets another name',
+    { web: 'env_file: .env', env: SET },
+    { web: 'env_file: .env', env: 'PW_FILE=/run/pw\nZONE=UTC' },
+  ],
+  [
+    'the key of a hosted service leaves an env_file',
+    { web: 'env_file: .env', env: `${SET}OPENAI_API_KEY=long-enough` },
+    { web: 'env_file: .env', env: SET },
+  ],
+  [
+    'a secret leaves an env_file together with a commit',
+    { web: 'env_file: .env', env: SET },
+    { web: 'env_file: .env, command: public', env: 'ZONE=UTC' },
+  ],
   [
     'a commit drops a variable beside an env_file that was always empty',
     { web: 'env_file: .env, environment: { A: a }', env: '' },
