@@ -275,7 +275,7 @@ describe('a tag that moved in the registry', () => {
     sim.world.setBehaviour('shop/migrate', behaviours.exit1);
     sim.world.publish(IMAGE, '2');
     await pass(20 * MINUTE);
-    expect(listRuns().filter(({ outcome }) => outcome === 'failed')).toHaveLength(3);
+    expect(listRuns().filter(({ outcome }) => outcome === 'failed')).toHaveLength(1);
     const findServer = () => sim.world.containersOf('shop').find(({ name }) => name === 'shop-web-1');
     sim.world.engine.remove(findServer()!);
     await pass(MINUTE);
