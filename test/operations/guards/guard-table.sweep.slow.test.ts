@@ -234,7 +234,14 @@ const OPERATIONS: Record<string, Attempt> = {
   'deploy: planned earlier': { ...update, run: deployEvaluated({}) },
   'heal: apply': { ...drift, run: (fleet) => fleet.apply() },
   'heal: controller': { ...drift, run: (fleet) => fleet.runController(10_000) },
-  repair: { ...drift, run: async (fleet) => repairDrift(fleet.ctx, await fleet.evaluate(), 'test', signal) },
+  repair: {
+    ...drift,
+    async run(fleet) {
+      const options = { signal, superseded: signal, trigger: 'test' };
+      const { fault } = await repairDrift(fleet.ctx, await fleet.evaluate(), options);
+      if (fault) throw fault;
+    },
+  },
   'prune: apply': { ...removal, run: (fleet) => fleet.apply() },
   'prune: named': {
     ...removal,
