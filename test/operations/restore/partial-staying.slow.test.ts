@@ -119,7 +119,7 @@ it('keeps the post phase of a migration, and skips what only post_deployed undoe
   expect((await review(shop, 'songs')).running).toEqual([]);
   await deploy(shop.world, {
     'compose.yaml': COMPOSE.replace('radio:/radio', 'radio:/db').replace('  radio: {', `${TOOL}$& network_mode: none,`),
-    'stack.yaml': `${STACK}hooks: { pre_update: [{ job: tune }], post_update: [{ job: index }] }\n`,
+    'stack.yaml': `${STACK}onDataLeft: warn\nhooks: { pre_update: [{ job: tune }], post_update: [{ job: index }] }\n`,
   });
   expect((await review(shop, 'volume:radio')).running).toEqual(['job tune', 'job index']);
 });
