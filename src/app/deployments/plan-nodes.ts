@@ -21,7 +21,7 @@ import { toNodeFault } from '../nodes/node-fault.ts';
 import type { HeadStart } from './head-start.ts';
 import { planDependents } from './plan-dependents.ts';
 import { linkAcrossNodes } from './plan-links.ts';
-import { findHolds, selectWork } from './select-work.ts';
+import { findHolds, listAwaitingArchives, selectWork } from './select-work.ts';
 
 interface NodePlanInput {
   readonly headStart: HeadStart;
@@ -79,6 +79,11 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
     );
     index = assumeEmptyEngine(index);
     separate = await ctx.revisions.evaluate(names, snapshot, index, outgoing, input.updates);
+    const released = input.withoutData ? await listAwaitingArchives(ctx, separate, snapshot) : [];
+    if (released.length > 0) {
+      const startsEmpty = [...(outgoing.startsEmpty ?? []), ...released];
+      separate = await ctx.revisions.evaluate(names, snapshot, index, { ...outgoing, startsEmpty }, input.updates);
+    }
   } catch (error) {
     return markUnknown(node, input, toNodeFault(parent, error));
   }

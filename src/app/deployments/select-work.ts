@@ -18,7 +18,12 @@ import { needsWork } from '../../operations/reconcile/needs-work.ts';
 import { canDoWithDeployed } from '../../operations/reconcile/outages.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
-import { type EvaluatedStack, getDeployKind, type StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
+import {
+  type EvaluatedStack,
+  getDeployKind,
+  getEvaluatedStack,
+  type StackEvaluation,
+} from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 
@@ -89,4 +94,23 @@ export async function findHolds(
     if (hold) held.set(evaluation.name, hold);
   }
   return held;
+}
+
+/**
+ * Lists the new stacks that have an approved restore, and that the start check holds only because of their archives.
+ * `--without-data` installs them even if the command names no stack.
+ */
+export async function listAwaitingArchives(
+  { deps }: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  snapshot: FleetSnapshot,
+): Promise<readonly string[]> {
+  const archived = evaluations.filter((evaluation) => {
+    const stakes = getEvaluatedStack(evaluation)?.stakes ?? [];
+    return stakes.length > 0 && stakes.every(({ code }) => code === 'DATA_IN_ARCHIVE');
+  });
+  if (archived.length === 0) return [];
+  const { findPendingRestores } = await import('../../operations/requests/pending-restores.ts');
+  const { stacks } = await findPendingRestores(deps, snapshot.revision.commit);
+  return archived.map(({ name }) => name).filter((name) => stacks.has(name));
 }

@@ -11,6 +11,7 @@ import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
+import { allowEmptyInstall } from '../../operations/start-check/archived-stack.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import type { Detailed, StackInput } from '../call.ts';
@@ -66,6 +67,7 @@ export function liftHolds(
   // `readRollback` hides a rollback that a restore has replaced. Its record would count again once the hold is lifted.
   if (!rollback) state.stack.rollbacks.delete(stack);
   const lifted = store.holds(stack).filter(isLifted);
+  if (lifted.some(isUnrestoredHold)) allowEmptyInstall(ctx.deps, stack);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
   if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
   // The resumed rollback is recorded with the pull requests that are open now, because the same version may fail and be

@@ -16,6 +16,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
 import { observeOtherNodes } from '../storage/swarm-nodes.ts';
+import { NO_RECORD } from '../storage/track-storage.ts';
 
 const STORE_TIMEOUT_MS = 30_000;
 /** How long one listing, or the lack of one, serves all new stacks. */
@@ -30,7 +31,8 @@ export async function listArchivedData(deps: Dependencies, evaluated: EvaluatedS
   const { archives } = deps;
   const { name, index, resolved } = evaluated;
   const { desired } = resolved;
-  if (!archives || evaluated.applied || evaluated.attempt || isKnown(deps, name)) return [];
+  if (!archives || evaluated.applied || evaluated.attempt || isKnown(deps, name) || awaitsRestore(deps, name))
+    return [];
   if (listWorkloads(index, desired.project).length > 0 || isRestoring(deps, evaluated)) return [];
   const uses = listDefinedUses(desired, index).filter(({ isWritable }) => isWritable);
   // The image of a server declares a volume by itself.
@@ -65,6 +67,16 @@ const isKnown = ({ state, store }: Dependencies, stack: string): boolean =>
   state.stack.storage.get(stack) !== null ||
   state.stack.lastBackups.get(stack) !== null ||
   store.runs({ stack, outcome: 'succeeded', limit: 1 }).length > 0;
+
+/** Such a stack is kept from an empty install already, by a hold whose advice a second cure would contradict. */
+const awaitsRestore = ({ state, store }: Dependencies, stack: string): boolean =>
+  store.holds(stack).some(({ because }) => because === 'unrestored') ||
+  [...state.request.awaitedStacks.entries().values()].some((names) => names.includes(stack));
+
+/** Call this when an operator has decided to deploy a new stack without its archives. */
+export function allowEmptyInstall({ state, store }: Dependencies, stack: string): void {
+  if (!store.applied(stack) && !state.stack.storage.get(stack)) state.stack.storage.put(stack, NO_RECORD);
+}
 
 /** Returns null if the work has not ended in time. */
 async function readInTime<T>({ clock }: Dependencies, work: Promise<T>): Promise<T | null> {

@@ -33,7 +33,7 @@ import { isRestoring, toLeftBehind } from './review-deploy.ts';
 import { createLocator } from './swarm-nodes.ts';
 import { listDataNotices } from './vanished-data.ts';
 
-const NO_RECORD: StorageRecord = { atMs: 0, uses: [], leftBehind: [] };
+export const NO_RECORD: StorageRecord = { atMs: 0, uses: [], leftBehind: [] };
 
 export function announceLeftBehind(deps: Dependencies, stack: string, entries: readonly LeftBehind[]): void {
   for (const { message, revision } of entries)

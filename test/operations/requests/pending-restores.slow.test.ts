@@ -219,12 +219,15 @@ describe('a stack that awaits an approved restore', () => {
     },
   );
 
-  it('is not held by a request that was never approved', async () => {
-    const { house, setState, plan, tip } = await setUpEmptyHost();
+  it('is held for its archives, and not by a request that was never approved', async () => {
+    const { world, house, setState, plan, tip } = await setUpEmptyHost();
     for (const state of ['awaitingApprovals', 'expired']) {
       setState(state);
       recordPendingRestores(house, await findPendingRestores(house, tip));
-      expect(await plan()).toEqual({ work: ['one', 'two'], held: {} });
+      expect(await plan()).toEqual({ work: [], held: {} });
+      expect(await plan({ withoutData: true })).toEqual({ work: [], held: {} });
+      const refused = { kind: 'refused', fault: { code: 'DATA_IN_ARCHIVE' } };
+      expect(await world.sim.evaluate()).toMatchObject([refused, refused]);
     }
   });
 
