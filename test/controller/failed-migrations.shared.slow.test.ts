@@ -48,11 +48,14 @@ describe.each(['compose', 'swarm'])('on %s', (runtime) => {
     expect(fleet.condition()?.reason).toBe('OneShotFailed');
   });
 
-  it('retries a migration whose database this deploy has started', async () => {
+  it.each([
+    ['exit 1', 3],
+    ['sleep 75; exit 1', 1],
+  ])('tries the migration `%s`, whose database this deploy has started, %i times', async (command, tries) => {
     const services = '  db: { image: "windlass-test/web:1" }\n';
     await fleet.deploy(shop({ settings }));
-    await stall(shop({ settings, services: services + oneShot('exit 1', `depends_on: [db], ${once}`) }));
-    expect(countFailures()).toBe(3);
+    await stall(shop({ settings, services: services + oneShot(command, `depends_on: [db], ${once}`) }));
+    expect(countFailures()).toBe(tries);
   });
 });
 

@@ -14,7 +14,7 @@ import { findUsedDatabases } from '../links/database-uses.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
 
-/** A server that started longer than this before the deploy has had its time. */
+/** A server that started longer than this before the failure has had its time. */
 const STARTUP_MS = 60_000;
 
 /** `command` is set if the migration is a hook action and not a one-shot. */
@@ -26,9 +26,9 @@ export async function hasDatabaseJustStarted(
 ): Promise<boolean> {
   const { applied, index, resolved, stack } = evaluated;
   if (!applied) return false;
-  const sinceMs = run.startedAtMs - STARTUP_MS;
   // A hook starts the servers that it has stopped once its command has failed.
   const untilMs = command?.commandEndedAtMs ?? Number.POSITIVE_INFINITY;
+  const sinceMs = Math.min(untilMs, run.deps.clock.nowMs()) - STARTUP_MS;
   const desired = { ...resolved.desired, services: withDependsOn(resolved.desired, await resolved.project(signal)) };
   const needed = [...listNeededServers(desired, applied, service), ...(command?.startedServices ?? [])];
   const rules = listDependencies(desired, service).flatMap(({ dependsOn }) => dependsOn);
