@@ -63,7 +63,13 @@ export function readWatchedData({ state, store }: Dependencies, stack: string): 
   const hasRun = ({ service }: WatchedUse): boolean =>
     applied.desired.services.some(({ name, replicas }) => name === service && replicas > 0);
   const uses = state.stack.storage.get(stack)?.uses.filter(({ container }) => container) ?? defined.filter(hasRun);
-  return { atMs: 0, uses: uses.filter(isWorthWatching), vanished: [] };
+  // A stack without storage has no record either, and a failed update may have added its first mount.
+  const isDeployed = ({ service, target, location }: WatchedUse): boolean =>
+    applied.desired.swarm !== undefined ||
+    isAnonymous(location) ||
+    defined.some((use) => use.service === service && use.target === target);
+  const watched = store.attempt(stack)?.touched ? uses.filter(isDeployed) : uses;
+  return { atMs: 0, uses: watched.filter(isWorthWatching), vanished: [] };
 }
 
 /** Lists the data that was left behind or has vanished. */
