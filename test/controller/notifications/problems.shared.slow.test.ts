@@ -43,6 +43,7 @@ describe('deploys', () => {
   it('names the data that a deploy leaves behind', async () => {
     const mount = (volume: string) => ({
       [SHOP]: `services: { db: { image: windlass-test/web:1, volumes: ["${volume}:/data"] } }\nvolumes: { ${volume}: {} }`,
+      'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nonDataLeft: warn\n',
     });
     await deploy(mount('one'));
     fleet.push(mount('two'));

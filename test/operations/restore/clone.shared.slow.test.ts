@@ -445,7 +445,11 @@ describe('a move', () => {
     const before = await world.sim.run(createPlan(cliCtx));
     expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop evaluated']);
     expect([...before.held.keys()]).toEqual(['shop']);
-    world.sim.source.push({ ...PUBLISHED, 'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'] });
+    world.sim.source.push({
+      ...PUBLISHED,
+      'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'],
+      'stacks/zoo/stack.yaml': STACK,
+    });
     for (const isUp of [true, false]) {
       if (!isUp) world.sim.world.stop('zoo-web-1');
       const { evaluations } = await world.sim.run(createPlan(cliCtx));

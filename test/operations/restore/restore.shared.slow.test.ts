@@ -661,6 +661,7 @@ describe('a stack on generation names whose state was lost', () => {
 
   it('is not inferred from a volume name that only looks like a generation', async () => {
     const { world } = await deployShop();
+    world.sim.source.push({ 'stacks/shop/stack.yaml': `${STACK}onDataLeft: warn\n` });
     for (const name of ['shop_data_g1', 'another']) {
       world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('data: {}', `data: { name: ${name} }`) });
       await world.sim.apply();
