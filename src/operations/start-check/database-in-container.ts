@@ -2,6 +2,7 @@
 import { posix } from 'node:path';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { isCacheOrIndex } from '../../core/databases/products.ts';
+import type { Change } from '../../core/diff/change.ts';
 import { RUNNING } from '../../core/diff/containers.ts';
 import { toSafeLine } from '../../core/escape-text.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
@@ -21,6 +22,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findLayerDatabases, type LayerDatabase } from '../storage/layer-databases.ts';
 import { isRestoring, replacesTasks } from '../storage/review-deploy.ts';
 import { observeOtherNodes } from '../storage/swarm-nodes.ts';
+import { listNewNames } from './empty-start.ts';
 
 const LOOK_TIMEOUT_MS = 15_000;
 /** How long a container without databases is not looked into again, while its change waits for something else. */
@@ -32,6 +34,7 @@ const MAX_SHOWN = 5;
 interface Replaced {
   /** Those of the node that has the container. */
   readonly deps: Dependencies;
+  /** The service of the new container, which may be the old one under a new name. */
   readonly service: string;
   readonly container: ObservedContainer;
   readonly swarmNode?: string | undefined;
@@ -52,7 +55,6 @@ const toUnknown = (error: unknown): 'unknown' => ignoreFault(error) ?? 'unknown'
 
 export async function listContainerDatabases(deps: Dependencies, evaluated: EvaluatedStack): Promise<Stake[]> {
   const { name, stack, snapshot, resolved } = evaluated;
-  if (!evaluated.diff.changes.some(({ repair }) => repair === 'recreate' || repair === 'update')) return [];
   if (isRollingBack(evaluated) || isRestoring(deps, evaluated)) return [];
   const replaced = (await listReplaced(deps, evaluated)).filter((target) => hasServed(deps, evaluated, target));
   if (replaced.length === 0) return [];
@@ -84,20 +86,23 @@ export async function listContainerDatabases(deps: Dependencies, evaluated: Eval
 const isRollingBack = ({ allowedLoss, applied, attempt, snapshot }: EvaluatedStack): boolean =>
   allowedLoss === 'on-disk' && (applied?.revision !== snapshot.revision.commit || attempt?.touched === true);
 
-async function listReplaced(deps: Dependencies, { diff, index, resolved }: EvaluatedStack): Promise<Replaced[]> {
+async function listReplaced(deps: Dependencies, evaluated: EvaluatedStack): Promise<Replaced[]> {
+  const { diff, index, resolved } = evaluated;
   const { project, swarm: isSwarm } = resolved.desired;
   const { swarm, containers } = index.observed;
+  const findNewName = ({ repair, service }: Change): string | undefined =>
+    repair === 'remove' ? listNewNames(evaluated, service)[0] : undefined;
   if (!isSwarm || !swarm)
-    return diff.changes.flatMap(({ repair, service, id }) => {
-      const container = repair === 'recreate' && containers.find((candidate) => candidate.id === id);
-      return container ? { deps, service, container } : [];
+    return diff.changes.flatMap((change) => {
+      const service = change.repair === 'recreate' ? change.service : findNewName(change);
+      const container = containers.find(({ id }) => id === change.id);
+      return service && container ? { deps, service, container } : [];
     });
-  const tasks = diff.changes
-    .filter((change) => change.repair !== 'remove' && replacesTasks(change))
-    .flatMap(({ service }) => {
-      const running = findService(swarm, project, service);
-      return running ? listLiveTasks(swarm, running).map((task) => ({ service, task })) : [];
-    });
+  const tasks = diff.changes.flatMap((change) => {
+    const service = change.repair !== 'remove' && replacesTasks(change) ? change.service : findNewName(change);
+    const running = findService(swarm, project, change.service);
+    return service && running ? listLiveTasks(swarm, running).map((task) => ({ service, task })) : [];
+  });
   if (tasks.length === 0) return [];
   const local = await observeAllContainers(deps, index).catch(ignoreFault);
   const workers = await observeOtherNodes(deps, index, ({ ID }) => tasks.some(({ task }) => task.NodeID === ID));

@@ -67,10 +67,20 @@ function findSuccessor(evaluated: EvaluatedStack, use: Use, sameTarget: string |
   if (findService(desired, use.service)) return use.service;
   const old = findService(deployed, use.service);
   if (!old || (sameTarget && isServerStorage(describePlace(deployed, use).uses[0]!))) return sameTarget ?? null;
+  const added = listNewNames(evaluated, use.service);
+  return added.find((name) => name === sameTarget) ?? added[0] ?? null;
+}
+
+/** Lists the added services that run the same program as `service`, if the change removes that service. */
+export function listNewNames(evaluated: EvaluatedStack, service: string): readonly string[] {
+  const [deployed, { desired }] = [getDeployed(evaluated), evaluated.resolved];
+  const old = findService(deployed, service);
+  if (!old || findService(desired, service)) return [];
   const isSameProgram = ({ image, build }: DesiredService): boolean =>
     build && old.build ? build.context === old.build.context : getImageName(image) === getImageName(old.image);
-  const added = desired.services.filter((service) => !findService(deployed, service.name) && isSameProgram(service));
-  return (added.find(({ name }) => name === sameTarget) ?? added[0])?.name ?? null;
+  return desired.services.flatMap((added) =>
+    !findService(deployed, added.name) && isSameProgram(added) ? added.name : [],
+  );
 }
 
 function listTracked(

@@ -9,7 +9,7 @@ import {
   type Server,
 } from '../../core/databases/data-folders.ts';
 import { isServerImage } from '../../core/databases/products.ts';
-import { RUNNING } from '../../core/diff/containers.ts';
+import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import { ignoreFault } from '../../core/fault.ts';
@@ -53,23 +53,32 @@ const REAL_PATHS = new WeakMap<ObservedIndex, Map<string, Promise<string>>>();
 export async function listSecondServers(deps: Dependencies, evaluated: EvaluatedStack): Promise<Stake[]> {
   const { name, diff, index, applied, resolved } = evaluated;
   const { desired } = resolved;
-  // A heal returns a service to the files that it had.
-  if (diff.situation === 'drift' || isRestoring(deps, evaluated)) return [];
+  if (isRestoring(deps, evaluated)) return [];
   const changed = desired.services.filter(
     ({ name, replicas }) => replicas > 0 && diff.changes.some(({ service }) => service === name),
   );
+  if (changed.length === 0) return [];
+  const recorded = applied ? deps.state.stack.storage.get(name)?.uses : [];
+  const had = listKnownUses(applied?.desired ?? { ...desired, services: [] }, recorded, index);
+  const taken = await listTakenUses(
+    deps,
+    evaluated,
+    had.filter(({ service }) => changed.some(({ name }) => name === service)),
+  );
+  // A heal returns a service to the files that it had.
+  if (diff.situation === 'drift' && taken.length === 0) return [];
+  const known = had.filter((use) => !taken.includes(use));
   // A preview that cannot resolve the model says so by itself.
-  const project = changed.length > 0 ? await resolved.project().catch(ignoreFault) : undefined;
+  const project = await resolved.project().catch(ignoreFault);
   if (!project) return [];
   const declared = listModelUses(project, { node: getNodeName(name), index });
-  const recorded = applied ? deps.state.stack.storage.get(name)?.uses : [];
-  const known = listKnownUses(applied?.desired ?? { ...desired, services: [] }, recorded, index);
   const newcomers = changed.flatMap(({ name: service, image }): Newcomer[] => {
     const uses = declared.filter((use) => use.service === service);
     const isNew = (use: Use): boolean =>
       use.isWritable &&
       !isAnonymous(use.location) &&
-      !known.some((old) => old.isWritable && isSameLocation(old.location, use.location));
+      (taken.some((old) => old.service === service) ||
+        !known.some((old) => old.isWritable && isSameLocation(old.location, use.location)));
     const settings = { ...(project.services[service] as ContainerSettings), image };
     return uses.some(isNew) ? [{ service, settings, uses }] : [];
   });
@@ -90,12 +99,39 @@ export async function listSecondServers(deps: Dependencies, evaluated: Evaluated
           code: 'DATABASE_IN_USE',
           services: [newcomer.service],
           message,
-          cure: `give ${newcomer.service} a volume or folder of its own, or remove the server of ${holder} first; if ${newcomer.service} only reads the files, mount them with \`:ro\``,
+          cure: `give ${newcomer.service} a volume or folder of its own, or stop the server of ${holder} first; if ${newcomer.service} only reads the files, mount them with \`:ro\``,
           acceptedBy: 'accept-loss',
           endsByEdit: true,
         });
       }
   return stakes;
+}
+
+/** Lists the storage of the services that are down, on which a container outside the stack has started since they last ran. */
+async function listTakenUses(
+  deps: Dependencies,
+  { name, index, applied }: EvaluatedStack,
+  uses: readonly Use[],
+): Promise<readonly Use[]> {
+  if (!applied || applied.desired.swarm) return [];
+  const own = listProjectContainers(index, applied.project);
+  const isUp = ({ service }: Use): boolean => own.some((one) => one.service === service && RUNNING.has(one.state));
+  const idle = uses.filter((use) => use.isWritable && !isAnonymous(use.location) && !isUp(use));
+  const all = idle.length > 0 && (await observeAllContainers(deps, index).catch(ignoreFault));
+  if (!all) return [];
+  return idle.filter(({ service, location }) => {
+    const finishedAt = own.find((one) => one.service === service)?.detail?.finishedAt ?? '';
+    const lastRanMs = Date.parse(finishedAt) > 0 ? Date.parse(finishedAt) : applied.atMs;
+    const later = all.observed.containers.filter(
+      ({ project, state, detail, createdAtMs }) =>
+        project !== applied.project &&
+        RUNNING.has(state) &&
+        (Date.parse(detail?.startedAt ?? '') || createdAtMs) > lastRanMs,
+    );
+    return listContainerUses(later, all, { node: getNodeName(name) }).some(
+      (other) => other.isWritable && overlaps(other.location, location),
+    );
+  });
 }
 
 /** Lists the nodes on which the service may start, as far as they answer. */
@@ -145,11 +181,13 @@ async function findClash(node: ObservedNode, newcomer: Newcomer, container: Obse
 
   // A preview may not read a container's settings, and then has only the name of its image.
   const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const running = (await engine.readSettings(container.id, signal).catch(ignoreFault))?.container;
+  const { container: running, image } = (await engine.readSettings(container.id, signal).catch(ignoreFault)) ?? {};
   const processes = (await engine.listProcesses(container.id, signal).catch(ignoreFault)) ?? [];
   const theirSettings = running ?? { image: container.image };
   const theirLines = [...processes, getCommandLine(theirSettings)];
-  const server = findServerProgram(theirLines) ?? findDeclaredServer({ ...theirSettings, entrypoint: undefined });
+  const hasOwnEntrypoint = running?.entrypoint?.join(' ') !== image?.entrypoint?.join(' ');
+  const entrypoint = hasOwnEntrypoint ? running?.entrypoint : undefined;
+  const server = findServerProgram(theirLines) ?? findDeclaredServer({ ...theirSettings, entrypoint });
   if (!server) return null;
   const defaults = await engine.readImageDefaults(settings.image, signal).catch(ignoreFault);
   const isDefault = !settings.entrypoint && !settings.command;

@@ -257,6 +257,14 @@ describe('a database in a container', () => {
     expect(looks).toHaveBeenCalledTimes(1);
   });
 
+  it('holds a new name for the service, until the new service marks the database as disposable', async () => {
+    await deploy('shop', { app: APP });
+    write(DATABASE);
+    push('shop', { server: APP });
+    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+    await deploy('shop', { server: { ...APP, 'x-windlass': { disposable: ['/app/data'] } } });
+  });
+
   it('does not hold the removal of the stack', async () => {
     await deploy('shop', { app: APP });
     write(DATABASE);
@@ -375,9 +383,30 @@ describe('a second server', () => {
     await deployProduction();
     push('shop', { db: mount(PG, `@/data:${DATA}`) });
     await run('apply shop --accept-loss --yes');
-    sim.world.remove('prod-db-1');
+    sim.world.crash('prod-db-1');
     expect(await findHold('prod')).toBeUndefined();
     await deploy('prod', { db: mount({ ...PG, user: '1' }, `@/data:${DATA}`, '@/backups:/backups') });
+  });
+
+  it.each(['stopped', 'removed'])('holds the start of a %s server whose files another has taken', async (state) => {
+    await deployProduction();
+    expect((await run('stack stop prod')).code).toBe(0);
+    await sim.run(sim.clock.sleep(2_000));
+    await deploy('shop', { db: mount(PG, `@/data:${DATA}`) });
+    if (state === 'removed') sim.world.remove('prod-db-1');
+    else expect((await run('stack start prod')).err).toContain('DATABASE_IN_USE');
+    await run('resume prod');
+    expect((await findHold('prod'))?.code).toBe('DATABASE_IN_USE');
+    expect((await run('stack stop shop')).code).toBe(0);
+    expect(await findHold('prod')).toBeUndefined();
+  });
+
+  it('does not hold the start of a server on whose files a backup tool has started', async () => {
+    await deployProduction();
+    expect((await run('stack stop prod')).code).toBe(0);
+    await sim.run(sim.clock.sleep(2_000));
+    await deploy('shop', { db: mount({ ...PG, entrypoint: ['/backup.sh'] }, `@/data:${DATA}`) });
+    expect((await run('stack start prod')).code).toBe(0);
   });
 
   it('does not hold a renamed stack, whose predecessor stops first', async () => {
