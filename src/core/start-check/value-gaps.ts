@@ -5,7 +5,7 @@ import { isOutgoingSecret, isSecretName } from '../render/secrets/secret-names.t
 import { maskValue } from '../render/secrets/secret-values.ts';
 import { formatNameList } from '../spec/suggest.ts';
 import type { Desired, DesiredService, ValueGap } from '../state/desired.ts';
-import { listVariablePaths, readMaskedFields } from '../state/service-fields.ts';
+import { hasSameValue, listFieldPaths, listVariablePaths, readMaskedFields } from '../state/service-fields.ts';
 
 /** How the name of an unset variable starts if the real name may be a part of a password. */
 export const MASKED_VARIABLE = 'a $variable in ';
@@ -39,19 +39,30 @@ function expandGap(gap: ValueGap, deployed: Desired, desired: Desired): ValueGap
   });
 }
 
-/** Lists the secrets whose line has left an `env_file` on the host, with no commit and no new variable to explain it. */
+/** A change of these fields does not tell a program to do without a secret, or to read it elsewhere. */
+const UNRELATED_FIELD = /^(?:image|labels|environment)(?:\.|$)/;
+
+/** Lists the secrets whose line has left an `env_file` on the host, with no new variable or other setting to explain it. */
 function listDroppedSecrets(desired: Desired, deployed: Desired | undefined): ValueGap[] {
-  if (!deployed?.values || deployed.inputDigest !== desired.inputDigest) return [];
+  if (!deployed?.values) return [];
   const { sources } = deployed.values;
   const programs = [desired.stack, ...desired.services.flatMap(({ name, image }) => [name, getImageName(image)])];
   return deployed.services.flatMap((before) => {
     const service = before.name;
     const had = listVariablePaths(before);
-    const has = desired.services.filter(({ name }) => name === service).flatMap(listVariablePaths);
-    if (has.some((path) => !had.includes(path))) return [];
+    const after = desired.services.find(({ name }) => name === service);
+    const has = after ? listVariablePaths(after) : [];
+    if (!after || has.some((path) => !had.includes(path))) return [];
+    const isCommit = deployed.inputDigest !== desired.inputDigest;
+    const fields = [...listFieldPaths(before), ...listFieldPaths(after)].filter((path) => !UNRELATED_FIELD.test(path));
+    if (isCommit && fields.some((path) => hasSameValue(before, after, path) === false)) return [];
+    // A commit may also have taken the whole file from the service.
+    const files = isCommit ? Object.values(desired.values?.sources[service] ?? {}).flat() : desired.hostInputs;
     return had.flatMap((path): ValueGap[] => {
       const name = path.slice('environment.'.length);
-      const file = sources[service]?.[path]?.find((source) => desired.hostInputs?.includes(source));
+      const file = sources[service]?.[path]?.find(
+        (source) => desired.hostInputs?.includes(source) && files?.includes(source),
+      );
       const isDropped = file && !has.includes(path) && isSecretName(name) && !isOutgoingSecret(name, programs);
       return isDropped ? [{ service, path, kind: 'dropped', file, variables: [] }] : [];
     });

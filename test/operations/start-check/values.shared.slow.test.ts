@@ -125,6 +125,12 @@ it.each(FALLBACKS)('holds a .env that has lost only the line of a secret, for %s
   expect(await readHold()).toBeNull();
 });
 
+it('goes on holding the lost line of a secret after a commit that does not explain it', async () => {
+  await deploy({ web: 'env_file: .env', env: SET });
+  declare({ web: 'env_file: .env, labels: { release: two }', env: 'ZONE=Europe/Berlin\n' });
+  expect(await readHold()).toMatchObject({ code: 'VALUE_LOST' });
+});
+
 it.each(USES)(
   'holds a misspelt variable that takes the value of %s, whatever `onDataLeft` says',
   async (_name, version) => {
@@ -200,6 +206,11 @@ it.each<[string, Version, Version]>([
     'a secret leaves an env_file together with a commit',
     { web: 'env_file: .env', env: SET },
     { web: 'env_file: .env, command: public', env: 'ZONE=UTC' },
+  ],
+  [
+    'a commit takes an env_file with a secret from the service',
+    { web: 'env_file: .env', env: SET },
+    { web: 'environment: { ZONE: UTC }', env: SET },
   ],
   [
     'a commit drops a variable beside an env_file that was always empty',
