@@ -53,7 +53,8 @@ export async function validateFleet(
 ): Promise<Detailed<ValidationResult, readonly Fault[]>> {
   // Warn first, so that the hint also appears in a repository that has no commit yet.
   const ignored = worktree ? [] : await warnAboutUncommitted(ctx, call);
-  const { snapshot, diagnostics, faults } = await collectDiagnostics(ctx);
+  const { snapshot, diagnostics: found, faults } = await collectDiagnostics(ctx);
+  const diagnostics = [...found, ...warnAboutHolds(ctx, snapshot)];
   return {
     result: {
       revision: snapshot.revision.commit,
@@ -65,6 +66,16 @@ export async function validateFleet(
     },
     details: faults,
   };
+}
+
+/** Validation asks no engine, so it knows only the holds that a reconcile has found for the same commit. */
+function warnAboutHolds({ deps }: OperationContext, { fleet, revision }: FleetSnapshot): readonly Diagnostic[] {
+  return [...fleet.stacks.values()].flatMap(({ name, place }): Diagnostic[] => {
+    const hold = deps.state.stack.startHolds.get(name);
+    if (hold?.commit !== revision.commit || hold.isAccepted) return [];
+    const summary = `stack ${name} is held: ${hold.stakes.join('; ')}`;
+    return [{ severity: 'warning', code: hold.code, summary, help: hold.cure, place, stack: name }];
+  });
 }
 
 export async function warnAboutUncommitted(

@@ -203,6 +203,17 @@ describe('an acceptance', () => {
   });
 });
 
+it('is a warning of `validate` until a commit ends it', async () => {
+  const { fleet, run } = await deployShop({ withController: false });
+  fleet.push(declareShop(['uno', 'two']));
+  await run('reconcile shop');
+  const { code, out } = await run('validate -o json');
+  expect(code).toBe(0);
+  expect(out).toContain('DATA_LEFT_BEHIND');
+  fleet.push(declareShop(['one', 'two']));
+  expect((await run('validate -o json')).out).not.toContain('DATA_LEFT_BEHIND');
+});
+
 it('does not fail `validate`', async () => {
   const { fleet, run } = await deployShop({ withController: false });
   fleet.push(declareShop(['uno', 'two']));
