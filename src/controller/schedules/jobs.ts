@@ -1,11 +1,13 @@
 // Starts a node's jobs when their schedule says so, and resumes the running jobs whose Windlass process has exited.
 // Each job has its own lane in the scheduler, so it does not queue behind another job.
+import { Fault } from '../../core/fault.ts';
 import { listRunningJobs } from '../../operations/guards/blocking-states.ts';
 import { findBlocker } from '../../operations/guards/find-blocker.ts';
 import { getJobStatus, updateJobPause } from '../../operations/jobs/job-schedule.ts';
 import { isDeployWaiting, mustYieldTurn, renewRequestTurn } from '../../operations/jobs/job-turns.ts';
 import { isFollowed, resumeJob, runJob } from '../../operations/jobs/run-job.ts';
 import { listReplacements } from '../../operations/lifecycle/replaced-copies.ts';
+import { listAwaitedData } from '../../operations/start-check/record-hold.ts';
 import { type FinishedJob, toJobId } from '../../state/records/job.ts';
 import type { NodeController } from '../node-controller.ts';
 import type { DueRun, DueWork } from './due-loop.ts';
@@ -54,11 +56,18 @@ export function scheduleJobs({ scope }: NodeController, { isAvailable }: JobPart
   const { deps, ctx, revision, stop, abort, owns } = scope;
   /** Each start takes the stack's lease for a moment, so the starts of one stack wait for each other. */
   const lastStarts = new Map<string, Promise<void>>();
+  /** The jobs that the start check has held. The hold has its own alert, and they stay due until it ends. */
+  const held = new Set<string>();
+  const waitsForData = (stack: string, job: string): boolean => {
+    const id = toJobId(stack, job);
+    if (held.has(id) && listAwaitedData(deps, stack).length === 0) held.delete(id);
+    return held.has(id);
+  };
   const isDue = (stack: string, name: string): boolean => {
     const applied = deps.store.applied(stack);
     const job = applied?.jobs?.find((candidate) => candidate.name === name);
     const status = applied && job && getJobStatus(deps, applied, job);
-    return status?.isDue === true && !status.running;
+    return status?.isDue === true && !status.running && !waitsForData(stack, name);
   };
   const start = async (stack: string, name: string): Promise<FinishedJob | null> => {
     const previous = lastStarts.get(stack);
@@ -68,6 +77,11 @@ export function scheduleJobs({ scope }: NodeController, { isAvailable }: JobPart
       await previous;
       if (stop.aborted || !isDue(stack, name)) return null;
       return await runJob(ctx, stack, name, { trigger: 'schedule', signal: abort, detach: stop, onStart });
+    } catch (error) {
+      if (!(error instanceof Fault) || error.code !== 'DATA_LEFT_BEHIND') throw error;
+      held.add(toJobId(stack, name));
+      scope.reporter.log(`job ${name} waits: ${error.message}`, { stack, level: 'warning' });
+      return null;
     } finally {
       onStart();
     }

@@ -12,6 +12,7 @@ import type { OperationContext } from '../context.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { recordVanished } from '../start-check/manual-start.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { computeHooksDigest } from './hooks-digest.ts';
 import { type HookSubject, tryLoadDeployedSubject } from './load-revision.ts';
@@ -46,6 +47,13 @@ export async function runHookManually(
       ? await loadSubject(ctx, applied, snapshot, signal)
       : await resolveDeclaredSubject(ctx, declared!, snapshot, signal, true);
     const selection = action === undefined ? {} : selectAction(subject, phase, action);
+    // A hook may create vanished storage anew, after which nothing would prove the loss.
+    if (applied)
+      await recordVanished(
+        ctx,
+        applied,
+        applied.desired.services.map((service) => service.name),
+      );
     const { startedAtMs } = run.start({
       operation: phase === 'test' ? 'test' : 'hook',
       trigger: 'cli',

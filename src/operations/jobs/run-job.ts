@@ -25,6 +25,7 @@ import { withStackAccess } from '../guards/with-stack-run.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { type FollowOptions, JobAttempts } from '../hooks/job-attempts.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
+import { checkJobStart } from '../start-check/manual-start.ts';
 
 export interface JobOptions extends FollowOptions {
   /** Who runs the job. With `schedule`, this run counts for all scheduled times that are due. */
@@ -99,6 +100,9 @@ export async function runJob(
         throw new Fault('LOCK_HELD', `stack ${name} was deployed while job ${job} was prepared`, {
           data: { cure: 'run the job again' },
         });
+      const { job: spec } = action;
+      if (spec.context === 'container' && (spec.service !== null || spec.volumes?.length))
+        await checkJobStart(ctx, applied, spec.volumes?.length ? null : spec.service);
       updateRecord(deps, id, { running, ...(trigger === 'schedule' && { slotMs: startedAtMs }) });
     });
     options.onStart?.();

@@ -5,6 +5,7 @@ import type { Cause } from '../../core/diff/change.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { createHoldFault } from '../../core/start-check/stake.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isInInventory } from '../../state/inventory.ts';
@@ -17,6 +18,7 @@ import { isOneShot } from '../hooks/validate-references.ts';
 import { expectReplicas } from '../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { ScaledService } from '../runtime/stack-runtime.ts';
+import { checkManualStart } from '../start-check/manual-start.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 
@@ -43,6 +45,7 @@ export async function scaleStack(
 
   const stack = evaluated.name;
   return withStackRun(deps, { operation: 'scale', stack }, { signal, outermost: true }, async (signal, run) => {
+    await checkNewReplicas(ctx, evaluated, replicas);
     const revision = evaluated.snapshot.revision.commit;
     const scaled: ScaledService[] = [];
     run.start({ operation: 'scale', trigger: 'cli', revision, digest: desired.digest, hooks: [] });
@@ -59,6 +62,22 @@ export async function scaleStack(
     publishEvent(deps, { stack, level: 'info', reason: 'ScaledByHand', message: changes.join(', '), revision });
     return scaled;
   });
+}
+
+/** Throws the hold if a new container of one of the services would lose anything. */
+async function checkNewReplicas(
+  ctx: OperationContext,
+  { name, stakes = [] }: EvaluatedStack,
+  replicas: ReadonlyMap<string, number>,
+): Promise<void> {
+  const growing = [...replicas].flatMap(([service, count]) => (count > 0 ? service : []));
+  await checkManualStart(ctx, name, growing);
+  // New containers are made from the newest commit, which may be held.
+  const hold = createHoldFault(
+    name,
+    stakes.filter(({ services }) => services.some((service) => growing.includes(service))),
+  );
+  if (hold) throw hold;
 }
 
 const formatScaled = ({ service, before, after }: ScaledService): string => `${service}: ${before} → ${after}`;

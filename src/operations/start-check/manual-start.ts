@@ -1,4 +1,4 @@
-// The start check of a manual start or restart, which runs the existing containers and must work without git.
+// The start check of a manual start, a restart, a scaling or a job, which runs the deployed version and must work without git.
 
 import type { Change } from '../../core/diff/change.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
@@ -48,6 +48,21 @@ export async function checkManualStart(
   throw new Fault(hold.code, hold.message, { data: { stack: name, cure } });
 }
 
+/**
+ * Throws the hold if a job's container could mount data that has vanished. The job would create that storage anew, and
+ * its files would then pass for a copy of the data. `service` is null if the job may mount any storage of the stack.
+ */
+export async function checkJobStart(ctx: OperationContext, applied: Applied, service: string | null): Promise<void> {
+  const { stack: name, desired } = applied;
+  const all = desired.services.map(({ name }) => name);
+  const services = service !== null && all.includes(service) ? [service] : all;
+  const stakes = toMissingStakes({ name, desired }, await recordVanished(ctx, applied, services), services);
+  const hold = createHoldFault(name, stakes);
+  if (!hold) return;
+  const cure = [...new Set(stakes.map(({ cure }) => cure))].join('; ');
+  throw new Fault(hold.code, hold.message, { data: { stack: name, cure } });
+}
+
 /** Runs the rules that need the stack's definition. No container is created, so the changes are only starts. */
 async function listOtherStakes(
   ctx: OperationContext,
@@ -79,7 +94,7 @@ async function listOtherStakes(
 }
 
 /** Records the data that the services have lost, and returns all that has vanished. */
-async function recordVanished(
+export async function recordVanished(
   ctx: OperationContext,
   applied: Applied,
   services: readonly string[],
@@ -103,7 +118,9 @@ async function recordVanished(
   const losses: Loss[] = [];
   const isLost = ({ location }: WatchedUse): boolean => losses.some(({ use }) => isSameStorage(use.location, location));
   for (const use of record.uses.filter(isNeeded)) {
-    if (isLost(use) || !mounted.some(({ location }) => isSameStorage(location, use.location))) continue;
+    const hasContainer = mounted.some(({ service }) => service === use.service);
+    if (isLost(use) || (hasContainer && !mounted.some(({ location }) => isSameStorage(location, use.location))))
+      continue;
     const sighting = await examineStorage(deps, { name, index }, use, findRestarted(use, record.uses, observed));
     if (sighting.state === 'missing' || sighting.state === 'replaced') losses.push({ use, sighting });
     else renewed.set(use, { ...use, identity: sighting.identity });

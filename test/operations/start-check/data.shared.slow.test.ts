@@ -247,6 +247,69 @@ describe('a heal', () => {
     expect(shop.sim.world.container('shop-app-1').spec.mounts).toMatchObject([{ name: 'shop_one' }]);
   });
 
+  it('is not replaced by scaling a suspended stack', async () => {
+    const shop = await loseVolumes({ app: 'one:/data', web: '' });
+    await shop.run('suspend shop');
+    shop.down();
+    expect((await shop.run('stack scale shop app=1')).err).toContain('DATA_LEFT_BEHIND');
+    expect((await shop.run('stack scale shop web=1')).code).toBe(0);
+    expect(shop.listUp()).toEqual(['web']);
+  });
+
+  it('does not let scaling create a container from a commit that is held', async () => {
+    const shop = await deployShop({ app: 'one:/data' });
+    await shop.run('suspend shop');
+    shop.sim.world.remove('shop-app-1');
+    shop.sim.source.push(declare({ app: 'two:/data' }));
+    expect((await shop.run('stack scale shop app=1')).err).toContain('DATA_LEFT_BEHIND');
+    expect(shop.listUp()).toEqual([]);
+  });
+
+  it('is not preceded by a job that would create the volume anew', async () => {
+    const shop = await loseVolumes({ app: 'one:/data' });
+    shop.sim.source.push({ 'shop/tidy.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: app\nscript: tidy\n' });
+    await shop.converge();
+    shop.down();
+    shop.sim.world.clearCalls();
+    expect((await shop.run('job run shop tidy')).err).toContain('DATA_LEFT_BEHIND');
+    expect(shop.sim.world.mutatingCalls()).toEqual([]);
+    await shop.run('stack acknowledge shop');
+    expect((await shop.run('job run shop tidy')).err).not.toContain('DATA_LEFT_BEHIND');
+  });
+
+  it('keeps a scheduled job waiting until the loss is acknowledged', async () => {
+    const shop = await loseVolumes({ app: 'one:/data' });
+    const { sim } = shop;
+    const job = 'apiVersion: windlass/v1\nkind: Job\nservice: app\nscript: tidy\nschedule: "* * * * *"\n';
+    sim.source.push({ 'shop/tidy.job.yaml': job });
+    await shop.converge();
+    shop.down();
+    await shop.startController();
+    await sim.run(sim.clock.sleep(150_000));
+    const countRuns = (): number =>
+      sim.deps.store.runs({ stack: 'shop', withJobs: true }).filter((run) => run.operation === 'job').length;
+    expect(countRuns()).toBe(0);
+    await shop.run('stack acknowledge shop');
+    await shop.until(() => countRuns() > 0);
+  });
+
+  it.each([
+    ['pauses a service whose folder is gone', true],
+    ['stops a service that has its folder', false],
+  ])('is not needed after a backup, which %s', async (_name, isGone) => {
+    const shop = await deployShop({ app: 'one:/more' });
+    const [folder, away] = [join(shop.sim.dir, 'disk'), join(shop.sim.dir, 'away')];
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'orders'), '42');
+    shop.sim.source.push(declare({ app: `${folder}:/data one:/more` }, 'backup: { quiesce: { app: stop } }'));
+    await shop.converge();
+    new SimArchives(shop.sim).volumes.set('shop_one', { rows: '1' });
+    if (isGone) renameSync(folder, away);
+    const { code, out, err } = await shop.run('backup shop');
+    expect(code, err).toBe(0);
+    expect(out + err).toContain(isGone ? 'pausing app' : 'stopping app');
+  });
+
   it.each(['start', 'restart'])('is not replaced by a manual %s', async (action) => {
     const shop = await deployShop({ app: './data:/data' });
     if (action === 'start') await shop.run('stack stop shop');

@@ -1,8 +1,11 @@
 // Reads the volumes, folders and files into the store, and stops services for that as far as needed.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { formatLocation } from '../../../core/storage/location.ts';
 import { listLostFiles } from '../../archive/read-absolute-files.ts';
 import { SERVER_FILE_NAMES } from '../../lifecycle/known-servers.ts';
+import { listLostFolders } from '../../start-check/lost-folders.ts';
+import { awaitsData } from '../../storage/describe-vanished.ts';
 import { listUnreadPaths } from '../capture/rebuilt-folders.ts';
 import type { SourceToRead } from '../copies/format-copy.ts';
 import { findIrreplaceableServices, listGeneratedHostnames, toHostnameGlob } from '../hostname-caveats.ts';
@@ -54,6 +57,12 @@ export async function readData(
       const warnings = new Map(await findIrreplaceableServices(ctx, desired, locations, services, signal));
       for (const { service, path } of await listLostFiles(ctx.deps, subject.resolved, signal))
         warnings.set(service, `backups pause ${service}, because it cannot start again without the missing ${path}`);
+      const folders = awaitsData(subject.stack) ? await listLostFolders(ctx, desired, services) : [];
+      for (const { service, location } of folders)
+        warnings.set(
+          service,
+          `backups pause ${service}, because it would start again without the vanished ${formatLocation(location)}`,
+        );
       return warnings;
     },
     findOtherWriters: () => findOtherWriters(ctx, { desired, locations, findSwarmNode: swarm?.findHostname }, signal),
