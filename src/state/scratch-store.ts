@@ -15,11 +15,15 @@ const READ_METHODS: readonly PropertyKey[] = [
 ];
 
 export function createScratchStore(store: StateStore): StateStore {
+  const written = new Map<string, unknown>();
   const own: Partial<StateStore> = {
     // The stored desired state was resolved with secrets and host files, so this view neither reuses nor replaces it.
     resolved: () => null,
     putResolved: () => {},
-    ...bufferValues(store),
+    ...bufferValues(store, written),
+    putValues(values) {
+      for (const [key, value] of values) written.set(key, value);
+    },
   };
   return new Proxy(own as StateStore, {
     get(target, name) {

@@ -382,3 +382,12 @@ describe('clearStack', () => {
     expect(store.written('shop')).toEqual({});
   });
 });
+
+it('keeps the transactions of a scratch copy to that copy', () => {
+  const { state } = openTestState();
+  const scratch = state.openScratchCopy().state;
+  const role = { role: 'main', stack: 'shop' } as const;
+  scratch.updateValues((values) => scratch.source.fileRoles.within(values).put('shop/compose.yaml', role));
+  expect(scratch.source.fileRoles.get('shop/compose.yaml')).toEqual(role);
+  expect(state.source.fileRoles.get('shop/compose.yaml')).toBeNull();
+});
