@@ -663,14 +663,17 @@ describe('a controller crash during a deploy with hooks', () => {
           await start(sim);
           const ready = () => sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
           await until(sim, () => ready()?.status === 'False');
-          expect(ready()?.message).toEqual(expectedMessage);
+          expect(ready()?.message).toMatch(/not repeated.*: pre_update .*shop.*job second: exit code 3/);
         }
         expect(begun('say').map((container) => container.id)).toEqual([first!.id]);
         expect(counts(sim)).toEqual({ web: 2, side: 1 });
         expect(failed().map((run) => run.message)).toEqual([expectedMessage]);
         expect(sim.deps.store.attempt('shop')?.lastFault).toEqual({ code: 'HOOK_FAILED', message: expectedMessage });
-        // The controller later retries as it would after any other failure.
-        if (actor === 'controller') await until(sim, () => begun('second').length > 0);
+        if (actor === 'apply') return;
+        // The job has run and failed, so the controller does not repeat it later either.
+        await sim.run(sim.clock.sleep(600_000));
+        expect(failed()).toHaveLength(1);
+        expect(begun('say').map((container) => container.id)).toEqual([first!.id]);
       },
     );
 

@@ -1,5 +1,7 @@
 // A stack on one of two simulated nodes, for the tests of moves and recoveries.
 import { afterEach, expect } from 'vitest';
+import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
+import { createPlan } from '../../../src/app/deployments/plan.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
@@ -58,6 +60,12 @@ export class Fleet {
     const { sim, ctx } = this.world;
     sim.source.push(files);
     await sim.run(acceptRevision(ctx.deps, await sim.source.fetch()));
+  }
+
+  /** Unlike `sim.apply`, this evaluates each stack on its own node, where its data is. */
+  async apply(): Promise<void> {
+    const { sim, ctx } = this.world;
+    await sim.run(applyPlan(ctx, await sim.run(createPlan(ctx)), { trigger: 'test', prune: false }));
   }
 
   engine = (node: string) => this.world.node(node).world;

@@ -1,8 +1,6 @@
 // Tests moves, clones and recoveries between nodes on the simulator. Only one copy may ever write, and no write is lost.
 
 import { describe, expect, it } from 'vitest';
-import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
-import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
@@ -38,11 +36,11 @@ it.each([
   const listNamed = (stack: string) => world.ctx.deps.state.stack.storage.get(stack)?.leftBehind;
   const named = [{ location: { node: 'a', name: 'shop_data' } }];
   await fleet.push(declare('a', ON_NEW_VOLUME));
-  await world.sim.apply();
+  expect(await windlass(world.sim, ['apply', 'shop@a', '--yes', '--without-data'])).toMatchObject({ code: 0 });
   expect(listNamed('shop@a')).toMatchObject(named);
   await fleet.run(await fleet.plan(await buildRequest(fleet)));
   await fleet.push(files);
-  await world.sim.apply();
+  await fleet.apply();
   const node = world.ctx.forStack(target);
   const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
   const [evaluated] = await node.revisions.evaluate([target], snapshot, await node.observer.observe('all'));
@@ -81,7 +79,7 @@ describe('a move to another node', () => {
 
     const [{ id }] = fleet.engine('b').containersOf('shop') as [never];
     await fleet.push(declare('b'));
-    await world.sim.apply();
+    await fleet.apply();
     expect(fleet.engine('b').containersOf('shop')).toMatchObject([{ id, state: 'running' }]);
     expect(world.ctx.deps.store.holds('shop@b')).toEqual([]);
     expect(world.ctx.deps.store.applied('shop@b')).toMatchObject({ prune: true });
@@ -111,7 +109,7 @@ describe('a move to another node', () => {
     await fleet.push(declare('b'));
     await fleet.run(await fleet.plan());
     const [{ id }] = fleet.engine('b').containersOf('shop') as [never];
-    await fleet.world.sim.apply();
+    await fleet.apply();
     expect(fleet.engine('b').containersOf('shop')).toMatchObject([{ id }]);
     fleet.expectOnlyOn('b');
   });
@@ -127,12 +125,12 @@ describe('a move to another node', () => {
     const rejected = COMPOSE.replace('$PASSWORD', '$PASSWORD, RELEASE: "2"');
     const readSnapshot = async () => ctx.reader.read(await sim.source.fetch());
     await fleet.push(declare('a', rejected));
-    await sim.apply();
+    await fleet.apply();
     await sim.run(recordManualRollback(ctx.forNode('a'), 'shop@a', await readSnapshot(), undefined));
-    await sim.apply();
+    await fleet.apply();
     const compose = isReverted ? COMPOSE : rejected;
     await fleet.push(declare('a', compose));
-    await sim.run(applyPlan(ctx, await sim.run(createPlan(ctx)), { trigger: 'test', prune: false }));
+    await fleet.apply();
 
     if (isCommitFirst) await fleet.push(declare('b', compose));
     await fleet.run(await fleet.plan());

@@ -268,7 +268,10 @@ describe('a stack on generation names', () => {
     ['{ external: true, name: shop_data }', 'shop_data'],
   ])('follows a change of the volume in git to %s', async (declaration, name) => {
     const { world } = await restoreToGeneration();
-    await apply(world, { 'stacks/shop/compose.yaml': SHOP.replace('data: {}', `data: ${declaration}`) });
+    await apply(world, {
+      'stacks/shop/compose.yaml': SHOP.replace('data: {}', `data: ${declaration}`),
+      'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nonDataLeft: warn\n',
+    });
     expect(getMounted(world)).toBe(name);
   });
 
