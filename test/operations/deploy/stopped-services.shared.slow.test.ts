@@ -137,7 +137,9 @@ describe('a service that waits for a one-shot', () => {
   it('stops first if only its old version has the storage', async () => {
     await install();
     const moved = update({ volumes: ['other:/data'] }, { volumes: ['data:/old:ro', 'other:/new'] });
-    expect(await apply(fleet.sim, moved)).toBe('-db1 +upgrade2 -upgrade2 +db2');
+    expect(await apply(fleet.sim, { ...moved, settings: { onDataLeft: 'warn' } })).toBe(
+      '-db1 +upgrade2 -upgrade2 +db2',
+    );
   });
 
   it('stops first if it waits indirectly, but not for an earlier one-shot', async () => {
