@@ -42,7 +42,8 @@ export async function readFileStart(
       if (entry.type !== 'file') return null;
       if (readBytes < Math.min(maxBytes, entry.size)) continue;
       const bytes = Buffer.concat(parts).subarray(0, maxBytes);
-      return { bytes, sizeBytes: entry.size, modifiedAtMs: Number(entry.mtime) * 1000 };
+      const owner = entry.uid === 0 ? undefined : `${entry.uid}:${entry.gid}`;
+      return { bytes, sizeBytes: entry.size, modifiedAtMs: Number(entry.mtime) * 1000, owner };
     }
   } catch (error) {
     if (error instanceof Fault && error.data['status'] === 404) return null;

@@ -14,6 +14,8 @@ export interface FileStart {
   /** The size of the whole file. */
   readonly sizeBytes: number;
   readonly modifiedAtMs: number;
+  /** The file's owner as `UID:GID`, unless that is root. */
+  readonly owner?: string | undefined;
 }
 
 /** Temporary files, logs, caches, and what package managers, browsers and the system keep for themselves. */

@@ -232,7 +232,7 @@ function describeLoss(
 ): Stake {
   const shown = lost.slice(0, MAX_SHOWN);
   const names = shown.map(({ product, path }) => `the ${product} database ${toSafeLine(path)}`).join(', ');
-  const copies = shown.map(({ path, marker, place }) => {
+  const copies = shown.map(({ path, marker, place, owner }) => {
     const isFile = path === marker || `${path}-wal` === marker;
     // The folder of a single file also has its logs.
     const folder = isFile ? posix.dirname(path) : path;
@@ -241,11 +241,14 @@ function describeLoss(
     const mounted = place && getHostPath(place.location);
     const copy = mounted ?? `${desired.project}-${service}-${posix.basename(target)}`;
     const from = `${container.name}:${isFileMount ? target : `${target}/.`}`;
-    const command = `docker cp ${quoteWord(from)} ${quoteWord(copy)}`;
+    const command = formatCopy(quoteWord(from), quoteWord(copy), isFileMount, owner);
     const next = place
       ? `put the copy into ${formatLocation(place.location)}`
       : `commit a mount of the copy at ${target}`;
-    return toSafeLine(`run \`${command}\`${swarmNode ? ` on ${swarmNode}` : ''}${mounted ? '' : ` and ${next}`}`, 2000);
+    return toSafeLine(
+      `run \`${command}\`${owner ? ' as root' : ''}${swarmNode ? ` on ${swarmNode}` : ''}${mounted ? '' : ` and ${next}`}`,
+      2000,
+    );
   });
   const steps = [...new Set(copies)].join(', ');
   const keep = desired.swarm
@@ -262,6 +265,13 @@ function describeLoss(
     acceptedBy: 'without-data',
     endsByEdit: true,
   };
+}
+
+/** A plain `docker cp` gives the copy to its caller, and a service that is not root could then not open the database. */
+function formatCopy(from: string, to: string, isFile: boolean, owner: string | undefined): string {
+  if (!owner) return `docker cp ${from} ${to}`;
+  if (isFile) return `docker cp ${from} ${to} && chown ${owner} ${to}`;
+  return `mkdir -p ${to} && docker cp ${from} - | tar -xpf - --numeric-owner -C ${to}`;
 }
 
 /** Compose would take a `$` for a variable, so the wildcard `?` stands in for it, as for any invisible character. */

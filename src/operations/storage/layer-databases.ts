@@ -20,6 +20,8 @@ export interface LayerDatabase {
   readonly path: string;
   /** The file by which it was recognised. */
   readonly marker: string;
+  /** The owner of that file as `UID:GID`, unless that is root. */
+  readonly owner: string | undefined;
 }
 
 /**
@@ -57,22 +59,23 @@ export async function* findLayerDatabases(
     if (++readCount > MAX_FILES_READ) return;
     const file = await read(path, HEADER_BYTES);
     if (!file || file.sizeBytes === 0) continue;
+    const { owner } = file;
     // A change of owner counts as a change too, but keeps the time of the image's file.
     const isWritten = isAdded || file.modifiedAtMs >= Math.floor(createdAtMs / 1000) * 1000;
     if (layout) {
       if (!isWritten) continue;
       judged.push(layout.folder);
-      if (!layout.isFresh()) yield { product: layout.product, path: layout.folder, marker: path };
+      if (!layout.isFresh()) yield { product: layout.product, path: layout.folder, marker: path, owner };
       continue;
     }
     const format = findFormat(file.bytes);
     if (!format) continue;
     // SQLite may have all its rows in its write-ahead log.
     const log = paths.has(`${path}-wal`) ? await read(`${path}-wal`, 0) : null;
-    if (log?.sizeBytes) yield { product: format.product, path, marker: `${path}-wal` };
+    if (log?.sizeBytes) yield { product: format.product, path, marker: `${path}-wal`, owner };
     else if (isWritten) {
       const whole = format.isEmpty && file.sizeBytes <= MAX_EMPTY_BYTES ? await read(path, MAX_EMPTY_BYTES) : null;
-      if (!whole || !format.isEmpty?.(whole.bytes)) yield { product: format.product, path, marker: path };
+      if (!whole || !format.isEmpty?.(whole.bytes)) yield { product: format.product, path, marker: path, owner };
     }
   }
 }

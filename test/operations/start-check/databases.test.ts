@@ -179,6 +179,14 @@ describe('a database in a container', () => {
     expect(await findHold()).toBeUndefined();
   });
 
+  it.each([
+    ['/app/data/shop.db', 'docker cp shop-app-1:/app/data/. - | tar -xpf - --numeric-owner -C shop-app-data`'],
+    ['/shop.db', 'docker cp shop-app-1:/shop.db shop-app-shop.db && chown 1000:100 shop-app-shop.db`'],
+  ])('prints a command that keeps the owner of %s', async (path, command) => {
+    const fault = await updateWith({ [path]: SQLITE }, APP, { owner: '1000:100' });
+    expect(fault?.data['cure']).toContain(command);
+  });
+
   it('holds the update of a stopped container on another node', async () => {
     const attic = world.addNode('attic').world;
     await deploy('shop', { app: APP }, {}, 'node: attic');

@@ -211,6 +211,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         bytes: file.content.subarray(0, maxBytes),
         sizeBytes: file.content.length,
         modifiedAtMs: file.modifiedAtMs,
+        owner: file.owner,
       };
     },
 

@@ -123,7 +123,10 @@ export class SimEngine {
   healthCheckOutput = 'the check failed';
   readonly behaviours = new Map<string, Behaviour>();
   /** The files that each container has written outside its mounts, by its ID and their path. */
-  readonly layers = new Map<string, Record<string, { content: Buffer; modifiedAtMs: number; isInImage?: true }>>();
+  readonly layers = new Map<
+    string,
+    Record<string, { content: Buffer; modifiedAtMs: number; isInImage?: true; owner?: string }>
+  >();
   readonly listeners = new Set<(event: SimEvent) => void>();
   readonly #clock: Clock;
   readonly #seed: string;
