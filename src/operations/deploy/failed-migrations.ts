@@ -74,10 +74,11 @@ export const findUnreportedOneShot: FindUnreported = async (evaluated, attempt, 
 /** Returns null if no migration has run and failed. If the engine cannot be read, the database counts as ready. */
 async function judgeFailure(
   run: DeployRun,
-  { cache, signal }: StepContext,
+  ctx: StepContext,
   attempt: Attempt,
   fault: Fault,
 ): Promise<FailedMigration | null> {
+  const { cache, signal } = ctx;
   const { stack } = attempt;
   const command = getFailedCommand(fault);
   if (!command && fault.code === 'HOOK_FAILED') return null;
@@ -88,7 +89,7 @@ async function judgeFailure(
   const service =
     command?.commandService ?? named ?? (await listFailedOneShots(evaluated, attempt, signal))[0]?.service;
   if (service === undefined) return null;
-  const isEarly = await hasDatabaseJustStarted(run, evaluated, { service, command }, signal).catch(ignoreUnresolved);
+  const isEarly = await hasDatabaseJustStarted(run, evaluated, { service, command }, ctx).catch(ignoreUnresolved);
   return {
     migrationFailedAtMs: run.deps.clock.nowMs(),
     ...(!isEarly && { unrepeatedHooks: digestDeployHooks(planned) }),

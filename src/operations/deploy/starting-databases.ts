@@ -4,12 +4,15 @@
 import { listDatabaseServers } from '../../core/databases/servers.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { isOneShot } from '../../core/diff/safe-repairs.ts';
 import { listDependencies } from '../../core/diff/stages.ts';
 import { listNeededServers, withDependsOn } from '../../core/hook/job-dependencies.ts';
 import type { FailedCommand } from '../../core/hook/run-state.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { findService, listLiveTasks } from '../../core/swarm/stack-objects.ts';
+import { planKey } from '../../engine/cache.ts';
+import type { StepContext } from '../../engine/step.ts';
 import { findUsedDatabases } from '../links/database-uses.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
@@ -17,12 +20,40 @@ import type { DeployRun } from './deploy-run.ts';
 /** A server that started longer than this before the failure has had its time. */
 const STARTUP_MS = 60_000;
 
+const settledStartsKey = planKey<readonly number[]>('settled-starts');
+
+/**
+ * Gives the servers that the backup before an update has restarted their time, if a migration follows. Otherwise the
+ * backup alone would cause a failed migration to be repeated.
+ */
+export async function settleAfterBackup(
+  run: DeployRun,
+  { cache }: StepContext,
+  { name, applied, resolved, stack }: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock, settings } = run.deps;
+  const migrates =
+    stack.hooks['pre_update']?.length || resolved.desired.services.some((one) => isOneShot(applied, one));
+  if (!applied || !migrates) return;
+  const servers = [
+    ...listDatabaseServers(applied.desired, stack).map((server) => server.name),
+    ...resolved.desired.services.flatMap(({ dependsOn }) => dependsOn.map(({ service }) => service)),
+  ].filter((server) => applied.desired.services.some((one) => one.name === server && !one.hasHealthcheck));
+  if (servers.length === 0) return;
+  const index = await run.ctx.forStack(name).observer.observeStacks([applied.desired]);
+  const starts = listStartTimes(index, applied.desired, servers).filter((atMs) => atMs >= run.startedAtMs);
+  const waitMs = Math.min(Math.max(...starts) - clock.nowMs(), 0) + settings.settleMs;
+  if (waitMs > 0) await clock.sleep(waitMs, signal);
+  cache.set(settledStartsKey.at(name), starts);
+}
+
 /** `command` is set if the migration is a hook action and not a one-shot. */
 export async function hasDatabaseJustStarted(
   run: DeployRun,
   evaluated: EvaluatedStack,
   { service, command }: { readonly service: string; readonly command: FailedCommand | null },
-  signal: AbortSignal,
+  { cache, signal }: StepContext,
 ): Promise<boolean> {
   const { applied, index, resolved, stack } = evaluated;
   if (!applied) return false;
@@ -47,9 +78,10 @@ export async function hasDatabaseJustStarted(
     // A server that waits for the one-shot, as for `pg_upgrade`, is no server that the one-shot connects to.
     (server) => !isBack(server) && (command || !listDependencies(desired, server).some(({ name }) => name === service)),
   );
+  const settled = cache.get(settledStartsKey.at(evaluated.name)) ?? [];
+  const starts = listStartTimes(index, desired, own).filter((atMs) => !settled.includes(atMs));
   // The last deploy has seen its own servers settle.
-  if (listStartTimes(index, desired, own).some((atMs) => atMs >= Math.max(sinceMs, applied.atMs) && atMs <= untilMs))
-    return true;
+  if (starts.some((atMs) => atMs >= Math.max(sinceMs, applied.atMs) && atMs <= untilMs)) return true;
 
   const used = await findUsedDatabases(run.ctx, applied, signal, evaluated);
   const required = listRequiredStacks(evaluated.dependencies.filter(({ kind }) => kind !== 'earlier-copy'));

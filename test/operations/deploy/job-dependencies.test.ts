@@ -165,3 +165,29 @@ describe('a dependency that fails', () => {
     expect(read()).toBe('+db1 -db1 +db2 +migrate -migrate +app2');
   });
 });
+
+describe('a database without a healthcheck that the backup restarts', () => {
+  const db = server(1, { healthcheck: undefined });
+  const migrate = oneShot(2, 'exit 1', { depends_on: ['db'] });
+
+  it.each([
+    ['job', MIGRATE, { app: app(2), db }, 'HOOK_FAILED'],
+    ['one-shot', [], { app: app(2, waitsFor('migrate')), migrate, db }, 'ONE_SHOT_FAILED'],
+  ])('gets the settle time, and is no reason to repeat a failed %s', async (_kind, actions, services, code) => {
+    const { clock, engine, settings, store } = fleet.sim.deps;
+    await apply(fleet.sim, { services: { app: app(1), db } });
+    let [restartedAtMs, migratedAtMs] = [0, 0];
+    fleet.sim.ctx.createArchive = async (_stack, signal) => {
+      await engine.restart(fleet.container('db')!.id, signal);
+      restartedAtMs = clock.nowMs();
+    };
+    fleet.sim.world.engine.listeners.add(() => {
+      if (listRunning(fleet.sim).some((name) => name.startsWith('migrate'))) migratedAtMs ||= clock.nowMs();
+    });
+    const backedUp = { pre_update: [{ backup: true }, ...actions] };
+    await apply(fleet.sim, { services, hooks: backedUp, jobs: { migrate: { script: 'exit 1' } } }, code);
+    expect(restartedAtMs).toBeGreaterThan(0);
+    expect(migratedAtMs - restartedAtMs).toBeGreaterThanOrEqual(settings.settleMs - 100);
+    expect(store.attempt('shop')?.unrepeatedHooks).toBeDefined();
+  });
+});

@@ -27,6 +27,7 @@ import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation, toChec
 import { findPossibleFix } from '../newer-commit.ts';
 import type { UninstallPredecessors } from '../predecessors.ts';
 import { createJobReporter } from '../report-waiting.ts';
+import { settleAfterBackup } from '../starting-databases.ts';
 import { applyChanges, beginChanges } from './converge.ts';
 
 const POLL_MS = 500;
@@ -203,6 +204,7 @@ async function preparePrePhase(
         untilMs,
         note: ctx.note,
       });
+      await settleAfterBackup(run, ctx, evaluated, signal);
     },
     beginChange(current, service) {
       const changes = current.diff.changes.filter((change) => change.service === service);

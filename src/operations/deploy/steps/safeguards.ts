@@ -36,6 +36,7 @@ import {
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { withRehearsalTurn } from '../rehearsal-turn.ts';
 import { describeSkip } from '../skipped-rehearsal.ts';
+import { settleAfterBackup } from '../starting-databases.ts';
 import { askBeforeUpdate } from './ask.ts';
 
 const rehearsedKey = planKey<true>('rehearsed');
@@ -173,6 +174,7 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
         attempts(store, stack).dropBackup();
         await backUpOwnData(run, ctx, evaluated);
       }
+      await settleAfterBackup(run, ctx, evaluated, ctx.signal);
       ctx.cache.set(backedUpKey.at(stack), true);
     },
   };
