@@ -28,7 +28,7 @@ async function runOk(...args: string[]): Promise<{ out: string; err: string }> {
   return { out: out.trim(), err };
 }
 
-async function deploy(setting: string): Promise<void> {
+async function deploy(setting: string, ...flags: string[]): Promise<void> {
   fleet.push({
     [`stacks/${STACK}/compose.yaml`]: `services:
   broker: { ${BASE}, command: sleep 9999, ${setting} }
@@ -36,7 +36,7 @@ async function deploy(setting: string): Promise<void> {
 volumes: { data: {} }
 `,
   });
-  await runOk('apply', '--yes');
+  await runOk('apply', STACK, '--yes', ...flags);
 }
 
 const summarise = (request: Request) =>
@@ -90,7 +90,7 @@ it('keeps the name through a heal and an update, and restores the name of the ar
   await deploy('labels: { release: "2" }');
   expect(inBroker('cat queue')).toBe('order');
 
-  await deploy('hostname: other');
+  await deploy('hostname: other', '--without-data');
   deps.state.stack.keptHostnames.delete(STACK);
   await restore('undo', archive);
   expect(inBroker('cat queue')).toBe('order');
@@ -99,7 +99,7 @@ it('keeps the name through a heal and an update, and restores the name of the ar
 });
 
 it('warns of the data of a replica in the backup, the summary and the outcome', async () => {
-  await deploy('deploy: { replicas: 2 }');
+  await deploy('deploy: { replicas: 2 }', '--without-data');
   const cure = `hostname: "${inBroker('echo order >queue; hostname')}"`;
   expect((await summarise({ ...REQUEST, kind: 'Move', target: `${STACK}-2` })).storage?.join()).toContain(cure);
 

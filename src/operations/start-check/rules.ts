@@ -10,6 +10,7 @@ import { listContainerDatabases } from './database-in-container.ts';
 import { listLeftData } from './left-data.ts';
 import { listMissingData } from './missing-data.ts';
 import { listOlderImages } from './older-image.ts';
+import { listRenamedHosts } from './renamed-host.ts';
 import { listSecondServers } from './second-server.ts';
 import { listLostSettings } from './takeover-settings.ts';
 import { listValueStakes } from './values.ts';
@@ -21,6 +22,7 @@ const RULES: readonly StartRule[] = [
   listMissingData,
   listLeftData,
   listCoveredWrites,
+  listRenamedHosts,
   listLostSettings,
   listValueStakes,
   listContainerDatabases,

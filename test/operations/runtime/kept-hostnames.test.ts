@@ -20,11 +20,18 @@ async function applyAndExpectInSync() {
   expect((await sim.evaluate()).flatMap(({ diff }) => diff.changes)).toEqual([]);
 }
 
-/** Deploys the services, each with a changed definition. */
-async function deploy(services: Record<string, string> = { mq: BASE }) {
+/** Commits the services, each with a changed definition. */
+function declare(services: Record<string, string>, settings = '') {
   release++;
   const lines = Object.entries(services).map(([name, text]) => `  ${name}: { ${text}, labels: { v: "${release}" } }`);
-  sim.source.push({ 'stacks/shop/compose.yaml': `services:\n${lines.join('\n')}\nvolumes: { data: {} }\n` });
+  sim.source.push({
+    'stacks/shop/compose.yaml': `services:\n${lines.join('\n')}\nvolumes: { data: {} }\n`,
+    'stacks/shop/stack.yaml': `{ apiVersion: windlass/v1, kind: Stack, ${settings} }`,
+  });
+}
+
+async function deploy(services: Record<string, string> = { mq: BASE }, settings = '') {
+  declare(services, settings);
   await applyAndExpectInSync();
 }
 
@@ -77,7 +84,7 @@ it('keeps the name of a container that it takes over', async () => {
   const { signal } = new AbortController();
   await sim.run(sim.deps.engine.up({ ...input, model, signal }));
   const name = writeUnderName();
-  await deploy();
+  await deploy({ mq: BASE }, 'adopt: true');
   expect(sim.world.container('shop-mq-1').id).not.toContain(name);
   expect(readSetName()).toBe(name);
 });
@@ -113,10 +120,30 @@ it.each([
   expect(sim.world.containersOf('shop').map(({ spec }) => spec.settings.hostname)[0]).toBe(expected);
 });
 
-it('lets a name from the Compose file win, and returns to the kept one after a revert', async () => {
+it.each(['hostname: mq', 'network_mode: host', 'deploy: { replicas: 2 }'])(
+  'holds a commit that takes the name away with %s, and names the line that keeps it',
+  async (setting) => {
+    await deploy();
+    const name = writeUnderName();
+    declare({ mq: `${BASE}, ${setting}` });
+    const [held] = await sim.evaluate();
+    expect(held.fault).toMatchObject({ code: 'DATA_LEFT_BEHIND', data: { cure: expect.stringContaining(name) } });
+    await deploy({ mq: `${BASE}, hostname: "${name}"` });
+    expect(readSetName()).toBe(name);
+  },
+);
+
+it('does not hold a new host name for a service that has only a log under the old one', async () => {
+  await deploy();
+  writeUnderName('HOST.log');
+  await deploy({ mq: `${BASE}, hostname: mq` });
+  expect(readSetName()).toBe('mq');
+});
+
+it('lets a name from the Compose file win under `onDataLeft: warn`, and returns to the kept one after a revert', async () => {
   await deploy();
   const name = writeUnderName();
-  await deploy({ mq: `${BASE}, hostname: mq` });
+  await deploy({ mq: `${BASE}, hostname: mq` }, 'onDataLeft: warn');
   expect(readSetName()).toBe('mq');
   await deploy();
   expect(readSetName()).toBe(name);
@@ -126,7 +153,7 @@ it('does not give the kept name to a second replica', async () => {
   await deploy();
   writeUnderName();
   await deploy();
-  await deploy({ mq: `${BASE}, deploy: { replicas: 2 }` });
+  await deploy({ mq: `${BASE}, deploy: { replicas: 2 }` }, 'onDataLeft: warn');
   expect(sim.world.containersOf('shop').map(({ spec }) => spec.settings.hostname)).toEqual([undefined, undefined]);
 });
 

@@ -76,6 +76,13 @@ export async function keepHostnames(
   if (JSON.stringify(after) !== JSON.stringify(before)) keptHostnames.put(desired.stack, after);
 }
 
+/** Returns the service's last host name if data lies under it, and null if none does or the search fails. */
+export async function findDataHostname(deps: Dependencies, subject: Subject, service: string): Promise<string | null> {
+  const uses = listWrittenUses(deps, subject, service);
+  const names = listFormerNames(deps, subject, service, uses);
+  return (await findUsedName(deps, uses, names, AbortSignal.timeout(SEARCH_TIMEOUT_MS))) ?? null;
+}
+
 /** Lists the mounts that are written under the service's host name, which a service that joins its network has too. */
 function listWrittenUses({ state }: Dependencies, { desired, index }: Subject, owner: string): readonly Use[] {
   const writers = desired.services
