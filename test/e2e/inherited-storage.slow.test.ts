@@ -9,11 +9,11 @@ const P = `wlt-inherit-${process.pid}`;
 it('gives a removed container the inherited storage that still exists', { timeout: 300_000 }, async () => {
   const fleet = new Fleet({ settle: '200ms' });
   onTestFinished(() => fleet.dispose());
-  const apply = async (volumes: string[]) => {
+  const apply = async (volumes: string[], ...flags: string[]) => {
     const db = { image: 'windlass-test/busybox:1', command: 'sleep 1d', stop_signal: 'SIGKILL', network_mode: 'none' };
     const compose = { services: { db: { ...db, volumes } }, volumes: { data: {} } };
     fleet.push({ [`stacks/${P}/compose.yaml`]: JSON.stringify(compose) });
-    const { code, out, err } = await fleet.windlass('apply', '--yes');
+    const { code, out, err } = await fleet.windlass('apply', P, '--yes', ...flags);
     expect(code, out + err).toBe(0);
   };
   const shell = (script: string) => docker('exec', `${P}-db-1`, 'sh', '-c', script);
@@ -25,7 +25,8 @@ it('gives a removed container the inherited storage that still exists', { timeou
   await apply(['/volume', '/kept', '/gone']);
   docker('rm', '-f', `${P}-db-1`);
   rmSync(gone, { recursive: true });
-  await apply(['/volume', '/kept', '/gone']);
+  expect((await fleet.windlass('apply', '--yes')).code).toBe(1);
+  await apply(['/volume', '/kept', '/gone'], '--without-data');
 
   expect(shell('cat /volume/file /kept/file')).toBe('orders\nphotos');
   expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);

@@ -23,6 +23,13 @@ describe.each(sweep(RELEASES, [FIRST_RELEASE, RELEASES.at(-1)!]))('release $name
     if (name !== 'validate') await installation.run(['nodes', 'accept', 'local', '--yes']);
     // A plan's digest covers the id of the locally built image; test/compat/digests.shared.slow.test.ts pins it on the simulator.
     if (name === 'plan') output.digest = expect.stringMatching(/^sha256:[0-9a-f]{64}$/);
-    expect(await installation.runJson(args)).toMatchObject(output);
+    const result = await installation.runJson(args);
+    // A restore gives this archive's generated host name back, so the request has nothing left to warn of.
+    if (name === 'request-by-hand' && output.caveats) {
+      expect(output.caveats).toEqual([expect.stringContaining('under its generated host name')]);
+      expect(result).not.toHaveProperty('caveats');
+      delete output.caveats;
+    }
+    expect(result).toMatchObject(output);
   });
 });
