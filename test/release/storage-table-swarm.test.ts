@@ -63,7 +63,7 @@ describe('on Swarm', () => {
 
   /** Only the anonymous volumes make an operation refuse. Emptying them lets the others be tested. */
   async function expectRefusal(report: string, value: Parameters<MountTable['expectRow']>[1]): Promise<void> {
-    expect(table.listNamed(selectLines(report.replaceAll('; ', '\n'), 'would delete'))).toEqual(ANONYMOUS);
+    expect(table.listNamed(selectLines(report.replaceAll('; ', '\n'), 'delete'))).toEqual(ANONYMOUS);
     await table.expectRow(await inTask(), value, report);
     await table.clear(await inTask(), ANONYMOUS);
   }
