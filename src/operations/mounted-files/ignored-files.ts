@@ -2,6 +2,7 @@
 // writable mount, such a file is handed over to the service instead of being deleted.
 import { posix } from 'node:path';
 import { runInNewContext } from 'node:vm';
+import type { Ignore, Options } from 'ignore';
 import { Fault } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
@@ -25,9 +26,10 @@ export async function selectIgnored(
     .filter(({ folder }) => untracked.some((path) => path.startsWith(folder)))
     .sort((a, b) => a.folder.length - b.folder.length);
   if (files.length === 0) return [];
-  const { default: ignore } = await import('ignore');
+  // The package's types describe its default export differently for Node.js and for a bundler.
+  const ignore = (await import('ignore')).default as unknown as (options: Options) => Ignore;
   // One list, in which a deeper file comes later, lets `!` in a subfolder overrule the root as it does in git.
-  const rules = ignore.default({ ignorecase: false, allowRelativePaths: true });
+  const rules = ignore({ ignorecase: false, allowRelativePaths: true });
   for (const { folder, oid } of files) {
     const lines = new TextDecoder().decode(await source.blob(oid, MAX_RULES_BYTES)).split(/\r?\n/);
     rules.add(lines.filter((line) => line.trim() !== '' && !line.startsWith('#')).map((line) => anchor(line, folder)));
