@@ -224,6 +224,13 @@ describe('the fleet', () => {
 
     const accepted = await fleet.windlass('nodes', 'accept', 'cellar', '--yes');
     expect(accepted.code, accepted.err).toBe(0);
+    // The site had a volume on the old engine, and the agent had none.
+    await fleet.waitForReady(head, ...AGENTS);
+    const readHold = async () => (await fleet.windlass('get', `${SITE}@cellar`, '-o', 'json')).out;
+    await fleet.waitFor(readHold, (status) => status.includes('"startHold"') && status.includes('DATA_LEFT_BEHIND'));
+    expect(await inspect(cellar, WEB, '{{.State.Status}}')).toBe('missing');
+    const started = await fleet.windlass('reconcile', `${SITE}@cellar`, '--without-data');
+    expect(started.code, started.err).toBe(0);
     await fleet.waitForReady(head, ...SITES, ...AGENTS);
     expect(await readInWeb(cellar, '/www/index.html')).toBe('hello from cellar');
   });

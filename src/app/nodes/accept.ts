@@ -17,7 +17,7 @@ export interface EngineAcceptance {
   readonly previousClusterId?: string;
   /** False if the engine was already the accepted one. */
   readonly changed: boolean;
-  /** The node's stacks of which the engine has nothing. They will be deployed on empty volumes. */
+  /** The node's stacks of which the engine has nothing. */
   readonly missingStacks: readonly string[];
   /** The node's stacks of which the engine has containers, volumes or networks. */
   readonly presentStacks: readonly string[];

@@ -30,7 +30,10 @@ export function formatAcceptance(acceptance: EngineAcceptance): string {
       : [
           `It manages the Swarm ${engine.clusterId} instead of ${acceptance.previousClusterId}, whose services are no longer managed.`,
         ]),
-    ...listIfAny(missingStacks, 'These stacks will be deployed there on EMPTY volumes, unless you suspend them first'),
+    ...listIfAny(
+      missingStacks,
+      'These stacks will be deployed there, but one whose data is missing is held, unless its `onDataLeft` is `warn` or `allow`',
+    ),
     ...listIfAny(presentStacks, 'These stacks will take over the containers and volumes that are already there'),
     ...(isReplacement
       ? ['No data is copied. Containers on the previous engine keep running, and are no longer managed.']

@@ -33,7 +33,7 @@ export const accept: Command = {
   path: ['nodes', 'accept'],
   summary: "accept a different engine at a node's address",
   details:
-    "Records the engine that now answers at the node's address, which ends the stall of its stacks. No data is copied: stacks that the engine lacks are deployed on empty volumes. Also confirms that two nodes with the same engine ID are different machines.",
+    "Records the engine that now answers at the node's address, which ends the stall of its stacks. No data is copied, so a stack whose volumes the engine lacks is held until you restore it or accept the loss. Also confirms that two nodes with the same engine ID are different machines.",
   usage: 'NODE',
   example: 'windlass nodes accept attic',
   flags: { yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' } },

@@ -51,6 +51,12 @@ describe('a changed volume', () => {
     expect(await deploy('w2', share(':/new'), 'fresh', 'onDataLeft: warn')).toBeUndefined();
   });
 
+  it('is other storage on another node, so a changed constraint is held', async () => {
+    expect(await deploy('w1', {})).toBeUndefined();
+    world.fill('w1', 'shop_data', 'orders');
+    expect(await deploy('w2', {})).toBe('DATA_LEFT_BEHIND');
+  });
+
   it('is refused when it returns to the stack, unless the node has it as declared', async () => {
     create(':/old');
     expect(await deploy('w1', null)).toBeUndefined();
