@@ -30,8 +30,10 @@ export type ArchiveStoreEntry =
        */
       readonly sizeBytes: number;
       readonly blobs: number;
-      /** Set if the stack had data that the archive neither holds nor excludes on purpose. */
+      /** Set if the archive is not whole, as wholeness.ts decides. */
       readonly partial?: true;
+      /** Set beside `partial` if the archive was taken while data had vanished. */
+      readonly vanished?: true;
       /** What a restore cannot bring back by itself. Absent if there is nothing. */
       readonly caveats?: readonly RestoreCaveat[];
       /** Set for the safety archive of a partial restore, which holds only these volumes and folders. */

@@ -11,8 +11,8 @@ import {
   readManifest,
 } from '../../core/archive/manifest.ts';
 import { compareNewestFirst, markOrder, type Ordered } from '../../core/archive/order.ts';
-import { markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
+import { markPartial } from '../../core/archive/wholeness.ts';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type {

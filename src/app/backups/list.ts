@@ -1,8 +1,8 @@
 // Lists archives and reads their manifests.
 
 import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
-import { markPartial } from '../../core/archive/partial.ts';
 import { isNodePayload, type PayloadRecord, STREAM_FILE } from '../../core/archive/payload.ts';
+import { markPartial } from '../../core/archive/wholeness.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { RestoredVersion } from '../../core/state/revision.ts';
 import { type LocatedArchive, listInAllStores } from '../../operations/archive/all-stores.ts';

@@ -15,6 +15,6 @@ it.each([
   ['volume shop_tmp lies in memory', false],
   ['socket mysql.sock', false],
 ])('%s: %s', (omission, isUncovered) => {
-  expect(describeUncoveredData({ notCaptured: [omission] })).toEqual(isUncovered ? [omission] : []);
-  expect(describeUncoveredData({ notCaptured: [omission], mounts: [] })).toEqual([]);
+  expect(describeUncoveredData({ payloads: [], quiesced: [], notCaptured: [omission] })).toEqual(isUncovered ? [omission] : []);
+  expect(describeUncoveredData({ payloads: [], quiesced: [], notCaptured: [omission], mounts: [] })).toEqual([]);
 });

@@ -3,7 +3,8 @@
 import { describeAutoQuiesce } from '../../../core/archive/auto-quiesce.ts';
 import { formatCaveat } from '../../../core/archive/caveats.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
-import { describeKilledWriters, describeLiveData, markPartial } from '../../../core/archive/partial.ts';
+import { describeKilledWriters, describeLiveData } from '../../../core/archive/partial.ts';
+import { markPartial } from '../../../core/archive/wholeness.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { BackupResult } from '../../../state/records/backup.ts';
 import { findEmptiedData } from '../emptied-data.ts';
