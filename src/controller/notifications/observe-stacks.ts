@@ -26,6 +26,11 @@ import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 
 const MAX_SEARCHED_EVENTS = 20;
+const DEPLOY_WARNINGS: Readonly<Record<string, string>> = {
+  HoldEnded: 'hold ended',
+  TablesShrank: 'an update removes rows',
+  UpdateUnrehearsed: 'an update goes on without a verdict',
+};
 const IMAGE_NOTICES: Readonly<Record<string, string>> = {
   ImageAvailable: 'update available',
   ImageRecorded: 'updated by something else',
@@ -170,8 +175,8 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('rollback ended'), level: 'info', topic: 'deploy' },
         coveredBy: [keys[0]],
       });
-    if (reason === 'HoldEnded')
-      notices.push({ content: { ...describe('hold ended'), level: 'warning', topic: 'deploy' }, coveredBy: [] });
+    const warning = DEPLOY_WARNINGS[reason];
+    if (warning) notices.push({ content: { ...describe(warning), level: 'warning', topic: 'deploy' }, coveredBy: [] });
     if (reason === 'RetentionTightened')
       notices.push({
         content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },

@@ -34,16 +34,17 @@ export interface DataLoss {
   readonly holdsUpdate: boolean;
 }
 
-const toId = ({ server, name }: ServerTable): string => `${server}: ${name}`;
+export const toId = ({ server, name }: ServerTable): string => `${server}: ${name}`;
 const toDatabase = ({ server, name }: ServerTable): string => `${server}: ${name.split('.')[0]}`;
 const toSchema = ({ server, name }: ServerTable): string => `${server}: ${name.slice(0, name.lastIndexOf('.'))}`;
 const toBareName = ({ name }: ServerTable): string => name.slice(name.lastIndexOf('.') + 1);
 const addRows = (tables: readonly TableRows[] = []): number => tables.reduce((sum, { rows }) => sum + rows, 0);
-const isDisposable = (table: ServerTable): boolean =>
-  DISPOSABLE_TABLE.test(toBareName(table).replace(/(?<=[a-z])(?=[A-Z])/g, '_'));
+/** Returns the table's own name, with an underscore between its words. */
+export const toWords = (table: ServerTable): string => toBareName(table).replace(/(?<=[a-z])(?=[A-Z])|[- ]/g, '_');
+export const isDisposable = (table: ServerTable): boolean => DISPOSABLE_TABLE.test(toWords(table));
 const isSideCopy = (name: string, original: string): boolean =>
   (name.match(SIDE_COPY)?.length ?? 0) > (original.match(SIDE_COPY)?.length ?? 0);
-const indexRows = (tables: readonly ServerTable[], toKey = toId): ReadonlyMap<string, number> =>
+export const indexRows = (tables: readonly ServerTable[], toKey = toId): ReadonlyMap<string, number> =>
   new Map(tables.map((table) => [toKey(table), table.rows]));
 const isMostOf = (some: readonly TableRows[], all: readonly TableRows[]): boolean => some.length > all.length / 2;
 

@@ -57,6 +57,8 @@ export type EventReason =
   | 'FileIgnored'
   | 'Recovered'
   | 'Rehearsed'
+  | 'TablesShrank'
+  | 'UpdateUnrehearsed'
   | 'RehearsalSkipped'
   | 'ReplicaNotPruned'
   | 'Replicated'

@@ -86,7 +86,8 @@ async function runRehearsal(
   );
   const trial = { ...options, ctx, subject, run, memoryBytes: limits.memoryBytes, readiness: new ReadinessWatch(ctx) };
   try {
-    const seen = await observeUpdate({ ...trial, signal: AbortSignal.any([signal, deadline.signal]) });
+    const limited = { ...trial, signal: AbortSignal.any([signal, deadline.signal]) };
+    const seen = await excuseExpiredRows(limited, await observeUpdate(limited));
     if (signal.aborted) throw asFault(signal.reason, 'CANCELLED');
     const result = toResult(ctx, run, seen);
     // The update has pulled the images that were missing when it was planned.
@@ -123,6 +124,18 @@ async function observeUpdate(trial: Trial): Promise<Seen> {
   if (fault && isPassingFailure(fault)) return second;
   if (fault && isCircumstance(fault.code)) return first;
   return !crash || update || isSameCrash(crash, fault) ? second : first;
+}
+
+/** Rows that the update has lost do not count if the old version shrinks their table too, on a copy of its own. */
+async function excuseExpiredRows(trial: Trial, seen: Seen): Promise<Seen> {
+  const { ctx, note } = trial;
+  const { fault, tables } = seen;
+  if (!fault?.data['isDataLoss'] || !tables?.hasOnlyShrunkenTables) return seen;
+  note?.('checking on a new copy whether the old version deletes those rows too');
+  await removeCopies(ctx, note);
+  const control = await runTrial({ ...trial, readiness: new ReadinessWatch(ctx), countsAfterMs: tables.lostAfterMs });
+  if (control.fault && isPassingFailure(control.fault)) return control;
+  return control.tables ? { ...seen, fault: tables.excuse(control.tables) } : seen;
 }
 
 function recordResult(deps: Dependencies, run: RunRecorder, rehearsal: Rehearsal): void {

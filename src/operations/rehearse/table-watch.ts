@@ -4,11 +4,14 @@ import {
   type DataLoss,
   findDeletions,
   findFreshStarts,
+  indexRows,
   isFilling,
   type ServerTable,
+  toId,
 } from '../../core/databases/data-loss.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import type { Database } from '../../core/databases/recipe.ts';
+import { findShrunkenTables, listShrunken } from '../../core/databases/shrunken-tables.ts';
 import { judgeUpdate } from '../../core/databases/tables.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
@@ -44,11 +47,19 @@ export class TableWatch {
   freshStarts: readonly string[] = [];
   /** The databases that could not be compared. */
   readonly gaps: string[] = [];
+  /** How long after the first count the latest loss showed. */
+  lostAfterMs = 0;
+  #countedAtMs = 0;
   readonly #watched: Watched[] = [];
   /** The copy's services before the update. */
   #services: readonly DesiredService[] = [];
   #losses: readonly DataLoss[] = [];
+  /** The losses that deleting rows from tables does not explain. */
+  #otherLosses: readonly DataLoss[] = [];
+  /** The first count of the databases that the latest count has reached too. */
+  #compared: readonly ServerTable[] = [];
   #latest: readonly ServerTable[] = [];
+  readonly #lowest = new Map<string, number>();
   /** When a count last showed a shrunken table filling. */
   #grewAtMs = 0;
   /** A failed count is reported last, so that it hides neither a broken page nor the result of another count. */
@@ -60,6 +71,31 @@ export class TableWatch {
   /** Whether the latest count shows a loss that holds the update. */
   get hasLoss(): boolean {
     return this.#losses.some(({ holdsUpdate }) => holdsUpdate);
+  }
+
+  /** Whether the update would pass if the old version turned out to shrink the same tables. */
+  get hasOnlyShrunkenTables(): boolean {
+    const shrunken = listShrunken(this.#compared, this.#latest);
+    return this.hasLoss && !this.#findLosses(shrunken).some(({ holdsUpdate }) => holdsUpdate);
+  }
+
+  /** Judges the update again, without the tables that have shrunk under the old version alone, which `control` has counted. */
+  excuse(control: TableWatch): Fault | undefined {
+    this.#losses = this.#findLosses(listShrunken(this.#compared, control.#listFirstCounts()));
+    return this.#findFault();
+  }
+
+  #listFirstCounts(): readonly ServerTable[] {
+    return this.#watched.flatMap(({ before }) => before ?? []);
+  }
+
+  #findLosses(excused: readonly ServerTable[] = []): readonly DataLoss[] {
+    const counts = indexRows(excused);
+    const [before, after] = [
+      this.#compared,
+      this.#latest.map((table) => ({ ...table, rows: counts.get(toId(table)) ?? table.rows })),
+    ];
+    return [...findDeletions(before, after), ...this.#otherLosses, ...findShrunkenTables(before, after, this.#lowest)];
   }
 
   async countBefore(ctx: OperationContext, planned: EvaluatedStack, members: readonly Member[], signal: AbortSignal) {
@@ -83,6 +119,7 @@ export class TableWatch {
     const servers = listDatabases(planned.stack).map(({ service }) => service);
     const files = watchSqliteFiles(ctx, findCopy(planned.name)!, servers, signal);
     [this.#compareFiles] = await Promise.all([files, ...counts]);
+    this.#countedAtMs = ctx.deps.clock.nowMs();
   }
 
   /**
@@ -106,9 +143,13 @@ export class TableWatch {
     const [before, after] = [servers.flatMap(({ before }) => before), servers.flatMap(({ after }) => after)];
     this.lost = servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`));
     const freshStarts = findFreshStarts(before, after, addsInstance(this.#services, desired.services));
-    this.#losses = [...findDeletions(before, after), ...freshStarts, ...files];
+    this.#otherLosses = [...freshStarts, ...files];
     if (isFilling(before, this.#latest, after)) this.#grewAtMs = ctx.deps.clock.nowMs();
-    this.#latest = after;
+    [this.#compared, this.#latest] = [before, after];
+    for (const [id, rows] of indexRows(after)) this.#lowest.set(id, Math.min(rows, this.#lowest.get(id) ?? rows));
+    const losses = this.#findLosses();
+    if (losses.length > this.#losses.length) this.lostAfterMs = ctx.deps.clock.nowMs() - this.#countedAtMs;
+    this.#losses = losses;
     const tookMs = ctx.deps.clock.nowMs() - startedAtMs;
     this.#recountFromMs = tookMs < QUICK_COUNT_MS || this.#losses.length > 0 ? 0 : startedAtMs + 2 * tookMs;
     const empty = servers.find(({ isEmpty }) => isEmpty);
@@ -134,7 +175,7 @@ export class TableWatch {
   }
 
   /**
-   * Throws ROWS_DIFFER if the update has deleted most data or started afresh. An application may migrate until its first
+   * Throws ROWS_DIFFER if the update has deleted data or started afresh. An application may migrate until its first
    * answer, so the rows are counted again, unless `test` hooks may have changed them or a slow count has only just ended.
    */
   async judge(ctx: OperationContext, copy: EvaluatedStack, hasTests: boolean, options: CopyOptions): Promise<void> {
@@ -143,10 +184,15 @@ export class TableWatch {
       await this.awaitRefill(ctx, copy, options);
     }
     this.freshStarts = this.#losses.flatMap(({ holdsUpdate, detail }) => (holdsUpdate ? [] : detail));
+    const fault = this.#findFault();
+    if (fault) throw fault;
+  }
+
+  #findFault(): Fault | undefined {
     const held = this.#losses.filter(({ holdsUpdate }) => holdsUpdate);
     const output = [...held.map(({ detail }) => detail), ...this.lost].slice(0, MAX_SHOWN_TABLES);
-    if (held[0]) throw new Fault('ROWS_DIFFER', held[0].summary, { data: { output, isDataLoss: true } });
-    if (this.#obstacle) throw new Fault('REHEARSAL_INCONCLUSIVE', this.#obstacle);
+    if (held[0]) return new Fault('ROWS_DIFFER', held[0].summary, { data: { output, isDataLoss: true } });
+    return this.#obstacle ? new Fault('REHEARSAL_INCONCLUSIVE', this.#obstacle) : undefined;
   }
 }
 

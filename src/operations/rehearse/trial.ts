@@ -51,6 +51,7 @@ import { describeLeftOut, type FailedUpdate, failsByItself, findFailedMigration 
 import { describeAbsence, listGaps, listOmittedAccess } from './gaps.ts';
 import { createRehearsalVault } from './live-secrets.ts';
 import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
+import { countWithoutUpdate } from './old-version-rows.ts';
 import { describePurpose, hasPendingChange, type RehearsalSubject } from './plan-update.ts';
 import type { ReadinessWatch } from './readiness.ts';
 import { readRefusedLogins } from './refused-logins.ts';
@@ -66,6 +67,8 @@ export interface Trial extends CopyOptions {
   readonly readiness: ReadinessWatch;
   /** The update's crash on an earlier copy. The trial then ends before the update, unless the old version crashes so too. */
   readonly crash?: Fault | undefined;
+  /** If set, the trial updates nothing, and only counts the rows of the old version after this time. */
+  readonly countsAfterMs?: number;
 }
 
 /** A step yields what it has seen so far, so that nothing is lost if it throws later. */
@@ -95,6 +98,13 @@ export async function runTrial(trial: Trial): Promise<Seen> {
     restored = await record(restoreStack(trial, await trial.subject.plan(signal)));
     const earlierFault = await catchUp(trial, restored);
     if (trial.crash && !isSameCrash(trial.crash, earlierFault)) return seen;
+    if (trial.countsAfterMs !== undefined) {
+      const { isolated, planned } = restored;
+      return {
+        ...seen,
+        tables: await countWithoutUpdate(isolated, planned, seen.members, trial.countsAfterMs, signal),
+      };
+    }
     const update = await record(prepareUpdate(trial, restored, earlierFault));
     await record(tryUpdate(trial, restored, update, seen));
     return seen;

@@ -33,7 +33,7 @@ const STEPS_AFTER_START = ['post_update', 'post_deployed', 'tables', 'test', 'as
 export interface Seen {
   readonly step: string;
   /** The error that ended the rehearsal early. */
-  readonly fault?: Fault;
+  readonly fault?: Fault | undefined;
   readonly isOutOfTime?: boolean;
   readonly archive?: string;
   readonly members: readonly Member[];

@@ -21,8 +21,11 @@ const declare = (release: string, settings = '') => ({
   }),
 });
 
-/** The `counts` are those before the update, after its start, after its first answer, and then every 5 s. */
-async function update(counts: readonly number[], { settings = '', limitMs = 1e6 } = {}) {
+/**
+ * The `counts` are those before the update, after its start, after its first answer, and then every 5 s. A
+ * second copy, which stays at the old version, has `oldRows`.
+ */
+async function update(counts: readonly number[], { settings = '', limitMs = 1e6, oldRows = counts[0] } = {}) {
   const world = new RestoreWorld();
   onTestFinished(() => {
     vi.restoreAllMocks();
@@ -31,8 +34,14 @@ async function update(counts: readonly number[], { settings = '', limitMs = 1e6 
   vi.spyOn(DatabaseServer.prototype, 'waitUntilReady').mockResolvedValue();
   vi.spyOn(DatabaseServer.prototype, 'inspect').mockResolvedValue({ obstacle: 'it is simulated' });
   const countRows = vi.spyOn(DatabaseServer.prototype, 'countRows');
-  for (const rows of counts) countRows.mockResolvedValueOnce([{ name: 'main.public.orders', rows }]);
-  countRows.mockRejectedValue(new Fault('ENGINE_REFUSED', 'too many connections'));
+  const due = [...counts];
+  let firstCopy: string | undefined;
+  countRows.mockImplementation(async function (this: DatabaseServer) {
+    firstCopy ??= this.containerId;
+    const rows = this.containerId === firstCopy ? due.shift() : oldRows;
+    if (rows === undefined) throw new Fault('ENGINE_REFUSED', 'too many connections');
+    return [{ name: 'main.public.orders', rows }];
+  });
   const { sim } = world;
   sim.deps.settings.rehearsals = { timeoutMs: limitMs, memoryBytes: 1e9 };
   const app = new App(world.ctx.deps);
@@ -62,6 +71,27 @@ it('holds an update that has deleted most rows, although the second count fails'
   expect(status.lastRehearsal).toMatchObject({ outcome: 'failed', code: 'ROWS_DIFFER' });
 });
 
+it('holds an update that deletes a fifth of a table, which the old version leaves alone', async () => {
+  const { status } = await update([699, 568, 568]);
+  expect(status.lastRun?.outcome).toBe('failed');
+  expect(status.lastRehearsal).toMatchObject({ outcome: 'failed', step: 'tables', code: 'ROWS_DIFFER' });
+});
+
+it.each([568, 20])('passes with a warning if %i rows are left, but the old version deletes some too', async (left) => {
+  const { sim, status } = await update([699, ...Array(9).fill(left)], { oldRows: 650 });
+  expect(status.lastRun?.outcome).toBe('succeeded');
+  expect(status.lastRehearsal?.outcome).toBe('passed');
+  const warnings = sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === 'TablesShrank');
+  expect(warnings).toMatchObject([{ stack: 'shop', level: 'warning' }]);
+});
+
+it('warns of an update that goes on after an inconclusive rehearsal', async () => {
+  const { sim, status } = await update([5000]);
+  expect(status.lastRun?.outcome).toBe('succeeded');
+  const warnings = sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === 'UpdateUnrehearsed');
+  expect(warnings).toMatchObject([{ stack: 'shop', level: 'warning' }]);
+});
+
 it('still asks the application if the rows cannot be counted after the update', async () => {
   const { status } = await update([5000]);
   expect(status.lastRehearsal?.outcome).toBe('inconclusive');
@@ -89,7 +119,7 @@ it.each(['', 'hooks: { test: [{ sleep: 1s }] }'])(
 it('holds an update soon after its table has stopped filling', async () => {
   const { status, countRows } = await update([5000, 0, 10, ...Array(100).fill(20)]);
   expect(status.lastRehearsal).toMatchObject({ outcome: 'failed', code: 'ROWS_DIFFER' });
-  expect(countRows).toHaveBeenCalledTimes(6);
+  expect(countRows).toHaveBeenCalledTimes(7);
 });
 
 it.each([
@@ -100,7 +130,7 @@ it.each([
   expect(status.lastRun?.outcome).toBe('failed');
   expect(status.lastRehearsal?.code).toBe(code);
   expect(status.lastRehearsal?.durationMs).toBeGreaterThanOrEqual(40_000);
-  expect(status.lastRehearsal?.durationMs).toBeLessThan(55_000);
+  expect(status.lastRehearsal?.durationMs).toBeLessThan(75_000);
 });
 
 it('reads the tables of SQLite files only once a new file has appeared', async () => {

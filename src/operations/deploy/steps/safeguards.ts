@@ -11,6 +11,7 @@ import {
   isClear,
   listObservations,
   type Rehearsal,
+  summarizeLostTables,
   summarizeRehearsal,
 } from '../../../core/status/rehearsal.ts';
 import { planKey } from '../../../engine/cache.ts';
@@ -38,6 +39,8 @@ import { withRehearsalTurn } from '../rehearsal-turn.ts';
 import { describeSkip } from '../skipped-rehearsal.ts';
 import { settleAfterBackup } from '../starting-databases.ts';
 import { askBeforeUpdate } from './ask.ts';
+
+const MAX_SEARCHED_EVENTS = 50;
 
 const rehearsedKey = planKey<true>('rehearsed');
 const backedUpKey = planKey<true>('backed-up');
@@ -109,6 +112,7 @@ async function runRehearsal(
     const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
     if (rehearsal?.onFailure !== 'continue' || !isOfGate) throw error;
     options.note(`warning: ${error.message}`);
+    warnOnce(run, evaluated, 'UpdateUnrehearsed', error.message);
     return null;
   });
 }
@@ -116,7 +120,7 @@ async function runRehearsal(
 /** Throws if the result holds the update, and otherwise reports what the rehearsal has found. */
 function acceptOrHold(
   run: DeployRun,
-  { rehearsal, acceptsInconclusive }: DueSafeguards,
+  { evaluated, rehearsal, acceptsInconclusive }: DueSafeguards,
   result: Rehearsal,
   note: Note,
 ): void {
@@ -126,9 +130,26 @@ function acceptOrHold(
   if (fault && result.outcome === 'failed') {
     const { stack, revision } = result;
     publishEvent(run.deps, { stack, revision, level: 'error', reason: 'RehearsalFailed', message: fault.message });
-  }
+  } else if (fault) warnOnce(run, evaluated, 'UpdateUnrehearsed', fault.message);
+  for (const line of summarizeLostTables(result))
+    warnOnce(run, evaluated, 'TablesShrank', `in the rehearsal, ${line}; see \`windlass history ${result.stack}\``);
   for (const line of listObservations(result)) note(`warning: ${line}`);
   note(fault ? `warning: ${fault.message}` : `rehearsal ${summarizePass(result)}`);
+}
+
+/** An update passes the gate again at each retry, and after each wait for a window. */
+function warnOnce(
+  { deps }: DeployRun,
+  { name: stack, snapshot }: EvaluatedStack,
+  reason: 'TablesShrank' | 'UpdateUnrehearsed',
+  message: string,
+): void {
+  const revision = snapshot.revision.commit;
+  const sinceMs = deps.store.applied(stack)?.atMs ?? 0;
+  const isKnown = deps.store
+    .events({ stack, limit: MAX_SEARCHED_EVENTS })
+    .some((event) => event.reason === reason && event.revision === revision && event.atMs >= sinceMs);
+  if (!isKnown) publishEvent(deps, { stack, revision, level: 'warning', reason, message });
 }
 
 function summarizePass(result: Rehearsal): string {

@@ -1,0 +1,41 @@
+// Tests which losses of a table that stays hold an update.
+import { expect, it } from 'vitest';
+import { findShrunkenTables } from '../../../src/core/databases/shrunken-tables.ts';
+
+type Counts = Record<string, number>;
+
+const toTables = (counts: Counts) =>
+  Object.entries(counts).map(([name, rows]) => ({ server: 'db', name: `shop.${name}`, rows }));
+const holds = (before: Counts, after: Counts): boolean =>
+  findShrunkenTables(toTables(before), toTables(after)).length > 0;
+
+it.each<[boolean, string, Counts, Counts]>([
+  [true, 'a fifth', { orders: 699 }, { orders: 568 }],
+  [true, 'exactly a tenth and 50', { orders: 500 }, { orders: 450 }],
+  [false, 'less than a tenth', { orders: 501 }, { orders: 451 }],
+  [false, 'fewer than 50', { orders: 49 }, { orders: 0 }],
+  [false, 'a dropped table', { orders: 699 }, {}],
+  [false, 'a move to a new table', { orders: 699 }, { orders: 568, orders_old: 131 }],
+  [false, 'a move to two tables', { orders: 699, a: 5, b: 5 }, { orders: 568, a: 60, b: 81 }],
+  [false, 'a move beside a dropped table', { orders: 699, carts: 900 }, { orders: 568, quotes: 131 }],
+  [true, 'a loss beside a small move', { orders: 699 }, { orders: 468, quotes: 100 }],
+  [true, 'a loss beside a renamed table', { orders: 699, users: 900 }, { orders: 568, people: 900 }],
+  [true, 'a loss beside new sessions', { orders: 699, sessions: 0 }, { orders: 568, sessions: 500 }],
+  [true, 'a loss beside new migrations', { orders: 699, migrations: 9 }, { orders: 568, migrations: 200 }],
+])('holds (%s): %s', (expected, _, before, after) => {
+  expect(holds(before, after)).toBe(expected);
+});
+
+it.each(
+  `django_session oauth2_provider_accesstoken RefreshTokens objectcache queue_items failed_jobs hook_task log_entries
+  auditlog login_attempts notifications notes_fts_data searchindex django_migrations geodata_places`.split(/\s+/),
+)('lets %s shrink', (name) => {
+  expect(holds({ [name]: 699 }, { [name]: 0 })).toBe(false);
+});
+
+it.each('catalog blog_posts tasks events messages blocks states job_applications users'.split(' '))(
+  'guards %s',
+  (name) => {
+    expect(holds({ [name]: 699 }, { [name]: 568 })).toBe(true);
+  },
+);
