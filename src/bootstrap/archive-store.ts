@@ -3,10 +3,14 @@
 
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { DirStore } from '../adapters/archive/directory/dir-store.ts';
+import { DirStore, type DirStoreOptions } from '../adapters/archive/directory/dir-store.ts';
 import { PLAIN_BLOBS, PLAIN_MANIFESTS } from '../adapters/archive/encryption/layout.ts';
 import type { StoreParts } from '../adapters/archive/health/store-parts.ts';
-import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import {
+  type OpenRemoteStore,
+  openRemoteStore,
+  type RemoteStoreDependencies,
+} from '../adapters/archive/open-remote-store.ts';
 import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { NODES_FOLDER, RESTIC_FOLDER } from '../adapters/archive/remote/remote-objects.ts';
 import { type PruneScope, withRepository } from '../adapters/archive/with-repository.ts';
@@ -21,13 +25,20 @@ import type { ResticLocation } from '../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../core/archive/store-config.ts';
 import type { StoreEncryption } from '../ports/archive-backend.ts';
 import type { ArchiveStore } from '../ports/archive-store.ts';
-import type { SnapshotBlob, SnapshotCopier, SnapshotReader } from '../ports/blob-repository.ts';
+import type { NodeRepositories, SnapshotBlob, SnapshotCopier, SnapshotReader } from '../ports/blob-repository.ts';
+import type { ListingFreshness } from '../ports/file-cache.ts';
 
 type StorePlace = S3StoreLocation | SftpStoreLocation | { readonly kind: 'dir'; readonly directory: string };
 
+/** The restic repositories of a store, either the encrypted or the plaintext ones. */
+interface Repositories {
+  readonly copies: CopiedTars;
+  readonly nodes: StoreRepositories;
+}
+
 export interface OpenStore {
   readonly store: ArchiveStore;
-  /** Null for a remote store that is not encrypted. Absent for a folder. */
+  /** Null for a remote store with `encrypt: false`. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
   /** What a check of the store looks at. */
   readonly parts: Omit<StoreParts, 'memory'>;
@@ -36,8 +47,8 @@ export interface OpenStore {
 
 export interface StoreOptions extends RemoteStoreDependencies, Pick<PruneScope, 'listAll' | 'recallSnapshots'> {
   readonly stateDir: string;
-  /** Wraps the store's own blobs and manifests. */
-  readonly wrap?: (store: ArchiveStore) => ArchiveStore;
+  /** Wraps the store's own blobs and manifests. `wasEncrypted` tells how the store last answered. */
+  readonly wrap?: (store: ArchiveStore, wasEncrypted: () => boolean) => ArchiveStore;
   /** Runs before a restic repository is created at `url`, and throws to forbid that. */
   readonly beforeCreating?: (url: string) => Promise<void>;
   /** Returns the ID of the disk that last answered. Each disk has its own records of the nodes' repositories. */
@@ -48,9 +59,11 @@ export function openArchiveStore(
   place: StorePlace,
   { stateDir, wrap = (store) => store, beforeCreating, getDisk, listAll, recallSnapshots, ...tools }: StoreOptions,
 ): OpenStore {
-  const holdsElsewhere = async (location: ResticLocation): Promise<boolean> =>
-    (await (location.node === undefined ? current : nodes).contains(location)) ||
-    ((await tools.holdsElsewhere?.(location)) ?? false);
+  const holdsElsewhere = async (location: ResticLocation): Promise<boolean> => {
+    const current = await findCurrent('cached');
+    const reader = location.node === undefined ? current.copies : current.nodes;
+    return (await reader.contains(location)) || ((await tools.holdsElsewhere?.(location)) ?? false);
+  };
   const beforeAdding = async (): Promise<void> => {
     if (place.kind !== 'dir') return;
     await assertDurable(place.directory, stateDir);
@@ -58,22 +71,16 @@ export function openArchiveStore(
   };
   const {
     store: bare,
-    repositories: [currentFiles, ...formerFiles],
+    mode,
+    openFiles,
+    repositories,
     ...rest
   } = place.kind === 'dir'
-    ? {
-        store: new DirStore({
-          directory: place.directory,
-          holdsElsewhere,
-          beforeAdding,
-          uploadLimit: tools.uploadLimit,
-        }),
-        repositories: [(folder: string) => openFolderFiles(join(place.directory, folder), tools.uploadLimit)] as const,
-      }
+    ? openFolder({ directory: place.directory, holdsElsewhere, beforeAdding, uploadLimit: tools.uploadLimit })
     : openRemoteStore(place, { ...tools, holdsElsewhere, cache: openStoreCache(stateDir) });
   const sessions = { programs: { run, spawnStream }, cacheDirectory: join(stateDir, 'restic-cache'), beforeCreating };
-  const openCopies = (openFiles: OpenRepositoryFiles): CopiedTars => {
-    const files = openFiles(RESTIC_FOLDER);
+  const openCopies = (open: OpenRepositoryFiles): CopiedTars => {
+    const files = open(RESTIC_FOLDER);
     return new CopiedTars({
       ...sessions,
       files,
@@ -81,25 +88,37 @@ export function openArchiveStore(
       freeBytes: () => bare.freeBytes(),
     });
   };
-  const openNodes = (openFiles: OpenRepositoryFiles, isEncrypted: boolean): StoreRepositories =>
+  const openNodes = (open: OpenRepositoryFiles, isEncrypted: boolean): StoreRepositories =>
     new StoreRepositories({
       ...sessions,
-      openFiles: (node) => openFiles(`${NODES_FOLDER}${node}/`),
+      openFiles: (node) => open(`${NODES_FOLDER}${node}/`),
       formatAddress: (node) => (isEncrypted ? null : formatResticAddress(place, NODES_FOLDER + node)),
       get directory() {
-        return locateResticRecords(stateDir, 'restic-records', openFiles(NODES_FOLDER).url + (getDisk?.() ?? ''));
+        return locateResticRecords(stateDir, 'restic-records', open(NODES_FOLDER).url + (getDisk?.() ?? ''));
       },
       beforeAdding,
       freeBytes: () => bare.freeBytes(),
     });
-  const current: CopiedTars = openCopies(currentFiles);
-  const nodes: StoreRepositories = openNodes(currentFiles, place.kind !== 'dir' && place.encrypt);
-  const wrapped = wrap(bare);
-  const formerCopies = formerFiles.map(openCopies);
-  const formerNodes = formerFiles.map((openFiles) => openNodes(openFiles, false));
-  const copies = [current, ...formerCopies].map(({ repository }) => repository);
-  const allNodes = [nodes, ...formerNodes];
-  const readers = [current, nodes, ...formerCopies, ...formerNodes];
+  const openBoth = (files: OpenRepositoryFiles, isEncrypted: boolean): Repositories => ({
+    copies: openCopies(files),
+    nodes: openNodes(files, isEncrypted),
+  });
+  const plain = openBoth(repositories.plain, false);
+  const encrypted = repositories.encrypted && openBoth(repositories.encrypted, true);
+  const all = encrypted ? [encrypted, plain] : [plain];
+  const listInUse = (): readonly Repositories[] => (mode.wasPlain ? [plain] : all);
+  /** Returns the repositories that take new snapshots. */
+  const findCurrent = async (freshness: ListingFreshness): Promise<Repositories> =>
+    encrypted && (await mode.isEncrypted(freshness)) ? encrypted : plain;
+  const nodes: NodeRepositories = {
+    open: async (...request) => await (await findCurrent('fresh')).nodes.open(...request),
+    copyFrom: async (...request) => await (await findCurrent('fresh')).nodes.copyFrom(...request),
+    async *read(...request) {
+      yield* (await findCurrent('cached')).nodes.read(...request);
+    },
+  };
+  const wrapped = wrap(bare, () => !mode.wasPlain);
+  const readers = all.flatMap((each) => [each.copies, each.nodes]);
   const holdsBeside = async (own: SnapshotReader, location: ResticLocation): Promise<boolean> => {
     for (const reader of readers)
       if (reader !== own && reader.mayHold(location) && (await reader.contains(location))) return true;
@@ -123,13 +142,14 @@ export function openArchiveStore(
     store: { ...store, repositories: nodes, hasBlob: (digest, sizeBytes) => wrapped.hasBlob(digest, sizeBytes) },
     parts: {
       store: wrapped,
-      manifests: currentFiles(PLAIN_MANIFESTS),
-      blobs: currentFiles(PLAIN_BLOBS),
-      findRepositories: ({ node }) => (node === undefined ? copies : allNodes.map((each) => each.getRepository(node))),
+      manifests: openFiles(PLAIN_MANIFESTS),
+      blobs: openFiles(PLAIN_BLOBS),
+      findRepositories: ({ node }) =>
+        listInUse().map((each) => (node === undefined ? each.copies.repository : each.nodes.getRepository(node))),
       isOutOfReach: () => false,
       listUsedRepositories: async () => [
-        ...copies,
-        ...(await Promise.all(allNodes.map((each) => each.listUsed()))).flat(),
+        ...listInUse().map((each) => each.copies.repository),
+        ...(await Promise.all(listInUse().map((each) => each.nodes.listUsed()))).flat(),
       ],
     },
     createCopier: (source) => async (blobs, options) => {
@@ -138,8 +158,19 @@ export function openArchiveStore(
       // reused or replaced instead.
       const lacking: SnapshotBlob[] = [];
       for (const payload of blobs) if (!(await bare.hasBlob(payload.blob.digest))) lacking.push(payload);
-      return lacking.length === 0 ? null : await source.copyTo(current, lacking, options);
+      return lacking.length === 0 ? null : await source.copyTo((await findCurrent('fresh')).copies, lacking, options);
     },
+  };
+}
+
+function openFolder(options: DirStoreOptions): Omit<OpenRemoteStore, 'encryption' | 'changes'> {
+  const openFiles: OpenRepositoryFiles = (folder) =>
+    openFolderFiles(join(options.directory, folder), options.uploadLimit);
+  return {
+    store: new DirStore(options),
+    mode: { wasPlain: true, isEncrypted: async () => false },
+    openFiles,
+    repositories: { encrypted: null, plain: openFiles },
   };
 }
 

@@ -40,6 +40,7 @@ import { enterPlace, getStorePlace } from '../state/store-places.ts';
 import { locateResticRecords, type OpenStore, openArchiveStore } from './archive-store.ts';
 import type { ArchiveOptions } from './options.ts';
 import { withRecordedListing } from './replica-listing.ts';
+import { withRecordedKey } from './store-key.ts';
 
 /** A replica that the settings have moved counts as empty at once, because the status does not contact it. */
 function noteReplicaLocation(state: State, replica: string, location: string): void {
@@ -116,7 +117,12 @@ export function openArchiveBackend(
       uploadLimit: uploadBytesPerSecond === undefined ? undefined : new UploadLimit(uploadBytesPerSecond),
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
-      wrap: (store) => withRecordedListing(withMemory(store, memory, identity), state, replica),
+      wrap(store, wasEncrypted) {
+        const listed = withRecordedListing(withMemory(store, memory, identity), state, replica);
+        return at.kind === 'dir'
+          ? listed
+          : withRecordedKey(listed, state, { replica, identity: tools.identity, wasEncrypted });
+      },
       beforeCreating: (url) => assertRepositoryIsNew(parts, url, replica),
       listAll: () => listAllArchives(parts),
       recallSnapshots: memory.recallSnapshots,

@@ -3,7 +3,11 @@
 import { statfs } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
-import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import {
+  isStoreEncrypted,
+  openRemoteStore,
+  type RemoteStoreDependencies,
+} from '../adapters/archive/open-remote-store.ts';
 import { openStoreCache } from '../adapters/archive/remote/disk-cache.ts';
 import { isNetworkFileSystemType } from '../adapters/files/network-file-system.ts';
 import { assertDurable } from '../adapters/files/volatile-paths.ts';
@@ -30,10 +34,13 @@ export function openBackupPlaces(
       const beforeAdding = () => assertDurable(outer, stateDir);
       return { store: new DirStore({ directory: join(outer, folder), beforeAdding }), changes: null, isOffHost };
     }
-    const inner = locateSubfolder(place, folder);
+    // Without `encrypt: true`, the folder stays as it is, and a new one is like the store around it. The backups are
+    // sealed in any case.
+    const inner = { ...locateSubfolder(place, folder), encrypt: place.encrypt || null };
     // The controller's own backups hold the keys to all nodes, so they are not encrypted to `archives.recipients`, who
     // may read only the archives of stacks.
-    const { store, changes } = openRemoteStore(inner, { ...tools, recipients: [], cache });
+    const deps = { ...tools, recipients: [], cache };
+    const { store, changes } = openRemoteStore(inner, deps, () => isStoreEncrypted(place, deps));
     return { store, changes, isOffHost: async () => true };
   };
   return [

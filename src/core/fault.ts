@@ -349,7 +349,7 @@ export const FAULTS = {
   },
   ARCHIVE_KEY_WRONG: {
     retry: 'manual',
-    help: 'an encrypted store needs `encrypt: true` and the age key of its controller, or of one of its `archives.recipients`, as age.key in the state directory or in WINDLASS_AGE_KEY; its archives are not treated as missing',
+    help: 'an encrypted store must not have `encrypt: false`, and needs the age key of its controller, or of one of its `archives.recipients`, as age.key in the state directory or in WINDLASS_AGE_KEY; its archives are not treated as missing',
   },
   ARCHIVE_FAILED: { retry: 'retry', help: 'check the disk and the permissions of the archive store' },
   RESTIC_UNFIT: {

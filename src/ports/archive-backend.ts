@@ -8,12 +8,13 @@ import type { StoreHealth } from './store-health.ts';
 
 /** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
 export interface StoreEncryption {
+  /** Returns null for a store that stays in plaintext, because it had plaintext archives and has no `encrypt`. */
   inspect(): Promise<{
     /** The configured recipients that cannot decrypt the whole store yet. */
     readonly pendingRecipients: readonly string[];
     /** The number of archives that were stored without encryption. */
     readonly plainArchives: number;
-  }>;
+  } | null>;
   /** Gives the pending recipients access. Storing an archive does that too. */
   shareKeys(): Promise<void>;
   /** Replaces the key files that are lost or damaged, and returns where that was needed. */
@@ -32,7 +33,7 @@ export interface StoreLosses {
 export interface Replica {
   readonly name: string;
   readonly store: ArchiveStore;
-  /** Null for a remote store that is not encrypted. Absent for a folder. */
+  /** Null for a remote store with `encrypt: false`. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
   /** Null in a simulation. */
   readonly health: StoreHealth | null;
@@ -51,7 +52,7 @@ export interface ArchiveBackend {
   readonly own?: ArchiveStore;
   /** True if the main store is on another machine, so that it uses no local disk space. */
   readonly isRemote?: boolean;
-  /** Null if the main store is remote and not encrypted. Absent for a folder. */
+  /** Null if the main store is remote and has `encrypt: false`. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
   /** The health of the main store. Null in a simulation. */
   readonly health: StoreHealth | null;

@@ -106,7 +106,6 @@ it('sends an encrypted bucket only the change, restores from it alone, and prune
     region,
     accessKey: ACCESS_KEY,
     secretKey: SECRET_KEY,
-    encrypt: true,
   } as const;
   const measure = (): number => [...double.objects.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const replica = open(config);
@@ -152,8 +151,12 @@ it(
     const url = `sftp://${USER}@127.0.0.1:${double.port}/archives`;
     const config = { kind: 'sftp', url, password: PASSWORD, hostKey: double.fingerprint } as const;
     const { id } = await backUp(randomBytes(MIB));
-    await replicate(id, open(config));
+    await replicate(id, open({ ...config, encrypt: false }));
+    const second = await backUp(randomBytes(MIB));
+    await replicate(second.id, open(config));
     expect(existsSync(double.pathOf('/archives/restic-copy/config'))).toBe(true);
+    expect(existsSync(double.pathOf('/archives/age-v1'))).toBe(false);
+    expect(await openOnNewHost(config).verify(second.id)).toMatchObject({ wrong: [] });
     rmSync(world.repository, { recursive: true });
     const replica = { name: 'nas', store: openOnNewHost({ ...config, encrypt: true }) };
     expect(await withReplicas(main, [replica]).verify(id)).toMatchObject({ wrong: [] });

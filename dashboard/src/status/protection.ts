@@ -15,6 +15,7 @@ export const PROTECTION: Readonly<Record<Rating, Appearance>> = {
   removed: { label: 'Archive missing', tone: 'warn' },
   stale: { label: 'No recent backup', tone: 'warn' },
   misdated: { label: 'Dated in the future', tone: 'warn' },
+  'key-unsaved': { label: 'Key not saved', tone: 'warn' },
   partial: { label: 'Partial', tone: 'warn' },
   unproven: { label: 'Dump unproven', tone: 'warn' },
   'drill-overdue': { label: 'Drill overdue', tone: 'warn' },

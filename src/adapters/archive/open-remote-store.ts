@@ -8,10 +8,11 @@ import type { S3StoreLocation, SftpStoreLocation } from '../../core/archive/stor
 import { Fault } from '../../core/fault.ts';
 import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import type { FileCache } from '../../ports/file-cache.ts';
+import type { FileCache, ListingFreshness } from '../../ports/file-cache.ts';
 import type { ChangeSignal } from '../../ports/installation.ts';
 import { getErrnoCode } from '../files/errno.ts';
-import { type OpenRepositoryFiles, openRemoteFiles } from '../restic/repository-files.ts';
+import { type OpenRepositoryFiles, openRemoteFiles, type RepositoryFiles } from '../restic/repository-files.ts';
+import { DefaultEncryption } from './encryption/default-encryption.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
 import { ENCRYPTED_MANIFESTS, PLAIN_MANIFESTS, toEncryptedFolder } from './encryption/layout.ts';
@@ -39,41 +40,73 @@ export interface RemoteStoreDependencies extends KeyringOptions {
   readonly cache?: FileCache;
 }
 
+/** Whether a store is encrypted. */
+export interface StoreMode {
+  /** Whether the store was in plaintext at the last look. It does not contact the store. */
+  readonly wasPlain: boolean;
+  isEncrypted(freshness: ListingFreshness): Promise<boolean>;
+}
+
+export interface OpenRemoteStore {
+  readonly store: ArchiveStore;
+  /** Null with `encrypt: false`. */
+  readonly encryption: StoreEncryption | null;
+  readonly mode: StoreMode;
+  readonly changes: ChangeSignal;
+  /** Opens a folder of the store's blobs or manifests. */
+  readonly openFiles: OpenRepositoryFiles;
+  /** Open the files of the restic repositories. An encrypted store may still have plaintext ones from earlier. */
+  readonly repositories: { readonly encrypted: OpenRepositoryFiles | null; readonly plain: OpenRepositoryFiles };
+}
+
 /** Reads no file and opens no connection until the store is first used. */
 export function openRemoteStore(
   config: S3StoreLocation | SftpStoreLocation,
   deps: RemoteStoreDependencies,
-): {
-  readonly store: ArchiveStore;
-  readonly encryption: StoreEncryption | null;
-  readonly changes: ChangeSignal;
-  /**
-   * Opens the files of the store's restic repositories. New snapshots go to the first entry. An encrypted store has a
-   * second entry, for the snapshots from before it was encrypted.
-   */
-  readonly repositories: readonly [OpenRepositoryFiles, ...OpenRepositoryFiles[]];
-} {
+  encryptsIfEmpty?: () => Promise<boolean>,
+): OpenRemoteStore {
   const { holdsElsewhere, identity, recipients, redactor, cache = NO_CACHE } = deps;
+  const { encrypt } = config;
   const objects = openObjects(config, deps);
-  const encryption = config.encrypt ? new EncryptedObjects(objects, { identity, recipients, redactor }) : null;
-  const current = encryption ?? refuseEncrypted(objects);
-  const store = new RemoteStore({
-    ...(holdsElsewhere ? { holdsElsewhere } : {}),
-    objects: current,
-    cache,
-  });
-  const manifests = encryption ? ENCRYPTED_MANIFESTS : PLAIN_MANIFESTS;
-  const changes = config.kind === 'sftp' ? signalByFileSize(objects) : signalByListing(objects, manifests);
-  if (encryption === null)
-    return { store, encryption, changes, repositories: [(folder) => openRemoteFiles(current, folder, cache)] };
-  const openEncrypted: OpenRepositoryFiles = (folder) =>
-    openRemoteFiles(current, folder, cache, toEncryptedFolder(folder));
-  return {
-    store,
-    encryption,
-    changes,
-    repositories: [openEncrypted, (folder) => openRemoteFiles(objects, folder, cache)],
+  const encrypted = new EncryptedObjects(objects, { identity, recipients, redactor });
+  const chosen = encrypt === null ? new DefaultEncryption(objects, encrypted, encryptsIfEmpty) : null;
+  const mode: StoreMode = chosen ?? { wasPlain: !encrypt, isEncrypted: async () => encrypt === true };
+  const current = chosen ?? (encrypt ? encrypted : refuseEncrypted(objects));
+  const store = new RemoteStore({ ...(holdsElsewhere ? { holdsElsewhere } : {}), objects: current, cache });
+  const locateManifests = async (): Promise<string> =>
+    (await mode.isEncrypted('cached')) ? ENCRYPTED_MANIFESTS : PLAIN_MANIFESTS;
+  const changes = config.kind === 'sftp' ? signalByFileSize(objects) : signalByListing(objects, locateManifests);
+  const openFiles: OpenRepositoryFiles = (folder) =>
+    openRemoteFiles(current, folder, cache, encrypt ? toEncryptedFolder(folder) : folder);
+  if (encrypt === false)
+    return { store, encryption: null, mode, changes, openFiles, repositories: { encrypted: null, plain: openFiles } };
+  const encryption: StoreEncryption = {
+    inspect: async () => ((await mode.isEncrypted('fresh')) ? await encrypted.inspect() : null),
+    shareKeys: async () => ((await mode.isEncrypted('cached')) ? await encrypted.shareKeys() : undefined),
+    repairKeys: async () => ((await mode.isEncrypted('cached')) ? await encrypted.repairKeys() : []),
   };
+  const repositories: OpenRemoteStore['repositories'] = {
+    encrypted: (folder) => hideWhilePlain(openRemoteFiles(encrypted, folder, cache, toEncryptedFolder(folder)), mode),
+    plain: (folder) => openRemoteFiles(objects, folder, cache),
+  };
+  return { store, encryption, mode, changes, openFiles, repositories };
+}
+
+/** Spares a plaintext store the search for keys, which each look for an encrypted repository would start with. */
+const hideWhilePlain = (files: RepositoryFiles, mode: StoreMode): RepositoryFiles => ({
+  ...files,
+  getSize: async (path) => ((await mode.isEncrypted('cached')) ? await files.getSize(path) : null),
+  read: async (...request) => ((await mode.isEncrypted('cached')) ? await files.read(...request) : null),
+  list: async (folder) => ((await mode.isEncrypted('cached')) ? await files.list(folder) : []),
+});
+
+/** Looks once whether the store is encrypted, or would be by its first copy. */
+export async function isStoreEncrypted(
+  config: S3StoreLocation | SftpStoreLocation,
+  deps: RemoteStoreDependencies,
+): Promise<boolean> {
+  const { store, mode } = openRemoteStore(config, deps);
+  return await mode.isEncrypted('fresh').finally(() => store.close());
 }
 
 /** Throws unless this controller can list the store, and write and delete in it. It creates no encryption key. */

@@ -21,6 +21,7 @@ import { getHostPath } from '../../core/storage/location.ts';
 import { listDefinedUses } from '../../core/storage/stack-uses.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { FoundBackup } from '../../operations/self-backup/find-backup.ts';
+import { digestKitPart } from '../../operations/self-backup/kit.ts';
 import { getStacksDir } from '../../operations/stack-paths.ts';
 import { listInventory, type StoredState } from '../../state/inventory.ts';
 import { State } from '../../state/state.ts';
@@ -150,6 +151,7 @@ function prepareDatabases({ found, layout, scratchDir: directory, kit, nowMs }: 
     const { requestStacks = [], heldStacks = [], builtImages = [] } = bootstrap.get() ?? {};
     bootstrap.put({
       backupAtMs: entry.madeAtMs,
+      keyDigest: digestKitPart(kit.ageKey, kit.ageKey),
       formerStateDir: backup.stateDir,
       uncheckedNodes: null,
       requestStacks,

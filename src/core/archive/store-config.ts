@@ -24,7 +24,8 @@ export interface ArchiveStoreConfig {
 
 export interface S3StoreLocation {
   readonly kind: 's3';
-  readonly encrypt: boolean;
+  /** Null if the settings do not say, so that the store's content decides. */
+  readonly encrypt: boolean | null;
   /** The server's URL, or null for the AWS endpoint of `region`. */
   readonly endpoint: string | null;
   readonly bucket: string;
@@ -43,7 +44,8 @@ export interface S3StoreLocation {
 
 export interface SftpStoreLocation {
   readonly kind: 'sftp';
-  readonly encrypt: boolean;
+  /** Null if the settings do not say, so that the store's content decides. */
+  readonly encrypt: boolean | null;
   readonly host: string;
   readonly port: number;
   readonly username: string;
@@ -122,7 +124,7 @@ function parseS3Config(config: ArchiveStoreConfig, field: string): S3StoreLocati
     return { error: `${field} sets both instanceRole and fixed credentials: remove one` };
   return {
     kind: 's3',
-    encrypt: config.encrypt ?? false,
+    encrypt: config.encrypt ?? null,
     endpoint: url ?? null,
     bucket,
     region: region ?? 'us-east-1',
@@ -156,7 +158,7 @@ function parseSftpConfig(config: ArchiveStoreConfig, field: string): SftpStoreLo
     return { error: `${field} has no credentials: set sshKeyFile or password` };
   return {
     kind: 'sftp',
-    encrypt: config.encrypt ?? false,
+    encrypt: config.encrypt ?? null,
     host: parsed.hostname.replace(/^\[|\]$/g, ''),
     port: parsed.port === '' ? 22 : Number(parsed.port),
     username: decodeURIComponent(parsed.username),

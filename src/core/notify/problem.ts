@@ -77,6 +77,7 @@ export type ProblemKind =
   | 'replica-lag'
   | 'self-backup'
   | 'store-check'
+  | 'store-key'
   | 'node'
   | 'disk'
   | 'retention'

@@ -16,6 +16,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
 import { getDrillStatus } from '../restore/drill/drill-schedule.ts';
 import { listLaggingReplicas } from './lagging-replicas.ts';
+import { describeUnsavedKey } from './unsaved-keys.ts';
 
 /** The kinds of warnings about a stack's backups, with the most serious one first. */
 const WARNING_KINDS = [
@@ -27,6 +28,7 @@ const WARNING_KINDS = [
   'pending',
   'stale',
   'misdated',
+  'key-unsaved',
   'partial',
   'unproven',
   'drill-overdue',
@@ -178,6 +180,8 @@ function* listArchiveWarnings(
   if (backup?.state === 'pending')
     yield { kind: 'pending', message: 'the data has no archive until the first scheduled backup', help: backUp };
   if (!last) return;
+  const unsavedKey = describeUnsavedKey(deps);
+  if (unsavedKey) yield { kind: 'key-unsaved', ...unsavedKey };
   if (isInFuture(last.atMs, clock.nowMs()))
     yield {
       kind: 'misdated',

@@ -59,7 +59,9 @@ export async function findNewestBackup(stores: readonly BackupStore[], signal: A
     }
   const names = stores.map(({ name }) => name).join(' or ');
   throw new Fault('ARCHIVE_MISSING', [`found no backup of the controller in ${names}`, ...problems].join('; '), {
-    data: { cure: 'mount the disk of a folder store, or put current credentials where windlass.yaml names them' },
+    data: {
+      cure: 'mount the disk of a folder store, or put current credentials where windlass.yaml names them; for a store that was added after the kit was written, name it in a windlass.yaml on this host and pass --keep-settings',
+    },
   });
 }
 

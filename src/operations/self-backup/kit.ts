@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { CONTENTS_VERSION, KIT_FORMAT, type RecoveryKit } from '../../core/self-backup/contents.ts';
 import { isRenewed, listNamedFiles, listNamedPaths, listStoreReferences } from '../../core/self-backup/named-paths.ts';
-import type { KitRecord, SelfBackupRecord } from '../../state/records/self-backup.ts';
+import { AGE_KEY_PART, type KitRecord, type SelfBackupRecord } from '../../state/records/self-backup.ts';
 import { type BackupDependencies, describeSetup, listCredentialRoots, readRecordedVariables } from './collect-setup.ts';
 
 interface CollectedKit {
@@ -32,15 +32,18 @@ export async function collectKit(deps: BackupDependencies, record: SelfBackupRec
   const parts = {
     'windlass.yaml': JSON.stringify(config),
     'the state directory': kit.stateDir,
-    'the age key': kit.ageKey,
+    [AGE_KEY_PART]: kit.ageKey,
     ...Object.fromEntries(kit.files.flatMap(({ path, base64 }) => (renewed.includes(path) ? [] : [[path, base64]]))),
     ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [`$${name}`, value])),
     ...secrets,
   };
-  // The digests are keyed with the age key, so that a reader of the state cannot test guesses of a password.
-  const digest = (value: string): string => createHmac('sha256', kit.ageKey).update(value).digest('hex');
-  return { kit, digests: Object.fromEntries(Object.entries(parts).map(([name, value]) => [name, digest(value)])) };
+  const digests = Object.entries(parts).map(([name, value]) => [name, digestKitPart(kit.ageKey, value)]);
+  return { kit, digests: Object.fromEntries(digests) };
 }
+
+/** The digest is keyed with the age key, so that a reader of the state cannot test guesses of a password. */
+export const digestKitPart = (ageKey: string, value: string): string =>
+  createHmac('sha256', ageKey).update(value).digest('hex');
 
 /**
  * Lists the parts of the kit that have changed since it was written. A new variable or file does not count, because the

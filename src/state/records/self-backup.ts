@@ -28,6 +28,8 @@ export interface BackupCopy {
   readonly pruneFailure?: string;
 }
 
+export const AGE_KEY_PART = 'the age key';
+
 export interface KitRecord {
   readonly path: string;
   readonly madeAtMs: number;
@@ -41,6 +43,8 @@ export interface KitRecord {
 
 export interface BootstrapRecord {
   readonly backupAtMs: number;
+  /** The digest of the age key in the kit that was used. The backup may be older than the record of that kit. */
+  readonly keyDigest?: string;
   /** The state directory on the lost host. */
   readonly formerStateDir: string;
   /** The nodes that have not been compared with the records yet. Null before the first attempt. */

@@ -45,6 +45,8 @@ export function defineArchiveScope(store: StateStore) {
     resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),
     /** Where each store last answered. The ID is `main` or `replica:NAME`. */
     storePlaces: new Repository<StorePlace>(store, 'store-place/'),
+    /** The age key that opens an encrypted store with archives, by the same ID. A kit's record has the same `digest`. */
+    storeKeys: new Repository<{ readonly digest: string; readonly recipient: string }>(store, 'store-key/'),
     /** The records of the places and disks that do not answer now. See store-places.ts. */
     setAsideRecords: new Repository<unknown>(store, 'store-aside/'),
     /** The digests of an archive's blobs, or the IDs of a group's members. The ID is `STORE DISK ARCHIVE`. */

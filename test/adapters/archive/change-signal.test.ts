@@ -21,7 +21,7 @@ it.each(['s3', 'sftp'])('one request to %s shows a probe or a successor', async 
       server instanceof S3Double
         ? new S3Objects({ config: createS3Config(server) })
         : new SftpObjects({ config: createSftpConfig(server) });
-    const changes = kind === 's3' ? signalByListing(objects, 'manifests/') : signalByFileSize(objects);
+    const changes = kind === 's3' ? signalByListing(objects, async () => 'manifests/') : signalByFileSize(objects);
     const store = new RemoteStore({ objects });
     onTestFinished(() => store.close());
     return new BackupStore({ store, changes, isOffHost: async () => true }, seal, 'controller');

@@ -1,12 +1,12 @@
-// Keeps a store without `encrypt` from being used on encrypted data, where its archives would look absent and new ones
-// would be stored in plaintext.
+// Keeps a store with `encrypt: false` from being used on encrypted data, where its archives would look absent and
+// new ones would be stored in plaintext.
 import { Fault } from '../../../core/fault.ts';
 import type { RemoteObjects } from '../remote/remote-objects.ts';
 import { isArchiveKey, NOTICE_KEY } from './layout.ts';
 
 export function refuseEncrypted(objects: RemoteObjects): RemoteObjects {
   const encryptedFault = (): Fault =>
-    new Fault('ARCHIVE_KEY_WRONG', `${objects.url}: the store is encrypted, but its settings lack \`encrypt: true\``);
+    new Fault('ARCHIVE_KEY_WRONG', `${objects.url}: the store is encrypted, but its settings have \`encrypt: false\``);
   const assertPlain = async (): Promise<void> => {
     if ((await objects.getSize(NOTICE_KEY)) !== null) throw encryptedFault();
   };

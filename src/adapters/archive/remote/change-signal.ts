@@ -6,9 +6,9 @@ const SIGNAL_KEY = 'signal';
 const MAX_SIGNAL_BYTES = 4_096;
 
 /** For S3, where listing the folder of the manifests is one request, and shows every change by itself. */
-export const signalByListing = (objects: RemoteObjects, folder: string): ChangeSignal => ({
+export const signalByListing = (objects: RemoteObjects, locateFolder: () => Promise<string>): ChangeSignal => ({
   async read() {
-    const listed = await objects.list(folder);
+    const listed = await objects.list(await locateFolder());
     return listed
       .map(({ key, sizeBytes, version }) => `${key} ${sizeBytes} ${version}`)
       .sort()

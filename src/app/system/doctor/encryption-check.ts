@@ -28,11 +28,24 @@ async function checkStore(
   const store = replica === null ? 'the main store' : `replica ${replica}`;
   const warn = (says: string, help: string): CheckResult => ({ check: CHECK, ok: true, warning: true, says, help });
   if (encryption === null)
+    return {
+      check: CHECK,
+      ok: true,
+      says: `${store} has \`encrypt: false\`, so its server can read the archived data`,
+      help: '',
+    };
+  const found = await encryption.inspect();
+  if (found === null) {
+    const fill =
+      replica === null
+        ? 'add a replica with an empty prefix or path to windlass.yaml, run `windlass backups replicate`, make that replica the main store'
+        : 'give it an empty prefix or path in windlass.yaml, run `windlass backups replicate`';
     return warn(
       `${store} is not encrypted, so its server can read the archived data`,
-      'set `encrypt: true` on the store in windlass.yaml, and keep a copy of the age key on another machine',
+      `to replace it with an encrypted one, ${fill}, restart the controller, run \`windlass recovery-kit FILE\`, and delete the old copy once you need none of its archives; \`encrypt: false\` keeps it as it is`,
     );
-  const { plainArchives, pendingRecipients } = await encryption.inspect();
+  }
+  const { plainArchives, pendingRecipients } = found;
   if (plainArchives > 0)
     return warn(
       `${store} still has ${plural(plainArchives, 'unencrypted archive')}`,

@@ -277,8 +277,8 @@ const storeFields = {
   ),
   encrypt: Type.Optional(
     Type.Boolean({
-      description: "whether to encrypt an S3 or SFTP store to the controller's age key and `archives.recipients`",
-      default: false,
+      description:
+        "whether to encrypt an S3 or SFTP store to the controller's age key and `archives.recipients`; by default, it is encrypted unless it already has plaintext archives",
     }),
   ),
   bucket: Type.Optional(

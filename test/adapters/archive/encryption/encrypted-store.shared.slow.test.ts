@@ -98,7 +98,7 @@ describe('a client that cannot decrypt the store', () => {
   it.each<[string, () => ArchiveStore]>([
     ['a wrong key', () => open(other)],
     ['no key', () => open(null)],
-    ['no `encrypt` setting', () => openStore(refuseEncrypted(openObjects()))],
+    ['`encrypt: false`', () => openStore(refuseEncrypted(openObjects()))],
   ])('gets an error and changes nothing with %s', async (_, openClient) => {
     await expectLockedOut(openClient(), await putArchive(open(host), 1));
   });
@@ -162,7 +162,7 @@ describe('changing recipients', () => {
     openStore(encryption);
     expect(await encryption.inspect()).toEqual({ pendingRecipients: [spare.recipient], plainArchives: 0 });
     await encryption.shareKeys();
-    expect((await encryption.inspect()).pendingRecipients).toEqual([]);
+    expect((await encryption.inspect())?.pendingRecipients).toEqual([]);
     expect((await open(spare).verify(id)).wrong).toEqual([]);
   });
 
@@ -207,13 +207,15 @@ it('is checked by doctor, which warns about a remote store without encryption an
   for (const objects of [good, wrong]) openStore(objects);
   const replicas = [
     { name: 'disk', store },
-    { name: 'plain', store, encryption: null },
+    { name: 'plain', store, encryption: { inspect: async () => null, shareKeys: vi.fn(), repairKeys: vi.fn() } },
+    { name: 'opted-out', store, encryption: null },
     { name: 'good', store, encryption: good },
     { name: 'wrong', store, encryption: wrong },
   ];
   const results = await checkEncryption({ replicas, recipients: [] });
   expect(results.map(({ ok, warning }) => [ok, warning])).toEqual([
     [true, true],
+    [true, undefined],
     [true, undefined],
     [false, undefined],
   ]);
