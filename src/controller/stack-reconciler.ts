@@ -39,6 +39,7 @@ import { updateHealth } from '../operations/reconcile/update-health.ts';
 import { readRollback } from '../operations/reconcile/wanted-version.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import { recordRunningInputs } from '../operations/resolve/running-inputs.ts';
+import { hideSecretFiles } from '../operations/resolve/secret-files.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
@@ -197,6 +198,8 @@ export class StackReconciler {
         index,
         listOutgoingStacks(deps, snapshot.fleet),
       );
+      // A secret file on the node can get a new value without a deploy.
+      await hideSecretFiles(ctx.forStack(name).deps, name);
       // The deploys of earlier releases recorded no secrets.
       if (evaluation?.kind === 'evaluated') await recordRunningInputs(ctx.forStack(name).deps, evaluation);
       return evaluation ?? null;

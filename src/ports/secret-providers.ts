@@ -29,7 +29,7 @@ export interface SopsFiles {
    * Returns what `sops -d` prints. Throws VAULT_KEY_WRONG when no key fits,
    * and SECRET_REFUSED when the file is damaged or unsupported. `onSecret` gets each value that is redacted from now on.
    */
-  decrypt(path: string, bytes: Uint8Array, onSecret?: (value: string) => void): Promise<Uint8Array>;
+  decrypt(path: string, bytes: Uint8Array, onSecret?: (value: string, pointer: string) => void): Promise<Uint8Array>;
 }
 
 export interface SecretProviders {

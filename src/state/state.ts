@@ -78,8 +78,8 @@ export class State {
 
   /**
    * Deletes what describes a deployment that was lost with its host. The holds stay, as do the stack's backups, its
-   * rollbacks, its external networks and the places of its mounts. The deployment's own record goes last, so that a crash does
-   * not hide the rest.
+   * rollbacks, its external networks, its past secrets and the places of its mounts. The deployment's own record goes
+   * last, so that a crash does not hide the rest.
    */
   forgetDeployment(name: string): void {
     const {
@@ -92,6 +92,7 @@ export class State {
       lastBackups,
       lastDrills,
       lastPassedDrills,
+      pastSecrets,
       ...lost
     } = this.stack;
     for (const repository of Object.values(lost)) repository.deleteAllOf(name);

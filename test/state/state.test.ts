@@ -68,6 +68,7 @@ const KEYS = {
     backupFailures: 'backup-failing/',
     futileStops: 'futile-stop/',
     passwordChanges: 'password-change/',
+    pastSecrets: 'past-secrets/',
     rehearsalSkips: 'rehearsal-skip/',
     startHolds: 'start-hold/',
     acceptances: 'acceptance/',

@@ -21,7 +21,7 @@ export class Redactor {
   #longest = 0;
 
   /**
-   * Registers a secret, along with its base64, URL-encoded, JSON-escaped and Compose-escaped forms. Values under four
+   * Registers a secret, along with its base64, URL-encoded, quoted and Compose-escaped forms. Values under four
    * characters are ignored.
    */
   add(value: string): void {
@@ -128,10 +128,17 @@ function hashAt(text: string, offset: number): number {
   return (a ^ (b << 4) ^ (c << 8) ^ (d << 11)) & (TABLE_SIZE - 1);
 }
 
+const escapeJson = (text: string): string => JSON.stringify(text).slice(1, -1);
+
 function listEncodedForms(value: string): ReadonlySet<string> {
-  const doubled = value.replaceAll('$', '$$$$');
-  const forms = new Set([value, value.trim(), JSON.stringify(value).slice(1, -1), doubled]);
-  for (const variant of [value, doubled]) forms.add(escapeGoJson(variant));
+  const forms = new Set<string>();
+  for (const variant of [value, value.trim()].flatMap((text) => [text, text.replaceAll('$', '$$$$')])) {
+    // Compose quotes a value in its message, and then quotes that message in its log.
+    for (const quoted of [escapeJson(variant), escapeGoJson(variant)]) forms.add(quoted).add(escapeJson(quoted));
+    forms.add(variant).add(variant.replace(/\s+/g, ' '));
+    // These are the forms between the single quotes of YAML and of a shell.
+    for (const quote of ["''", "'\\''"]) forms.add(variant.replaceAll("'", quote));
+  }
   for (const encoded of listUrlForms(value)) forms.add(encoded);
   const bytes = Buffer.from(value, 'utf8');
   for (const encoded of listBase64Forms(bytes)) forms.add(encoded);

@@ -22,7 +22,7 @@ export function sopsFiles(input: SopsKeysInput): SopsFiles {
         const looksRandom = text.length >= 12 && /\d/.test(text) && /[a-z]/i.test(text) && !text.startsWith('/');
         if (value !== content && !looksRandom && !isSecretValue(pointer, text)) continue;
         input.redactor.add(text);
-        onSecret?.(text);
+        onSecret?.(text, pointer);
       }
       return content;
     },

@@ -50,6 +50,7 @@ export interface ComposeService
   readonly logging?: Keys<'driver'> & Keys<'options', Named<string>>;
   readonly credential_spec?: Keys<'file' | 'registry'>;
   readonly pre_start?: readonly PreStartHook[];
+  readonly post_start?: readonly ComposeHook[];
   readonly pre_stop?: readonly ComposeHook[];
 }
 

@@ -3,6 +3,7 @@
 import {
   type ComposeProject,
   type ComposeService,
+  escapeDollars,
   getResourceName,
   listMounts,
   parseEscapedProject,
@@ -98,6 +99,10 @@ function flattenService(
   return Object.keys(exact).length > 0 ? { fields, exact } : { fields };
 }
 
+/** The address of a remote build context may hold a token. Paths are stored as they are. */
+export const maskBuildContext = (context: string, salt: string, secretValues: readonly string[]): string =>
+  context.includes('://') && mayBeSecret(context, secretValues) ? maskValue(salt, context) : context;
+
 function readPorts(service: ComposeService): PublishedPort[] {
   const ports: PublishedPort[] = [];
   for (const port of service.ports ?? []) {
@@ -146,9 +151,9 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
   const laterHashes = hashRawProject(toLaterDialect(raw));
   const unlabelledHashes = hashWithoutLabels(raw);
   const project = context.project;
-  const secretValues = [...new Set([...findSecretValues(model), ...(context.secretValues ?? [])])].filter(
-    (value) => value.length >= 4,
-  );
+  // The model has each `$` doubled.
+  const supplied = (context.secretValues ?? []).filter(({ length }) => length >= 4);
+  const secretValues = [...new Set([...findSecretValues(model), ...supplied, ...supplied.map(escapeDollars)])];
   const services: DesiredService[] = Object.keys(model.services)
     .sort()
     .map((name) => {
@@ -181,7 +186,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         pullPolicy: readPullPolicy(service),
         build: service.build
           ? {
-              context: service.build.context,
+              context: maskBuildContext(service.build.context, context.salt, secretValues),
               digest: labels[LABELS.build] ?? '',
               ...(bases.length > 0 ? { bases } : {}),
             }

@@ -364,7 +364,7 @@ export interface Model {
   /** The variables that `configs` and `secrets` take their content from. Compose's output omits their values. */
   readonly environment?: Readonly<Record<string, string>>;
   /** The values that were registered for redaction while the stack was resolved, including those in its files. */
-  readonly secretValues?: readonly string[];
+  readonly secretValues?: SecretsBySource;
   /** The value of each secret reference. */
   readonly openedRefs?: ReadonlyMap<string, string>;
   /** The env and Compose files that were read from the host, by absolute path. */
@@ -374,3 +374,6 @@ export interface Model {
   /** The engine adapter calls this with the project's containers after each `up`, even a failed one. */
   readonly recordCreated?: (containers: readonly CreatedContainer[]) => void;
 }
+
+/** Secret values, by a name of their source that stays the same when a value is rotated. */
+export type SecretsBySource = ReadonlyMap<string, ReadonlySet<string>>;

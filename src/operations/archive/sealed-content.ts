@@ -1,9 +1,8 @@
 // Encrypts and decrypts one host file of an archive, to the same recipients as its vault values.
-import { Fault } from '../../core/fault.ts';
-import type { Dependencies } from '../dependencies.ts';
 
-/** Redacting a shorter value would garble unrelated output. */
-const MIN_SECRET_LENGTH = 6;
+import { Fault } from '../../core/fault.ts';
+import { MIN_FILE_SECRET_LENGTH } from '../../core/render/secrets/secret-values.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 interface SealedContent {
   readonly base64: string;
@@ -54,6 +53,6 @@ export async function openContent(
     throw new Fault('ARCHIVE_INVALID', `the sealed file ${path} is malformed`);
   const bytes = Buffer.from(content.base64, 'base64');
   const secret = content.isSecret ? bytes.toString().trim() : '';
-  if (secret.length >= MIN_SECRET_LENGTH) hide(secret);
+  if (secret.length >= MIN_FILE_SECRET_LENGTH) hide(secret);
   return { bytes, salt: content.salt, isMounted: content.isMounted === true };
 }

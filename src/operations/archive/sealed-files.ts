@@ -6,9 +6,9 @@ import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
+import { readAbsoluteFile } from '../resolve/read-absolute-file.ts';
 import { type HostFileContent, readFilesOnHost } from '../resolve/running-inputs.ts';
 import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../stack-paths.ts';
-import { readAbsoluteFile } from './read-absolute-files.ts';
 import { sealContent } from './sealed-content.ts';
 
 export interface SealedFile extends Omit<HostFileContent, 'bytes' | 'isSecret'> {

@@ -50,7 +50,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { ctx, stacks, layers } = options;
   const { deps } = ctx;
   // A failure quotes the log of a container, which may still have an earlier value.
-  if (!options.dryRun) for (const { name } of stacks) await hideKeptSecrets(deps, name);
+  if (!options.dryRun) for (const { name } of stacks) await hideKeptSecrets(ctx.forStack(name).deps, name);
   const history = new DeployHistory(options, await readReplacedLogs(options), await findCauses(options));
   const plan = planDeploy(stacks, layers, deps.settings.concurrency);
   const predecessors = trackPredecessors(options);

@@ -7,6 +7,7 @@ import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { OverlayContent } from '../../core/render/project-context.ts';
+import { MIN_FILE_SECRET_LENGTH } from '../../core/render/secrets/secret-values.ts';
 import type { Desired, RootedMount } from '../../core/state/desired.ts';
 import { listServiceMounts } from '../../core/state/service-mounts.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -20,8 +21,6 @@ import { requireOverlay } from './setting.ts';
 
 /** A larger secret or config file is compared by its metadata. */
 const MAX_CONTENT_BYTES = 1024 * 1024;
-/** Redacting a shorter value would garble unrelated output. */
-const MIN_SECRET_LENGTH = 6;
 
 interface OverlayMount extends MountSource {
   /** The mount's path in the overlay. It differs from `path` if that leads through a symlink in git. */
@@ -190,7 +189,7 @@ async function recordMounts(
       kind: kind === 'secret' ? kind : 'config',
     });
     const text = Buffer.from(content).toString().trim();
-    if (kind === 'secret' && text.length >= MIN_SECRET_LENGTH) resolution.hide(text);
+    if (kind === 'secret' && text.length >= MIN_FILE_SECRET_LENGTH) resolution.hide(text, `secret ${mount.path}`);
   }
   resolution.contextFields = { ...resolution.contextFields, overlayContent };
 }

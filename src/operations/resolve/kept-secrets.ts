@@ -3,14 +3,15 @@
 
 import { ignoreFault } from '../../core/fault.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
 import { listServices } from '../../core/swarm/service-report.ts';
 import type { Envelope } from '../../ports/vault.ts';
 import type { KeptSecrets } from '../../state/records/kept-secrets.ts';
+import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
-
-type KeepingPorts = Pick<Dependencies, 'state' | 'envelope' | 'hide'>;
+import { hidePastSecrets, recordPastSecrets } from './past-secrets.ts';
+import { hideSecretFiles } from './secret-files.ts';
 
 const NOTHING_KEPT: KeptSecrets = { versions: [], coversDeployed: false };
 
@@ -35,10 +36,15 @@ export const nullOnFault = <Result>(work: () => Promise<Result>): Promise<Result
 
 /** Stores the secret values encrypted, and returns whether that worked. Call this before a container gets them. */
 export async function keepSecrets(
-  { state, envelope }: KeepingPorts,
+  deps: Dependencies,
   stack: string,
-  values: readonly string[],
+  { secretValues = new Map() }: Model,
+  absoluteFiles?: readonly HostFile[],
 ): Promise<boolean> {
+  const { state, envelope } = deps;
+  await recordPastSecrets(deps, stack, secretValues, { isComplete: true });
+  await hideSecretFiles(deps, stack, absoluteFiles);
+  const values = [...new Set(secretValues.values().flatMap((forms) => [...forms]))];
   if (!envelope || values.length === 0) return true;
   const { keptSecrets } = state.stack;
   const version = await nullOnFault(async () => {
@@ -57,9 +63,15 @@ export async function keepSecrets(
   return true;
 }
 
-/** Registers all kept values for redaction. Returns whether they include those of the deployed version. */
-export async function hideKeptSecrets({ state, envelope, hide }: KeepingPorts, stack: string): Promise<boolean> {
+/**
+ * Registers for redaction all kept values, the earlier values of each secret, and the secret files on the node. Returns
+ * whether the kept values include those of the deployed version.
+ */
+export async function hideKeptSecrets(deps: Dependencies, stack: string): Promise<boolean> {
+  const { state, envelope, hide } = deps;
+  await hideSecretFiles(deps, stack);
   if (!envelope) return false;
+  await hidePastSecrets(deps, stack);
   const { versions, coversDeployed } = state.stack.keptSecrets.get(stack) ?? NOTHING_KEPT;
   const hidden = getHiddenVersions(envelope);
   for (const { id, sealed } of versions) {

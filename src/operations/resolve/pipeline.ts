@@ -1,7 +1,6 @@
 // One uncached resolve: declaration → Compose model → opened secrets → desired state.
 
 import { createHash } from 'node:crypto';
-import { parseEscapedProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { carryDigests } from '../../core/render/carry-digests.ts';
@@ -10,7 +9,7 @@ import { buildDesired } from '../../core/render/desired.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { maskFields } from '../../core/render/secrets/private-values.ts';
 import { REDACTED_EVERYWHERE } from '../../core/render/secrets/secret-names.ts';
-import { findSecretValues, isSecretValue } from '../../core/render/secrets/secret-values.ts';
+import { isSecretValue } from '../../core/render/secrets/secret-values.ts';
 import { substituteSecrets } from '../../core/render/secrets/substitute-secrets.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
@@ -22,6 +21,7 @@ import { getProjectDir } from '../stack-paths.ts';
 import type { ResolveResult } from './cache.ts';
 import { buildModel } from './compose-model.ts';
 import { type Declaration, renderDeclaration } from './declaration.ts';
+import { hideModelSecrets } from './hide-model-secrets.ts';
 import { toStoredScan } from './inputs/file-scan.ts';
 import type { Resolution } from './resolution.ts';
 import { fingerprintSecrets, type OpenedSecrets, openSecrets } from './secrets.ts';
@@ -41,7 +41,7 @@ export async function runPipeline(
   const declaration = renderDeclaration(stack, snapshot);
   // Compose may quote a variable in an error.
   for (const [name, value] of Object.entries(declaration.environment))
-    if (isSecretValue(name, value, REDACTED_EVERYWHERE)) resolution.hide(value);
+    if (isSecretValue(name, value, REDACTED_EVERYWHERE)) resolution.hide(value, `secret ${name}`);
   const declared: ProjectContext = {
     ...identity,
     stack: stack.name,
@@ -78,9 +78,10 @@ export async function runPipeline(
   const openVariables = (variables: Variables): Variables =>
     Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, replaceTokens(value, open)]));
   const text = substituteSecrets(context, closed, open);
-  for (const value of findSecretValues(parseEscapedProject(text), REDACTED_EVERYWHERE)) resolution.hide(value);
+  for (const [ref, value] of values) resolution.hide(value, `secret ${ref}`);
+  await hideModelSecrets(resolution, text);
 
-  const opened = [...values.values(), ...resolution.secretValues];
+  const opened = [...values.values(), ...resolution.secretValues.keys()];
   const unmasked = buildDesired(
     { ...context, environment: openVariables(context.environment), secretValues: opened },
     text,
@@ -114,7 +115,7 @@ export async function runPipeline(
     model: {
       ...model,
       ...(translated && { swarm: translated.swarm }),
-      secretValues: [...new Set([...values.values(), ...resolution.hiddenValues])],
+      secretValues: resolution.hiddenValues,
       openedRefs: values,
       hostContents: resolution.hostContents,
     },

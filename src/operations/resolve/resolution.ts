@@ -62,9 +62,10 @@ export class Resolution implements ResolveRequest {
   readonly hostContents = new Map<string, Uint8Array>();
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();
-  readonly secretValues = new Set<string>();
-  /** All that `hide` has registered. */
-  readonly hiddenValues = new Set<string>();
+  /** The values that are masked in the stored result, each with its source. */
+  readonly secretValues = new Map<string, string>();
+  /** All that `hide` has registered, by source. */
+  readonly hiddenValues = new Map<string, Set<string>>();
   /** The references to external stores in the env files. */
   readonly storeSecrets: SecretRef[] = [];
   /** Private values that are hidden in the model's fields, but not in other text. */
@@ -114,18 +115,18 @@ export class Resolution implements ResolveRequest {
     return stat;
   }
 
-  /** Keeps a value out of all output, for as long as a container that gets it exists. */
-  hide(value: string): void {
+  /** Keeps a value out of all output. `source` names the secret, and stays the same when its value is rotated. */
+  hide(value: string, source: string): void {
     // The marker is no secret, and the message about a misplaced one must show it.
     if (value === '@secret!') return;
-    this.hiddenValues.add(value);
+    this.hiddenValues.set(source, (this.hiddenValues.get(source) ?? new Set<string>()).add(value));
     this.deps.hide(value);
   }
 
   /** Keeps a value out of all output and out of the stored result. */
-  addSecret(value: string): void {
-    this.secretValues.add(value);
-    this.hide(value);
+  addSecret(value: string, source: string): void {
+    this.secretValues.set(value, source);
+    this.hide(value, source);
   }
 
   warn(finding: Finding): void {

@@ -128,7 +128,7 @@ export class Resolver {
       latest = fresh.result;
       return fresh.model;
     };
-    const keep = ({ secretValues = [] }: Model): Promise<boolean> => keepSecrets(this.#deps, stack.name, secretValues);
+    const keep = (model: Model): Promise<boolean> => keepSecrets(this.#deps, stack.name, model, result.absoluteFiles);
     const { state } = this.#deps;
     const { desired, unminted, planDigest, secrets, hostFiles, diagnostics } = result;
     return {
@@ -181,13 +181,13 @@ export class Resolver {
       const { result, model } = await this.#slots.run(() => this.#runPipeline(new Resolution(this.#deps, request)));
       const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
       if (errors.length > 0) throw new InvalidStack(errors);
-      return { desired: result.desired, model };
+      return { desired: result.desired, model, absoluteFiles: result.absoluteFiles };
     };
     // A preview opens no secrets, and must not read the deployed values either.
-    const { desired, model } = await (secretUse === 'closed'
+    const { desired, model, absoluteFiles } = await (secretUse === 'closed'
       ? resolve()
       : keepDeployedValues(this.#deps, stack.name, resolve));
-    if (secretUse === 'mint') await keepSecrets(this.#deps, stack.name, model.secretValues ?? []);
+    if (secretUse === 'mint') await keepSecrets(this.#deps, stack.name, model, absoluteFiles);
     return { desired, model: confineModel(desired, model) };
   }
 

@@ -17,6 +17,7 @@ import type { StoppedClients } from '../deploy/deploy-run.ts';
 import { getAttemptTarget } from '../images/stack-images.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { inheritPastSecrets } from '../resolve/past-secrets.ts';
 import { checkModel } from '../runtime/compose/check-model.ts';
 
 const REFUSED_MODEL_CURE =
@@ -57,6 +58,7 @@ export async function evaluateForRestore(
   if (!synthetic) return evaluateWithImages(ctx, stack, commit);
   const evaluated = await evaluateWithImages(ctx, stack, commit, await loadArchivedImages(ctx, synthetic, commit));
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, synthetic.archive);
+  await inheritPastSecrets(ctx.deps, stack, manifest.stack);
   return { ...evaluated, excusableOneShots: listExcusableOneShots(ctx.deps, manifest, evaluated.resolved.desired) };
 }
 

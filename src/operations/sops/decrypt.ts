@@ -59,7 +59,9 @@ export async function decryptOrBlock(
       'encrypt it with SOPS and age, or remove it from git and keep the plaintext in the overlay',
     );
   try {
-    const plaintext = await decryptFile(resolution.deps, name, bytes, (value) => resolution.hide(value));
+    const plaintext = await decryptFile(resolution.deps, name, bytes, (value, pointer) =>
+      resolution.hide(value, `secret ${name}#${pointer}`),
+    );
     return detectEncryption(name, plaintext) === null ? plaintext : invalid(`${name} is encrypted twice`);
   } catch (error) {
     if (error instanceof Fault && error.code === 'SECRET_REFUSED') return invalid(error.message);

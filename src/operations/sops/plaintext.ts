@@ -22,7 +22,7 @@ export async function decryptFile(
   { providers }: Dependencies,
   name: string,
   bytes: Uint8Array,
-  onSecret?: (value: string) => void,
+  onSecret?: (value: string, pointer: string) => void,
 ): Promise<Uint8Array> {
   if (!providers?.sopsFiles) throw new Fault('SECRET_REFUSED', `cannot decrypt ${name}: SOPS is not available here`);
   return providers.sopsFiles.decrypt(name, bytes, onSecret);

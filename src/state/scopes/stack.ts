@@ -135,6 +135,8 @@ export function defineStackScope(store: StateStore) {
     stopTimes: define<StopTimes>('stopped-at/'),
     /** The secret values that the containers got, for redaction. They survive an uninstall, because containers can. */
     keptSecrets: define<KeptSecrets>('kept-secrets/', { clearOn: ['purge', 'drill-end'] }),
+    /** The last values of each secret, as JSON that is encrypted with the age key. They stay for as long as the data. */
+    pastSecrets: define<string>('past-secrets/', { clearOn: ['purge', 'drill-end'] }),
     /** The fingerprints of the host files and secrets that last resolved to the version with this digest. */
     appliedInputs: define<{ readonly digest: string; readonly inputs: OutsideInputs }>('applied-inputs/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],

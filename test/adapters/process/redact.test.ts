@@ -20,6 +20,8 @@ describe('a secret is redacted', () => {
     ['JSON-escaped as Go does', 'p@ss w$rd/\\u0026\\"ü'],
     ['as Compose writes it', 'p@ss w$$rd/\\u0026\\"ü'],
     ['with the doubled dollar of Compose', value.replaceAll('$', '$$$$')],
+    ['as Compose quotes it', 'p@ss w$$rd/&\\"ü'],
+    ['quoted twice', JSON.stringify(JSON.stringify(value))],
     ['in base64', Buffer.from(value).toString('base64')],
     ['in URL-safe base64', Buffer.from(value).toString('base64url')],
   ])('%s', (_form, printed) => {
@@ -92,4 +94,12 @@ test('thousands of secrets with a common prefix are redacted without changing ot
   expect(redactor.redact(`${line}secret-number-0-0 secret-number-1999-${1999 * 7919}`)).toBe(
     `${line}${REDACTED} ${REDACTED}`,
   );
+});
+
+test.each([
+  ['in the single quotes of YAML', "it's-secret", "it''s-secret"],
+  ['in the single quotes of a shell', "it's-secret", "it'\\''s-secret"],
+  ['with its short lines joined', 'ab12\ncd34\n', 'ab12 cd34'],
+])('a secret is redacted %s', (_where, value, printed) => {
+  expect(createRedactor(value).redact(printed)).toBe(REDACTED);
 });

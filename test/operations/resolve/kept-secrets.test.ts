@@ -1,5 +1,5 @@
-// A secret stays redacted while a container that got it exists, whatever has happened to its source.
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// A secret stays redacted while a container that got it exists, and for ten rotations, whatever has happened to its source.
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -11,8 +11,12 @@ import { openVault } from '../../../src/adapters/vault/embedded.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
 import { App } from '../../../src/app/app.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import { hideKeptSecrets } from '../../../src/operations/resolve/kept-secrets.ts';
+import { inheritPastSecrets } from '../../../src/operations/resolve/past-secrets.ts';
 import { sealSops } from '../../adapters/secrets/sops-encoder.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const [FIRST, SECOND, THIRD] = ['first-8d7f6a5b4c3d', 'second-1a2b3c4d5e6f', 'third-9e8d7c6b5a4f'];
@@ -20,6 +24,7 @@ const sopsKey = await generateX25519Identity();
 const recipients = [await identityToRecipient(sopsKey)];
 
 let sim: SimEnvironment;
+let outside: string;
 let host: string;
 let vault: ReturnType<typeof openVault> | undefined;
 
@@ -78,7 +83,8 @@ const setInVault = (value: string) => sim.deps.vault!.put('password', 'fleet', v
 
 beforeEach(() => {
   sim = new SimEnvironment();
-  host = join(sim.dir, 'checkout');
+  outside = mkdtempSync(join(memoryFolder(), 'wlt-host-'));
+  host = join(outside, 'checkout');
   mkdirSync(join(host, 'stacks/shop'), { recursive: true });
   vault = undefined;
   restart();
@@ -86,6 +92,7 @@ beforeEach(() => {
 afterEach(() => {
   vault?.close();
   sim.dispose();
+  rmSync(outside, { recursive: true });
 });
 
 it.each<[string, () => void, (value: string) => unknown]>([
@@ -105,25 +112,37 @@ it.each<[string, () => void, (value: string) => unknown]>([
     (value) => writeHost('stacks/shop/key', value),
   ],
   [
+    'a secret file with an absolute path',
+    () => declare('secrets: [key]', '', `secrets: { key: { file: ${host}/key } }`),
+    async (value) => {
+      writeHost('key', value);
+      // Only a commit recreates a container that mounts such a file.
+      if (value === SECOND) declare('secrets: [key], labels: [v=2]', '', `secrets: { key: { file: ${host}/key } }`);
+    },
+  ],
+  [
     'a SOPS file in the overlay',
     () => declare('volumes: ["./key.json:/key.json:ro"]'),
     async (value) => writeHost('stacks/shop/key.json', await encrypt(value)),
   ],
-])('redacts the earlier value from %s in a new process, until its container is replaced', async (_, prepare, set) => {
-  prepare();
-  await set(FIRST);
-  await apply();
-  await set(SECOND);
-  expect((await readLogs()).join()).not.toContain(FIRST);
-  expect(sim.deps.redact(FIRST)).toBe('[redacted]');
+])(
+  'redacts the earlier value from %s in a new process, also after its container is replaced',
+  async (_, prepare, set) => {
+    prepare();
+    await set(FIRST);
+    await apply();
+    await set(SECOND);
+    expect((await readLogs()).join()).not.toContain(FIRST);
+    expect(sim.deps.redact(FIRST)).toBe('[redacted]');
 
-  await apply();
-  await set(THIRD);
-  await readLogs();
-  expect([FIRST, SECOND].map(sim.deps.redact)).toEqual([FIRST, '[redacted]']);
-  const state = readdirSync(sim.dir, { withFileTypes: true }).filter((entry) => entry.isFile());
-  expect(state.filter(({ name }) => readFileSync(join(sim.dir, name)).includes(SECOND))).toEqual([]);
-});
+    await apply();
+    await set(THIRD);
+    await readLogs();
+    expect([FIRST, SECOND].map(sim.deps.redact)).toEqual(['[redacted]', '[redacted]']);
+    const state = readdirSync(sim.dir, { withFileTypes: true }).filter((entry) => entry.isFile());
+    expect(state.filter(({ name }) => readFileSync(join(sim.dir, name)).includes(SECOND))).toEqual([]);
+  },
+);
 
 it('redacts the values of earlier commits while a container outlives its changed SOPS file', async () => {
   declare('volumes: ["./conf:/conf:ro"], x-windlass: { onFileChange: ignore }');
@@ -168,4 +187,74 @@ it('deploys although the key is unusable', async () => {
   writeHost('stacks/shop/.env', `PASSWORD=${FIRST}\n`);
   await apply();
   expect(await readLogs()).toEqual(['[redacted]']);
+});
+
+it('redacts the last ten values of each secret, however often another one is rotated', async () => {
+  declare('environment: { A: $A, B: $B }', 'vars: { A: "ref+vault://password", B: "ref+vault://other" }');
+  const values = Array.from({ length: 12 }, (_, index) => `value-${index}-7c3d`);
+  for (const value of values) {
+    await sim.deps.vault!.put('other', 'fleet', value === values[0] ? FIRST : SECOND);
+    await setInVault(value);
+    await apply();
+  }
+  await readLogs();
+  expect(sim.deps.redact(FIRST)).toBe('[redacted]');
+  expect(values.filter((value) => sim.deps.redact(value) === value)).toEqual([values[0]]);
+});
+
+it('redacts a value that an earlier release deployed, after its rotation', async () => {
+  declare('', VAULT);
+  await setInVault(FIRST);
+  await apply();
+  sim.deps.state.stack.pastSecrets.delete('shop');
+  await setInVault(SECOND);
+  await apply();
+  await readLogs();
+  expect(sim.deps.redact(FIRST)).toBe('[redacted]');
+});
+
+it('redacts the earlier values for a copy of the stack too', async () => {
+  declare('', VAULT);
+  for (const value of [FIRST, SECOND]) {
+    await setInVault(value);
+    await apply();
+  }
+  await inheritPastSecrets(sim.deps, 'copy', 'shop');
+  restart();
+  await hideKeptSecrets(sim.deps, 'copy');
+  expect(sim.deps.redact(FIRST)).toBe('[redacted]');
+});
+
+it('shows a setting again that has moved from an env file into git', async () => {
+  declare('environment: { DOMAIN: $DOMAIN }');
+  writeHost('stacks/shop/.env', 'DOMAIN=shop.example.org\n');
+  await apply();
+  declare('environment: { DOMAIN: shop.example.org, MODE: live }');
+  writeHost('stacks/shop/.env', 'TZ=UTC\n');
+  await apply();
+  await readLogs();
+  expect(sim.deps.redact('shop.example.org')).toBe('shop.example.org');
+});
+
+it('names a secret file that it may not read, and withholds no log', async () => {
+  const path = join(outside, 'elsewhere');
+  writeFileSync(path, FIRST);
+  declare(
+    'command: [sh, -c, "echo started; sleep infinity"], secrets: [key]',
+    '',
+    `secrets: { key: { file: ${path} } }`,
+  );
+  await apply();
+  expect(await readLogs()).toEqual(['started']);
+  const results = JSON.parse((await windlass(sim, ['doctor', '-o', 'json'])).out);
+  expect(results).toContainEqual(
+    expect.objectContaining({ check: 'secrets', warning: true, says: expect.stringContaining(path) }),
+  );
+});
+
+it('redacts a password in git as the container gets it', async () => {
+  declare('environment: { DB_PASSWORD: "first-8d7f$$6a5b" }');
+  await apply();
+  await readLogs();
+  expect(sim.deps.redact('first-8d7f$6a5b')).toBe('[redacted]');
 });

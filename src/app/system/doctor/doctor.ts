@@ -23,6 +23,7 @@ import { checkProgram } from './program-check.ts';
 import { checkRecovery } from './recovery-check.ts';
 import { checkReplicaRetention } from './replica-check.ts';
 import { checkResticOnNodes, checkResticProgram } from './restic-check.ts';
+import { checkSecretFiles } from './secret-files-check.ts';
 import { checkSettings } from './settings-check.ts';
 import { checkStoreHealth } from './store-health-check.ts';
 
@@ -57,6 +58,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     doctorChecks.clock(ctx, tip),
   );
   await check('vault', '', () => doctorChecks.vault(ctx));
+  results.push(...(await checkSecretFiles(ctx)));
   await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(ctx, tip));
   results.push(...checkHostAccess(ctx.deps));
   if (ctx.deps.statusWriter) results.push(await checkStatus(ctx.deps, ctx.deps.statusWriter, signal));

@@ -52,6 +52,31 @@ export function listSecretForms(value: string): string[] {
   return [value, ...parts].flatMap((form) => [form, form.replaceAll('$', '$$$$')]);
 }
 
+const SHELL_SYNTAX = /[\s'"\\]/g;
+const MIN_SPLIT_LENGTH = 6;
+
+/**
+ * Compose splits a command that is written as one string as a shell would: it drops quotes and backslashes, and stops
+ * at an operator. Returns what that has made of each of the `values` in `args`, with spaces between the arguments.
+ */
+export function findSplitSecrets(args: readonly string[], values: readonly string[]): string[] {
+  const command = args.join(' ');
+  const bare = command.replace(SHELL_SYNTAX, '');
+  return values.flatMap((value) => {
+    if (args.some((arg) => arg.includes(value))) return [];
+    const whole = value.replace(SHELL_SYNTAX, '');
+    const [head = ''] = whole.split(/[;&|<>]/);
+    const wanted = bare.includes(whole) ? whole : bare.endsWith(head) ? head : '';
+    if (wanted.length < MIN_SPLIT_LENGTH) return [];
+    const offsets = Array.from(command.matchAll(/[^\s'"\\]/g), ({ index }) => index);
+    const start = bare.lastIndexOf(wanted);
+    return command.slice(offsets[start], offsets[start + wanted.length - 1]! + 1);
+  });
+}
+
+/** Lists the words of a split secret that are long enough to be masked. */
+export const listSplitWords = (secret: string): string[] => secret.split(' ').filter(({ length }) => length >= 4);
+
 const FREE_TEXT_FIELD =
   /^(?:environment|build\.args|(?:deploy\.)?labels|annotations|command|entrypoint|healthcheck\.test|logging\.options|post_start|pre_stop)\./;
 

@@ -4,6 +4,8 @@ import { digestParts } from '../content-digests.ts';
 import { MAYBE_SECRET, REDACTED_EVERYWHERE, STORED_AS_DIGEST } from './secret-names.ts';
 
 export const HIDDEN = '(secret)';
+/** Redacting a shorter content of a secret file would garble unrelated output. */
+export const MIN_FILE_SECRET_LENGTH = 6;
 const MIN_LENGTH = 8;
 const MIN_WORD_LENGTH = 12;
 

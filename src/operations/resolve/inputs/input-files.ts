@@ -185,7 +185,7 @@ function hideValues(resolution: Resolution, path: string, text: string, values: 
     const protection = value !== '' && replaceTokens(value, () => '') === '' ? 'none' : classifyValue(name, value);
     if (protection === 'none' || hasPlaceholderWord(value)) continue;
     if (protection === 'mask' || isPublicName(resolution, name, value)) resolution.maskedValues.add(value);
-    else for (const form of listSecretForms(value)) resolution.addSecret(form);
+    else for (const form of listSecretForms(value)) resolution.addSecret(form, `${name} of ${path}`);
   }
 }
 

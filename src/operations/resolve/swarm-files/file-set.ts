@@ -1,6 +1,8 @@
 // Collects the configs and secrets of one stack, checks them against Swarm's limits and names them.
+
 import { createHash } from 'node:crypto';
 import { extname } from 'node:path';
+import { MIN_FILE_SECRET_LENGTH } from '../../../core/render/secrets/secret-values.ts';
 import { formatSize } from '../../../core/size.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -12,8 +14,6 @@ import type { FileContent } from './read-content.ts';
 
 /** Swarm accepts only content that is smaller. */
 const SIZE_LIMITS: Readonly<Record<SwarmFileKind, number>> = { config: 1000 * 1024, secret: 500 * 1024 };
-/** Redacting a shorter value would garble unrelated output. */
-const MIN_SECRET_LENGTH = 6;
 
 export interface FileDeclaration {
   readonly kind: SwarmFileKind;
@@ -57,7 +57,7 @@ export class FileSet {
     const { bytes, committed, isDecrypted } = content;
     this.#checkSize(declaration, content);
     const text = kind === 'secret' ? Buffer.from(bytes).toString().trim() : '';
-    if (committed === null && text.length >= MIN_SECRET_LENGTH) this.#resolution.hide(text);
+    if (committed === null && text.length >= MIN_FILE_SECRET_LENGTH) this.#resolution.hide(text, `secret ${key}`);
     // The name in the cluster includes a hash, which must not reveal private content. A config from git is hashed as it
     // is, and an encrypted file by its ciphertext. Anything else needs the salt, which is lost with the state folder.
     const publicBytes = isDecrypted || kind === 'config' ? committed : null;
