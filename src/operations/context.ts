@@ -1,5 +1,6 @@
 // The context of every operation: the dependencies, the node and the long-lived services that are built on them.
 
+import type { ArchiveReason } from '../core/archive/reason.ts';
 import { Fault } from '../core/fault.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
@@ -22,13 +23,15 @@ import { FleetReader } from './source/fleet-reader.ts';
 
 /**
  * Returns the archive's ID, unless the context takes no backups. `untilMs` is set if the caller has a timeout, and
- * `forClient` if the caller updates another stack, which uses a database of this one.
+ * `forClient` if the caller updates another stack, which uses a database of this one. By default, the reason is that
+ * update, or else one of the stack itself.
  */
 export type CreateArchive = (
   stack: string,
   signal: AbortSignal,
   untilMs?: number,
   forClient?: { readonly isNested: boolean; readonly mustKeepServing: boolean },
+  reason?: ArchiveReason,
 ) => Promise<string | undefined>;
 
 /**

@@ -2,6 +2,7 @@
 import type { RestoreCaveat } from '../core/archive/caveats.ts';
 import type { BlobRef } from '../core/archive/manifest.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
+import type { ArchiveReason } from '../core/archive/reason.ts';
 import type { Fault } from '../core/fault.ts';
 import type { NodeRepositories, TreeReader, VerificationDepth } from './blob-repository.ts';
 import type { Freshness } from './file-cache.ts';
@@ -21,6 +22,10 @@ export type ArchiveStoreEntry =
       readonly stack: string;
       readonly group: string | null;
       readonly purpose: 'backup' | 'safety';
+      /** Set if the manifest says that this is a backup before an update. */
+      readonly reason?: ArchiveReason | null;
+      /** The revision that the stack ran, if the manifest has one. */
+      readonly commit?: string | null;
       readonly madeAtMs: number;
       /** Takes the place of `madeAtMs` in the order of archives. Set only after a wrong clock. */
       readonly orderMs?: number;

@@ -1,5 +1,6 @@
 // Remembers the archives of each replica. Lists can then show those that only a replica has without contacting it,
 // which may be slow, cost money or wake a disk.
+import { isDeepStrictEqual } from 'node:util';
 import type { ArchiveStoreEntry } from '../ports/archive-store.ts';
 import type { State } from './state.ts';
 import { toCopyId } from './store-memory.ts';
@@ -10,7 +11,8 @@ export function recordReplicaEntries(state: State, replica: string, listed: read
   const unseen = new Set(replicaEntries.ids().filter((id) => id.startsWith(toCopyId(replica, ''))));
   for (const entry of listed.filter(({ kind }) => kind !== 'damaged')) {
     const id = toCopyId(replica, entry.id);
-    if (!unseen.delete(id)) replicaEntries.put(id, entry, 'soon');
+    // An earlier release remembered fewer fields of an archive.
+    if (!unseen.delete(id) || !isDeepStrictEqual(replicaEntries.get(id), entry)) replicaEntries.put(id, entry, 'soon');
   }
   for (const id of unseen) replicaEntries.delete(id);
 }

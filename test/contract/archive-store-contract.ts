@@ -165,6 +165,7 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
       stack: 'sso',
       group: 'identity',
       purpose: 'backup',
+      commit: sampleManifest().revision?.commit,
       madeAtMs: sampleManifest().madeAtMs,
       sizeBytes: SAMPLE_TEXTS.join('').length,
       blobs: 4,

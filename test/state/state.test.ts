@@ -120,6 +120,7 @@ const KEYS = {
     pins: 'archive-pin/',
     backupDurationMs: 'archive-took/',
     takenForClients: 'archive-for-client/',
+    reasons: 'archive-reason/',
     verifiedAtMs: 'archive-verified/',
     drilledAtMs: 'archive-drilled/',
     formerProofs: 'archive-former-proofs/',

@@ -80,7 +80,7 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
     const { group, madeAtMs, members } = parsed.manifest;
     return { kind: 'group', id, group, madeAtMs, ...markOrder(parsed.manifest), members };
   }
-  const { stack, group, purpose, madeAtMs } = parsed.manifest;
+  const { stack, group, purpose, reason, revision, madeAtMs } = parsed.manifest;
   const blobs = listManifestBlobs(parsed);
   const sizeBytes = blobs.reduce((sum, blob) => sum + blob.sizeBytes, 0);
   return {
@@ -89,6 +89,8 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
     stack,
     group,
     purpose,
+    ...(reason && { reason }),
+    ...(revision && { commit: revision.commit }),
     madeAtMs,
     ...markOrder(parsed.manifest),
     sizeBytes,

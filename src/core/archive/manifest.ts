@@ -12,6 +12,7 @@ import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canoni
 import { CAVEAT_KINDS, MAX_CAVEAT_LENGTH, MAX_CAVEATS } from './caveats.ts';
 import { COVERAGE_STATUSES, MOUNT_TYPES } from './coverage.ts';
 import type { PayloadRecord, ResticLocation } from './payload.ts';
+import { UPDATE_REASONS } from './reason.ts';
 import { checkArchivePath } from './safe-path.ts';
 import { findSchemaError } from './schema-check.ts';
 
@@ -21,9 +22,9 @@ const GROUP_FORMAT = 'windlass-group';
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`. Version 9
- * adds `caveats`, 10 adds `unfinishedDeploy`, `orderMs` and `only`, and 11 adds `hostnames`.
+ * adds `caveats`, 10 adds `unfinishedDeploy`, `orderMs` and `only`, 11 adds `hostnames`, and 12 adds `reason`.
  */
-export const MANIFEST_VERSION = 11;
+export const MANIFEST_VERSION = 12;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -275,6 +276,8 @@ const optionalFields = {
   unfinishedDeploy: Type.Optional(
     Type.Object({ revision: Line, oneShots: Type.Array(Service, { maxItems: 10_000 }) }, strict),
   ),
+  /** Set in a backup before an update, so that any controller can give it the retention of such backups. */
+  reason: Type.Optional(oneOf(UPDATE_REASONS)),
   /** Set in the safety archive of a partial restore, which holds only the volumes and folders with these names. */
   only: Type.Optional(Type.Array(Path, { maxItems: 10_000 })),
   databases: Type.Optional(Type.Array(DatabaseRecord, { maxItems: 10_000 })),
@@ -438,8 +441,9 @@ const needsVersion8 = ({ format, restic, heldStill, keptChanging }: PayloadRecor
 export function chooseManifestVersion(
   payloads: readonly PayloadRecord[],
   hasReplay: boolean,
-  { hasCaveats = false, hasUnfinishedDeploy = false, isOfParts = false, hasHostnames = false } = {},
+  { hasCaveats = false, hasUnfinishedDeploy = false, isOfParts = false, hasHostnames = false, hasReason = false } = {},
 ): number {
+  if (hasReason) return 12;
   if (hasHostnames) return 11;
   if (hasUnfinishedDeploy || isOfParts) return 10;
   if (hasCaveats) return 9;
@@ -604,6 +608,7 @@ function findVersionError(manifest: Manifest): string | null {
   if (version < 9 && caveats) return 'has caveats, which its version does not support';
   if (version < 10 && unfinishedDeploy) return 'names an unfinished deploy, which its version does not support';
   if (version < 11 && manifest.hostnames) return 'has host names, which its version does not support';
+  if (version < 12 && manifest.reason) return 'has a reason, which its version does not support';
   const mayBePart = version >= 10 && purpose === 'safety';
   return only && !mayBePart ? 'holds only a part of its stack, which its version or purpose does not allow' : null;
 }

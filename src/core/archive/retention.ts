@@ -2,6 +2,7 @@
 
 import { isInFuture } from '../status/stored-times.ts';
 import { compareNewestFirst, getOrderMs, type Ordered } from './order.ts';
+import { type ArchiveReason, describeReason, UPDATE_REASONS } from './reason.ts';
 
 export const KEEP_COUNTS = ['last', 'hourly', 'daily', 'weekly', 'monthly'] as const;
 
@@ -34,8 +35,9 @@ export interface RetentionCandidate extends Ordered {
   readonly wasVerified?: boolean;
   /** A damaged archive does not count toward `keep`, so it cannot displace an intact one. */
   readonly isDamaged?: boolean;
-  /** Set if it was taken for the update of another stack. Such archives may be many, so they displace only each other. */
-  readonly isForClient?: boolean;
+  readonly reason?: ArchiveReason | null;
+  /** Set if the archive is not whole. */
+  readonly isPartial?: boolean;
   /** Set if the stack lost data after this archive, so that later archives lack it. The text says how it was lost. */
   readonly loss?: string | undefined;
   /** The databases for which this is the newest archive that is known to restore them. */
@@ -63,7 +65,9 @@ export interface RetentionDecision {
 
 const HOUR_MS = 3600_000;
 const DAY_MS = 86_400_000;
-const SAFETY_RETENTION_MS = 7 * DAY_MS;
+/** How long the archives stay that undo a mistake: safety archives, and the backups before updates. */
+const UNDO_RETENTION_MS = 7 * DAY_MS;
+const KEPT_UPDATES = 10;
 
 /** Buckets use UTC, so that retention does not depend on the local time zone. */
 const BUCKETS = {
@@ -113,15 +117,51 @@ function listKeptByDate(
   return [...applyPolicy({ ...keep, last: 0 }, past)].map(([id]) => id);
 }
 
-/** Returns one decision per archive, newest first. */
+type Times = Pick<RetentionInput, 'nowMs' | 'otherTimesMs'>;
+
+const isRecent = ({ madeAtMs }: Ordered, { nowMs, otherTimesMs = [] }: Times): boolean =>
+  Math.min(nowMs, ...otherTimesMs) - madeAtMs < UNDO_RETENTION_MS;
+
+/**
+ * Lists the ID and the reason for each backup before an update that stays whatever `keep` says. A day's first one is
+ * from before the release that the day's later updates try to repair. `archives` are sorted newest first.
+ */
+export function listKeptBeforeUpdates(
+  archives: readonly Pick<RetentionCandidate, 'id' | 'madeAtMs' | 'reason'>[],
+  times: Times,
+): readonly (readonly [string, string])[] {
+  return UPDATE_REASONS.flatMap((reason) => {
+    const recent = archives.filter((archive) => archive.reason === reason && isRecent(archive, times));
+    const firstOfDays = new Map(recent.map((archive) => [BUCKETS.daily(archive.madeAtMs), archive])).values();
+    const why = `taken ${describeReason(reason)} in the last 7 days`;
+    return [...new Set([...recent.slice(0, KEPT_UPDATES), ...firstOfDays])].map(({ id }) => [id, why] as const);
+  });
+}
+
+/**
+ * Returns one decision per archive, newest first. Some kinds of archive may be many, or lack data, so they must displace
+ * only each other. An archive therefore also stays if it would without any of those kinds.
+ */
 export function decideRetention(input: RetentionInput): readonly RetentionDecision[] {
-  const ofAll = decideTogether(input);
-  const own = input.archives.filter(({ isForClient }) => !isForClient);
-  if (own.length === input.archives.length) return ofAll;
-  const kept = decideTogether({ ...input, archives: own }).filter(({ isKept }) => isKept);
-  return ofAll.map((decision) =>
-    decision.isKept ? decision : (kept.find(({ id }) => id === decision.id) ?? decision),
-  );
+  const kinds: Readonly<Record<string, (archive: RetentionCandidate) => boolean>> = {
+    'partial archives': ({ isPartial }) => isPartial === true,
+    'backups for clients': ({ reason }) => reason === 'client-update',
+    'recent backups before updates': (archive) => archive.reason === 'update' && isRecent(archive, input),
+  };
+  const selections = [{ archives: input.archives, notes: [] as readonly string[] }];
+  for (const [name, isOfKind] of Object.entries(kinds))
+    for (const { archives, notes } of selections.filter(({ archives }) => archives.some(isOfKind)))
+      selections.push({
+        archives: archives.filter((archive) => !isOfKind(archive)),
+        notes: [...notes, `not counting ${name}`],
+      });
+  const decisions = new Map<string, RetentionDecision>();
+  for (const { archives, notes } of selections)
+    for (const { id, isKept, why } of decideTogether({ ...input, archives })) {
+      const earlier = decisions.get(id);
+      if (!earlier || (isKept && !earlier.isKept)) decisions.set(id, { id, isKept, why: [...why, ...notes] });
+    }
+  return [...decisions.values()];
 }
 
 function decideTogether(input: RetentionInput): readonly RetentionDecision[] {
@@ -139,7 +179,8 @@ function decideTogether(input: RetentionInput): readonly RetentionDecision[] {
     if (ifIntact.some(({ id, isKept }) => id === archive.id && isKept))
       addReason(archive.id, 'DAMAGED, does not count toward `keep`; delete it with `windlass backups remove`');
   }
-  for (const [id, reason] of applyPolicy(keep, counted)) addReason(id, reason);
+  for (const [id, reason] of [...applyPolicy(keep, counted), ...(keep ? listKeptBeforeUpdates(counted, input) : [])])
+    addReason(id, reason);
   for (const { keep: formerKeep, endedAtMs, untilMs } of input.former ?? []) {
     const existing = untilMs > earliestNowMs ? counted.filter((archive) => getOrderMs(archive) < endedAtMs) : [];
     for (const [id] of applyPolicy(formerKeep, existing))
@@ -169,8 +210,7 @@ function decideTogether(input: RetentionInput): readonly RetentionDecision[] {
       addReason(archive.id, `the newest that is known to restore database ${service}`);
     const pin = pins.get(archive.id);
     if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
-    if (archive.purpose === 'safety' && earliestNowMs - archive.madeAtMs < SAFETY_RETENTION_MS)
-      addReason(archive.id, 'recent safety archive');
+    if (archive.purpose === 'safety' && isRecent(archive, input)) addReason(archive.id, 'recent safety archive');
   }
   return archives.map(({ id, purpose }) => {
     const why = reasons.get(id)!;

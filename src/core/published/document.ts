@@ -1,5 +1,6 @@
 // Defines the status document that the controller publishes to git. It informs people and never authorises anything.
 import type { RestoreCaveat } from '../archive/caveats.ts';
+import type { ArchiveReason } from '../archive/reason.ts';
 import type { RequestSummary } from '../request/summary.ts';
 import type { SharedPlace } from '../storage/shared-places.ts';
 
@@ -24,6 +25,9 @@ interface ArchiveFacts {
   /** Set if retention or `backups remove` took the archive out of the main store. */
   readonly removed?: true;
   readonly wasOf: string | null;
+  /** The document of an earlier release has neither of these two. */
+  readonly commit?: string | null;
+  readonly reason?: ArchiveReason | null;
 }
 
 /** An entry of `backups list -o json`, with the data that a partial archive leaves out. */

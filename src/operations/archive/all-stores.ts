@@ -2,6 +2,7 @@
 // their archives from what the state remembers of them.
 import { compareNewestFirst, type Ordered } from '../../core/archive/order.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { type ArchiveOrigin, createOriginFinder } from '../../state/archive-reasons.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ArchiveCatalog, type ListedArchive } from './catalog.ts';
@@ -34,13 +35,15 @@ export async function listInAllStores(deps: Dependencies, stack?: string): Promi
       !mainIds.has(listed.id) && (stack === undefined || (listed.kind === 'archive' && listed.stack === stack)),
   );
   const copies = [...Map.groupBy(elsewhere, ({ listed }) => listed.id).values()];
-  return [...inMain, ...copies.map((ofArchive) => describeCopies(deps, ofArchive))].sort((a, b) =>
+  const findOrigin = createOriginFinder(deps);
+  const described = copies.map((ofArchive) => describeCopies(deps, ofArchive));
+  return [...inMain, ...described.map((archive) => ({ ...archive, ...findOrigin(archive.listed) }))].sort((a, b) =>
     compareNewestFirst(toOrdered(a), toOrdered(b)),
   );
 }
 
 /** The archive counts as damaged only if all of its copies are. */
-function describeCopies({ state }: Dependencies, copies: readonly Copy[]): LocatedArchive {
+function describeCopies({ state }: Dependencies, copies: readonly Copy[]): Omit<LocatedArchive, keyof ArchiveOrigin> {
   const { replicaEntries, verifiedAtMs, drilledAtMs, backupDurationMs, removedAtMs } = state.archive;
   const intact = copies.filter((copy) => findDamage(state, copy.listed.id, copy.replica) === null);
   const { replica, listed } = intact[0] ?? copies[0]!;

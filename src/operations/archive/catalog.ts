@@ -14,6 +14,7 @@ import { listRequestArchives } from '../../core/spec/kinds/request.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, OnBlobBytes } from '../../ports/archive-store.ts';
+import { type ArchiveOrigin, createOriginFinder } from '../../state/archive-reasons.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
@@ -47,7 +48,7 @@ interface PruneFacts {
   readonly isScheduled: boolean;
 }
 
-export interface ListedArchive {
+export interface ListedArchive extends ArchiveOrigin {
   readonly listed: ArchiveStoreEntry;
   /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
   readonly partial?: true;
@@ -103,6 +104,7 @@ export class ArchiveCatalog {
     const entries = await this.#archiveStore.list();
     const replicas = listReplicaStatuses(this.#deps);
     const findStack = entries.some(({ kind }) => kind === 'damaged') ? this.#buildStackLookup(entries) : () => null;
+    const findOrigin = createOriginFinder(this.#deps);
     const partialIds = new Set(entries.flatMap((entry) => (entry.kind === 'archive' && entry.partial ? entry.id : [])));
     const isPartial = (entry: ArchiveStoreEntry): boolean =>
       entry.kind === 'group' ? entry.members.some(({ archive }) => partialIds.has(archive)) : partialIds.has(entry.id);
@@ -121,6 +123,7 @@ export class ArchiveCatalog {
         durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
         wasOf: listed.kind === 'damaged' ? findStack(listed.id) : null,
+        ...findOrigin(listed),
       }));
   }
 
@@ -365,13 +368,13 @@ export class ArchiveCatalog {
     if (!this.#isReplica && this.#archives.replicas?.length)
       state.archive.removedAtMs.put(id, this.#deps.clock.nowMs(), 'soon');
     forgetArchivedImages(this.#deps, id);
-    const { backupDurationMs, replicaCopies, takenForClients } = state.archive;
+    const { backupDurationMs, reasons, replicaCopies, takenForClients } = state.archive;
     const isElsewhere =
       (this.#isReplica && backupDurationMs.get(id) !== null) ||
       this.#deps.archives?.replicas?.some(
         ({ name }) => name !== this.#replica && replicaCopies.get(toCopyId(name, id)),
       );
-    if (takenForClients.get(id) && !isElsewhere) takenForClients.delete(id);
+    for (const marks of [takenForClients, reasons]) if (marks.get(id) && !isElsewhere) marks.delete(id);
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);

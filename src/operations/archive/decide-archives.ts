@@ -14,6 +14,7 @@ import {
 import { asFault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { createReasonFinder } from '../../state/archive-reasons.ts';
 import { listDumpProofs } from '../../state/dump-proofs.ts';
 import { findDamage } from '../../state/store-memory.ts';
 import { readOtherTimes } from '../../state/watched-clock.ts';
@@ -50,6 +51,7 @@ export async function decideArchives(
   const spare = (id: string, signer: string): void =>
     void foreign.push({ id, isKept: true, why: [`signed by ${signer}, does not count toward \`keep\``] });
   const ownKey = sparesOthers ? getOwnKey(keys) : null;
+  const findReason = createReasonFinder(deps);
   for (const { archive, store, replica } of stored) {
     const { id, madeAtMs, orderMs, purpose } = archive;
     try {
@@ -70,7 +72,8 @@ export async function decideArchives(
         verifiedAtMs,
         readAtMs,
         isDamaged,
-        isForClient: state.archive.takenForClients.get(id) !== null,
+        reason: findReason(archive),
+        isPartial: archive.partial === true,
         ...state.archive.formerProofs.get(id),
       });
       if (read.kind === 'archive' && purpose === 'backup')
@@ -86,7 +89,10 @@ export async function decideArchives(
   // Damage may pass or last, so the archives that matter in either case stay.
   const outcomes = rules.keep === null ? [] : [backups, backups.filter(({ isDamaged }) => !isDamaged)];
   const losses = new Map(outcomes.flatMap((readable) => [...findLastBeforeLoss(readable)]));
-  const lastGood = new Map(outcomes.flatMap((readable) => [...findLastGoodArchives(readable, proofs)]));
+  // A partial archive may lack a database altogether, so it must not take the place of a whole one here either.
+  const partialIds = new Set(candidates.flatMap(({ id, isPartial }) => (isPartial ? id : [])));
+  const whole = outcomes.map((readable) => readable.filter(({ id }) => !partialIds.has(id)));
+  const lastGood = new Map([...whole, ...outcomes].flatMap((readable) => [...findLastGoodArchives(readable, proofs)]));
   const archives = candidates.map((candidate) => ({
     ...candidate,
     loss: losses.get(candidate.id),

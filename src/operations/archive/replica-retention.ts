@@ -2,7 +2,7 @@
 // protects its archives from a prune beyond the rules of the main store.
 
 import { canonicalText } from '../../core/archive/canonical-json.ts';
-import type { FormerRetention, RetentionPolicy } from '../../core/archive/retention.ts';
+import { type FormerRetention, listKeptBeforeUpdates, type RetentionPolicy } from '../../core/archive/retention.ts';
 import { changeRetention, GRACE_PERIOD_MS } from '../../core/archive/retention-change.ts';
 import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import { formatInstant } from '../../core/spec/kinds/request.ts';
@@ -11,6 +11,7 @@ import { toZonedSchedule } from '../../core/status/schedule.ts';
 import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { getHighestOrderMs } from '../../state/archive-order.ts';
+import { createReasonFinder } from '../../state/archive-reasons.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { State } from '../../state/state.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
@@ -75,6 +76,13 @@ export function listSkippedCopies(state: State, { name, keep }: Replica): Readon
   return new Set(keep && record && canonicalText(record.keep) === canonicalText(keep) ? record.ids : []);
 }
 
+/** Lists the backups before updates that any `keep` retains. An earlier release may have left them out of a replica. */
+function listKeptUpdates(deps: Dependencies, entries: readonly StackArchive[]): readonly string[] {
+  const findReason = createReasonFinder(deps);
+  const archives = entries.map((entry) => ({ ...entry, reason: findReason(entry) }));
+  return listKeptBeforeUpdates(archives, { nowMs: deps.clock.nowMs() }).map(([id]) => id);
+}
+
 /** Decides and stores which of the main store's archives the replica lacks and would not keep. */
 export async function updateSkippedCopies(
   deps: Dependencies,
@@ -98,7 +106,8 @@ export async function updateSkippedCopies(
     if (selectStack(listings.copies, stack).length === 0) startHistory(deps, replica, stack);
     // Deciding reads manifests from the replica, so it is repeated only for a stack that has a new backup.
     const backups = entries.filter(({ id, purpose }) => purpose === 'backup' && !inUse.has(id));
-    const isDecided = backups.every(({ id }) => known.has(id));
+    const due = backups.length > 0 ? listKeptUpdates(deps, selectStack(listings.main, stack)) : [];
+    const isDecided = backups.every(({ id }) => known.has(id) && !due.includes(id));
     const wanted = isDecided ? null : await findWantedCopies(deps, archives, replica, stack, listings);
     for (const { id } of backups) if (!wanted?.has(id)) skipped.add(id);
   }

@@ -1,4 +1,5 @@
 // What the caller of a backup can ask for.
+import type { ArchiveReason } from '../../core/archive/reason.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ChosenPart } from '../../state/records/restore-plan.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
@@ -6,6 +7,8 @@ import type { TurnOptions } from './backup-turn.ts';
 import type { BackupSubject } from './recorded-subject.ts';
 
 export interface BackupOptions extends TurnOptions {
+  /** Why the archive is taken, if the trigger does not tell. */
+  readonly reason?: ArchiveReason | undefined;
   /** Receives the routine steps in place of `note`. */
   readonly onStep?: ((line: string) => void) | undefined;
   readonly onTransfer?: TransferListeners['onTransfer'];

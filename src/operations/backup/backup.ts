@@ -44,10 +44,10 @@ const SKIP_POST_BACKUP = {
 /** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
 export const createBackupAction =
   (ctx: OperationContext): CreateArchive =>
-  async (stack, signal, untilMs, forClient) => {
-    if (forClient)
-      return (await backup(ctx, stack, { signal, trigger: 'hook', untilMs, isForClient: true, ...forClient })).archive;
-    const { archive } = await backup(ctx, stack, { signal, trigger: 'hook', isNested: true, untilMs });
+  async (stack, signal, untilMs, forClient, reason = forClient ? 'client-update' : 'update') => {
+    const options = { signal, trigger: 'hook', untilMs, reason };
+    if (forClient) return (await backup(ctx, stack, { ...options, isForClient: true, ...forClient })).archive;
+    const { archive } = await backup(ctx, stack, { ...options, isNested: true });
     const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, archive);
     attempts(ctx.deps.store, stack).recordBackup(archive, findBackupGaps(manifest));
     return archive;

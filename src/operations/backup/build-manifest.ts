@@ -13,6 +13,7 @@ import {
   type ManifestVar,
 } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { type ArchiveReason, isUpdateReason } from '../../core/archive/reason.ts';
 import { archivedRefPath, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import { isOptionalOneShot } from '../../core/compose/optional-dependencies.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
@@ -55,6 +56,7 @@ export async function prepareManifest(
   appBackup: Backup | null,
   contents: {
     readonly purpose: 'backup' | 'safety';
+    readonly reason: ArchiveReason | undefined;
     readonly capture: CapturePlan;
     readonly databases: readonly DatabaseRecord[];
     readonly caveats: readonly RestoreCaveat[];
@@ -72,7 +74,7 @@ export async function prepareManifest(
   const { settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { writer, capture, databases, caveats, hostnames } = contents;
+  const { writer, capture, databases, caveats, hostnames, reason } = contents;
   const hasHostnames = Object.keys(hostnames).length > 0;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
@@ -115,12 +117,14 @@ export async function prepareManifest(
     version: chooseManifestVersion(records, hasReplay, {
       hasCaveats: caveats.length > 0,
       hasHostnames,
+      hasReason: isUpdateReason(reason),
       hasUnfinishedDeploy: Boolean(unfinishedDeploy),
       isOfParts: capture.only !== undefined,
     }),
     stack: stack.name,
     payloads: [...records],
     purpose: contents.purpose,
+    ...(isUpdateReason(reason) && { reason }),
     project: desired.project,
     node: stack.node,
     runtime: stack.runtime,

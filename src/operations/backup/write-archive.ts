@@ -1,6 +1,7 @@
 // Writes one archive, as a list of steps. Each step is a file in steps/.
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import type { Fault } from '../../core/fault.ts';
+import { toArchiveReason } from '../../state/archive-reasons.ts';
 import type { BackupResult } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
@@ -46,6 +47,8 @@ async function runSteps(
     if (restartFault) onRestartFault(restartFault);
     if (!(await contents.proofs.replayPending())) return null;
     const archive = await store.publish(encodeManifest(manifest).bytes);
+    const { trigger = 'cli', reason = toArchiveReason(plan.purpose, trigger) } = order.options;
+    ctx.deps.state.archive.reasons.put(archive, reason);
     if (order.options.isForClient) ctx.deps.state.archive.takenForClients.put(archive, true);
     return await reportArchive(plan, contents, quiesce, { archive, manifest });
   } catch (error) {

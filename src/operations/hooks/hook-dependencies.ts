@@ -145,7 +145,8 @@ export function createHookDeps(
         ...(ctx.createArchive
           ? {
               async backup(_: string, signal: AbortSignal, untilMs: number) {
-                await ctx.createArchive!(stack.name, signal, untilMs);
+                // Only the pre phase of a deploy has `afterBackup`.
+                await ctx.createArchive!(stack.name, signal, untilMs, undefined, afterBackup ? 'update' : 'hook');
                 await afterBackup?.(signal, untilMs);
               },
             }

@@ -96,7 +96,7 @@ async function takeBackups(
     try {
       const watch = { update, provider: stack, isFix: isDownOrHalfDeployed(ctx.deps, update), signal };
       const outcome = await runUnlessLocked(ctx, watch, (signal) =>
-        backUpForCopy(ctx, stack, isEarlier, signal, stack !== update.name),
+        backUpForCopy(ctx, stack, 'rehearsal', isEarlier, signal, stack !== update.name),
       );
       if ('obstacle' in outcome) note(`warning: going on without a new backup of ${stack}: ${outcome.obstacle}`);
       else backups.push({ stack, fault: null });

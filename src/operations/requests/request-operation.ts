@@ -240,7 +240,7 @@ async function runOperation(
     return remains === null ? outcome : `${outcome}; ${remains}`;
   }
   const trigger = formatRequestTrigger(id);
-  const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
+  const withSafetyBackup = buildRestoreOptions(ctx, options, trigger, work.operation === 'upgrade');
   if (work.operation === 'recover') return recover(ctx, work.plan, { ...withSafetyBackup, id });
   if (work.operation !== 'restore' && work.operation !== 'upgrade') {
     const archiveLive = async (stack: string, move?: string, skipped: readonly string[] = []) =>
@@ -272,8 +272,18 @@ export const buildRestoreOptions = (
   ctx: OperationContext,
   options: Pick<RestoreOptions, 'signal' | 'note'>,
   trigger: string,
+  isUpgrade = false,
 ): Omit<RestoreOptions, 'id'> => ({
   ...options,
   backup: async (stack, purpose, only) =>
-    (await backup(ctx, stack, { ...options, purpose, only, trigger, isNested: true })).archive,
+    (
+      await backup(ctx, stack, {
+        ...options,
+        purpose,
+        only,
+        trigger,
+        isNested: true,
+        ...(isUpgrade && { reason: 'upgrade' }),
+      })
+    ).archive,
 });

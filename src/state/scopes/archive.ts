@@ -1,6 +1,7 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 
 import type { ResticLocation } from '../../core/archive/payload.ts';
+import type { ArchiveReason } from '../../core/archive/reason.ts';
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { RestoredVersion } from '../../core/state/revision.ts';
 import type { ArchiveStoreEntry, StorePlace } from '../../ports/archive-store.ts';
@@ -27,6 +28,8 @@ export function defineArchiveScope(store: StateStore) {
     backupDurationMs: new Repository<number>(store, 'archive-took/'),
     /** Marks the backup of a database before a client's update. It is deleted when the archive leaves its last store. */
     takenForClients: new Repository<true>(store, 'archive-for-client/'),
+    /** Why the archive was taken. It too is deleted when the archive leaves its last store. */
+    reasons: new Repository<ArchiveReason>(store, 'archive-reason/'),
     /** When the archive last passed `backups verify`. */
     verifiedAtMs: new Repository<number>(store, 'archive-verified/'),
     /** When the archive last passed a drill. Only a drill proves that it can be restored. */

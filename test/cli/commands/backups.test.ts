@@ -52,6 +52,20 @@ async function setUp() {
 
 const short = (id: string): string => id.slice(0, 12);
 
+it('ends each row of `backups list` with the commit and the reason, as in JSON', async () => {
+  const { sim, backUp, run } = await setUp();
+  await backUp('one', 'a');
+  await sim.run(backup(sim.ctx, 'one', { signal, trigger: 'schedule' }));
+  const commit = sim.deps.store.applied('one')!.revision;
+  const rows = (await run('list', 'one')).out.trim().split('\n');
+  const [header, ...ends] = rows.map((row) => row.split(/ +/).slice(-2).join(' '));
+  expect(header).toBe('COMMIT REASON');
+  expect(ends.toSorted()).toEqual([`${commit.slice(0, 7)} manual`, `${commit.slice(0, 7)} schedule`]);
+  const listed = JSON.parse((await run('list', 'one', '-o', 'json')).out);
+  expect(listed).toContainEqual(expect.objectContaining({ commit, reason: 'manual' }));
+  expect(listed).toContainEqual(expect.objectContaining({ commit, reason: 'schedule' }));
+});
+
 describe('`backups verify` with several IDs', () => {
   it('reports each archive, even if another is unreadable or missing', async () => {
     const { backUp, corruptData, corruptManifest, run } = await setUp();
@@ -125,7 +139,7 @@ describe('an archive that cannot be read', () => {
     await backUp('one', 'c');
     for (const id of [older, newer]) corruptManifest(id);
     const { out, err } = await run('list');
-    expect(Math.max(...out.split('\n').map((line) => line.length))).toBeLessThan(70);
+    expect(Math.max(...out.split('\n').map((line) => line.length))).toBeLessThanOrEqual(80);
     expect(out).toMatch(new RegExp(`^${short(older)}  one +damaged `, 'm'));
     expect(out).toMatch(new RegExp(`^${short(newer)}  two +damaged `, 'm'));
     expect(err).toMatch(new RegExp(`^${short(older)} of one cannot be read: \\w`, 'm'));

@@ -5,12 +5,13 @@ import { openSigningKey } from '../../../src/adapters/archive/signing.ts';
 import { checkReplicaRetention } from '../../../src/app/system/doctor/replica-check.ts';
 import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { Replication } from '../../../src/controller/schedules/replication.ts';
-import { encodeManifest } from '../../../src/core/archive/manifest.ts';
+import { encodeManifest, type Manifest } from '../../../src/core/archive/manifest.ts';
 import type { RetentionPolicy } from '../../../src/core/archive/retention.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { recordRetention } from '../../../src/operations/archive/record-retention.ts';
 import { listReplicaStatuses } from '../../../src/operations/archive/replica-status.ts';
+import { replicate } from '../../../src/operations/archive/replicate.ts';
 import { createLostHold } from '../../../src/operations/reconcile/request-holds.ts';
 import { chunksOf } from '../../adapters/archive/store-fixture.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
@@ -57,11 +58,11 @@ const listCopies = async () => (await getReplica().list()).map(({ id }) => id);
 const listEvents = (reason: string) => sim.deps.store.events({ limit: 100 }).filter((event) => event.reason === reason);
 const runDoctor = () => checkReplicaRetention(sim.ctx, [{ check: 'replica offsite', ok: true, says: '', help: '' }]);
 
-async function store(stack = 'shop', sign = sim.deps.archives!.sign): Promise<string> {
+async function store(stack = 'shop', sign = sim.deps.archives!.sign, change: Partial<Manifest> = {}): Promise<string> {
   const { store } = sim.deps.archives!;
   nowMs += 60_000;
   for (const text of SAMPLE_TEXTS) await store.putBlob(chunksOf(text));
-  const { bytes } = encodeManifest(sampleManifest({ stack, project: stack, madeAtMs: nowMs }));
+  const { bytes } = encodeManifest(sampleManifest({ stack, project: stack, madeAtMs: nowMs, ...change }));
   return await store.putManifest(bytes, sign(bytes));
 }
 
@@ -100,6 +101,41 @@ it('prunes a new replica at once, and does not copy the pruned archive again', a
   expect(await listCopies()).toEqual(ids.slice(0, 2));
   expect(listEvents('ArchiveRemoved')).toHaveLength(1);
   expect(await runDoctor()).toEqual([]);
+});
+
+it('copies the backups before updates, and keeps them for seven days by their manifests alone', async () => {
+  const update = await store('shop', undefined, { version: 12, reason: 'update' });
+  const later = [await store(), await store(), await store()].toReversed();
+  nowMs += 6 * DAY_MS;
+  await runController();
+  expect(await listCopies()).toEqual([...later.slice(0, 2), update]);
+  nowMs += DAY_MS;
+  await runController();
+  expect(await listCopies()).toEqual(later.slice(0, 2));
+});
+
+it('finds the backup before an update of an earlier release in the history, and copies it after all', async () => {
+  const run = { stack: 'shop', revision: commit, digest: '', outcome: 'succeeded', changes: [], hooks: [] } as const;
+  const times = { startedAtMs: nowMs, endedAtMs: nowMs + 1 };
+  const update = await store();
+  const later = await storeAndCopy(2);
+  expect(await listCopies()).toEqual(later);
+  const message = `archive ${update.slice(0, 12)}`;
+  sim.deps.store.putRun({ ...run, ...times, id: 'deploy', operation: 'deploy', trigger: 'poll', message: '' });
+  sim.deps.store.putRun({ ...run, ...times, id: 'backup', operation: 'backup', trigger: 'hook', message });
+  await replicate(sim.deps, sim.deps.archives!.replicas![0]!, { signal });
+  nowMs += DAY_MS;
+  await runController();
+  expect(await listCopies()).toEqual([...later, update]);
+  expect((await new ArchiveCatalog(sim.deps).list()).map(({ reason }) => reason)).toEqual([null, null, 'update']);
+});
+
+it('copies the last whole archives beside newer partial ones', async () => {
+  const whole = await store();
+  const storePartial = () => store('shop', undefined, { notCaptured: ['volume photos is external'] });
+  const [, second, third] = [await storePartial(), await storePartial(), await storePartial()];
+  await runController();
+  expect(await listCopies()).toEqual([third, second, whole]);
 });
 
 it('copies the skipped archives once `keep` is raised', async () => {

@@ -128,8 +128,20 @@ it('reads a server once for each commit that updates five clients, and keeps its
   expect(fleet.beforeRead).toHaveBeenCalledTimes(2);
   expect(fleet.listWarnings()).toEqual([]);
 
-  const decisions = await sim.run(new ArchiveCatalog(deps).prune((await readCurrentFleet(sim.ctx))!, 'db', true));
-  expect(decisions.filter(({ isKept }) => !isKept)).toMatchObject([{ id: first }]);
+  const catalog = new ArchiveCatalog(deps);
+  const listReasons = async (stack: string) => (await catalog.list(stack)).map(({ reason }) => reason);
+  expect((await listReasons('db')).toSorted()).toEqual(['client-update', 'client-update', 'manual']);
+  expect((await catalog.list(names[0])).map(({ listed }) => listed)).toMatchObject([
+    { reason: 'update' },
+    { reason: 'update' },
+  ]);
+  const fleetSnapshot = (await readCurrentFleet(sim.ctx))!;
+  const prune = async () => (await sim.run(catalog.prune(fleetSnapshot, 'db', true))).filter(({ isKept }) => !isKept);
+  expect(await prune()).toEqual([]);
+  // Without this, the week would count as a jump of the clock.
+  deps.state.controller.watchedClock.delete();
+  await sim.clock.advance(7 * 86_400_000);
+  expect(await prune()).toMatchObject([{ id: first }]);
   expect(fleet.listArchives()).toHaveLength(1);
 });
 

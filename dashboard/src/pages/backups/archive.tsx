@@ -2,6 +2,7 @@
 import { Anchor, Checkbox, Group, Stack, Text, TextInput } from '@mantine/core';
 import { useState } from 'react';
 import type { ArchiveDescription, ArchiveSummary } from '../../../../src/app/backups/list.ts';
+import { describeReason } from '../../../../src/core/archive/reason.ts';
 import { formatRestoreCommand, type RestoreCommand } from '../../../../src/core/request/commands.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
@@ -115,6 +116,7 @@ function listChecks(summary: ArchiveSummary): readonly Fact[] {
   const { durationMs, readAtMs, verifiedAtMs, replicas } = summary;
   const formatCheck = (ms: number | null) => (ms === null ? 'Never' : <Moment ms={ms} />);
   return [
+    ['Taken', summary.reason && describeReason(summary.reason)],
     ['Size', summary.kind === 'archive' && formatSize(summary.sizeBytes)],
     ['Took', durationMs !== null && formatAge(Math.max(1_000, durationMs))],
     ['Digests checked', formatCheck(readAtMs)],

@@ -1,6 +1,7 @@
 // Turns a stack's backups into labels, tones and one ordered list of entries.
 import type { ArchiveSummary } from '../../../../src/app/backups/list.ts';
 import type { BackupRun, StackTimeline } from '../../../../src/app/backups/timeline.ts';
+import { describeReason } from '../../../../src/core/archive/reason.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import type { Rating } from '../../status/protection.ts';
 import type { Appearance } from '../../status/stack-status.ts';
@@ -51,7 +52,13 @@ export function describeArchive(archive: ArchiveSummary): Entry {
   const contents = isGroup ? archive.members.map(({ stack }) => stack).join(', ') : formatSize(archive.sizeBytes);
   const place = archive.store === undefined ? 'copied to' : 'only in replica';
   const copies = archive.replicas.length > 0 ? `${place} ${archive.replicas.join(', ')}` : '';
-  const detail = [contents, archive.verifiedAtMs === null ? '' : 'passed a drill', copies].filter(Boolean).join(' · ');
+  const origin = [
+    archive.reason && describeReason(archive.reason),
+    archive.commit && `commit ${archive.commit.slice(0, 7)}`,
+  ];
+  const detail = [contents, ...origin, archive.verifiedAtMs === null ? '' : 'passed a drill', copies]
+    .filter(Boolean)
+    .join(' · ');
   const entry = { ...common, atMs: archive.madeAtMs, detail };
   if (archive.damagedAtMs !== null) return { ...entry, label: `${name}, damaged`, tone: 'bad' };
   return archive.partial

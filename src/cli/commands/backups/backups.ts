@@ -58,10 +58,24 @@ export const list: Command = {
     else if (archives.length > 0)
       io.print(
         formatTable(
-          ['ID', 'STACK', 'KIND', 'AGE', 'SIZE', 'TOOK', 'READ', 'VERIFIED', ...(hasReplicas ? ['REPLICAS'] : [])],
+          [
+            'ID',
+            'STACK',
+            'KIND',
+            'AGE',
+            'SIZE',
+            'TOOK',
+            'READ',
+            'VERIFIED',
+            ...(hasReplicas ? ['REPLICAS'] : []),
+            'COMMIT',
+            'REASON',
+          ],
           archives.map((archive) => [
             ...formatArchiveRow(archive, nowMs),
             ...(hasReplicas ? [formatReplicas(archive)] : []),
+            archive.commit?.slice(0, 7) ?? '-',
+            archive.reason ?? '-',
           ]),
           io.width,
         ),
@@ -101,10 +115,14 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
     // the stacks of that name on other nodes.
     const owners = published.archives.flatMap((entry) => (entry.kind === 'archive' ? [entry.stack] : []));
     const selected = stack === undefined || owners.includes(stack) ? [stack] : matchStackAddress(stack, owners);
-    const archives = published.archives.filter(
-      (entry) =>
-        stack === undefined || entry.kind === 'damaged' || (entry.kind === 'archive' && selected.includes(entry.stack)),
-    );
+    const archives = published.archives
+      .filter(
+        (entry) =>
+          stack === undefined ||
+          entry.kind === 'damaged' ||
+          (entry.kind === 'archive' && selected.includes(entry.stack)),
+      )
+      .map((entry) => ({ ...entry, commit: entry.commit ?? null, reason: entry.reason ?? null }));
     const emptyMessage = 'the status document lists no archives';
     return { archives, replicas: [], nowMs: Date.now(), emptyMessage, isUnknown: false };
   }

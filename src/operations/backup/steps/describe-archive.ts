@@ -35,6 +35,7 @@ export async function describeArchive(
   });
   const completeManifest = await prepareManifest(ctx, subject, appBackup, {
     purpose,
+    reason: plan.options.reason,
     capture,
     databases: dumps.dumped.map(({ database }) => database),
     hostnames: ofHostnames.kept,

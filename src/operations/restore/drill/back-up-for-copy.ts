@@ -11,10 +11,11 @@ import type { OperationContext } from '../../context.ts';
 export async function backUpForCopy(
   ctx: OperationContext,
   stack: string,
+  reason: 'rehearsal' | 'drill',
   isEarlier: boolean,
   signal: AbortSignal,
   isNeighbour = true,
 ) {
   const isLeased = listCurrentLeases().some(({ stacks }) => stacks?.includes(stack));
-  return backup(ctx, stack, { signal, trigger: 'hook', isNested: isLeased && isEarlier, isNeighbour });
+  return backup(ctx, stack, { signal, trigger: 'hook', reason, isNested: isLeased && isEarlier, isNeighbour });
 }

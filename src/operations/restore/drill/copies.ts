@@ -128,7 +128,7 @@ export async function archiveStatelessNeighbours(
     if (use === 'apart' || services.length === 0 || ctx.deps.state.stack.lastBackups.get(stack)) continue;
     const next = await planNextBackup(ctx, stack, { purpose: 'backup' }, signal).catch(ignoreUnresolved);
     if (next?.capture.mounts.every(({ status }) => status === 'excluded'))
-      await backUpForCopy(ctx, stack, isDeclared, signal).catch(ignoreFault);
+      await backUpForCopy(ctx, stack, 'drill', isDeclared, signal).catch(ignoreFault);
   }
 }
 
