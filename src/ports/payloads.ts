@@ -1,5 +1,6 @@
 // Reads a volume or folder as a tar stream, and restores such a stream into a new target, which it then verifies.
 // An incomplete read fails, and a live volume is never written to.
+import type { DataFiles } from '../core/archive/exit-writes.ts';
 import type { PayloadRecord } from '../core/archive/payload.ts';
 import type { PayloadPart } from '../core/archive/payload-part.ts';
 import type { DataLocation, DataMover } from './data-mover.ts';
@@ -113,6 +114,7 @@ export interface PayloadFingerprint {
   readonly newestChangeMs: number;
   /** Up to ten of the paths that have changed since the fingerprint `since`. */
   readonly changedPaths: readonly string[];
+  readonly dataFiles: DataFiles;
   /** The `soughtNames` that match no entry at any depth. */
   readonly absentNames: readonly string[];
   /** Whether a later backup may skip the data if it finds the same digest. Small data is simply read again. */

@@ -394,7 +394,9 @@ describe('large data', () => {
     const withTar = await protect();
     expect(readStack().backup).not.toHaveProperty('restic');
     expect(formatProposal(withTar)).toContain('about 3.8 GiB instead of 26.0 GiB');
-    expect(formatProposal(withTar)).toContain('shop: web, only if the data keeps changing, for about 1s');
+    expect(formatProposal(withTar)).toContain(
+      'shop: web, at the next backup, and at later ones if that stop calls for it, for about 1s',
+    );
     resticProblem = null;
     const withRestic = await protect();
     expect(readStack().backup).toMatchObject({ restic: ['**'], quiesce: 'auto', bulk: [`${host}/uploads`] });
@@ -613,5 +615,45 @@ describe('the guard against bad updates', () => {
     expect(readStack().onFailure).toBe(value);
     await commit();
     expect(await isNamedByDoctor()).toBe(false);
+  });
+});
+
+describe('a client and its database', () => {
+  async function deployClient(name: string): Promise<void> {
+    files[`${name}/compose.yaml`] = JSON.stringify({
+      services: {
+        app: { image: 'windlass-test/busybox:1', environment: { DB_HOST: 'store' }, volumes: ['data:/data'] },
+      },
+      volumes: { data: {} },
+      networks: { default: { external: true, name: 'db_default' } },
+    });
+    await commit();
+  }
+
+  beforeEach(async () => {
+    world.sim.world.addImage('mongo:7');
+    files['db/compose.yaml'] =
+      'services: { store: { image: "mongo:7", volumes: ["rows:/rows"] } }\nvolumes: { rows: {} }';
+    await deploy(['data:/data']);
+    await deployClient('wiki');
+  });
+
+  it('get the same time of night, as does a client that is added later', async () => {
+    await protect();
+    const { schedule, keep } = readStack('db').backup;
+    expect(readStack('wiki').backup.schedule).toBe(schedule);
+    expect(readStack('shop').backup.schedule).not.toBe(schedule);
+    await deployClient('blog');
+    await protect();
+    expect(readStack('blog').backup).toMatchObject({ schedule, keep, quiesce: 'auto' });
+    await commit();
+    expect((await protect()).changes).toEqual([]);
+  });
+
+  it('get the time that one of them has already', async () => {
+    files['wiki/stack.yaml'] = `${STACK}backup: { schedule: "30 23 * * *" }\n`;
+    await commit();
+    await protect(openApp(), ['db']);
+    expect(readStack('db').backup.schedule).toBe('30 23 * * *');
   });
 });

@@ -60,7 +60,7 @@ while True:
         next_burst = time.time() + random.uniform(0, 5)
 `;
 
-const WRITER_IMAGE: ImageRecipe = {
+export const WRITER_IMAGE: ImageRecipe = {
   tag: 'windlass-test-apps/sqlite-writer:1',
   packages: ['python3'],
   user: { name: 'app', id: 1000, home: '/first', folders: ['/first', '/second'] },
@@ -103,6 +103,10 @@ volumes: { first: {}, second: {} }`,
     });
     await run('apply', '--yes');
     const give = 'echo "$0" >/tmp/next; mv /tmp/next /tmp/order; while [ -e /tmp/order ]; do usleep 20000; done';
+
+    // The first backup stops the writer in any case, to see what it saves on exit.
+    docker('exec', container, 'timeout', '480', 'sh', '-c', give, 'rest');
+    await run('backup', name);
 
     for (const order of orders) {
       docker('exec', container, 'timeout', '480', 'sh', '-c', give, order);

@@ -87,7 +87,14 @@ interface Backup {
 async function backUp({ stack, store, server, client, run, runInClient }: Deployed, load: Load): Promise<Backup> {
   if (load === 'idle') {
     runInClient(buildWriter(store.put, load, '[ $count -lt 5 ]'));
-    awaitRest(docker('volume', 'inspect', '--format', '{{.Mountpoint}}', `${stack}_data`));
+    const mountpoint = docker('volume', 'inspect', '--format', '{{.Mountpoint}}', `${stack}_data`);
+    awaitRest(mountpoint);
+    if (store.reason === undefined) {
+      // The first backup may stop the server, to see what it saves on exit. The keys after it are only in its log.
+      await run('backup', stack);
+      runInClient(`key=after-stop; until ${store.put}; do sleep 0.2; done >/dev/null 2>&1; echo $key >>/tmp/${load}`);
+      awaitRest(mountpoint);
+    }
   } else docker('exec', '--detach', client, 'sh', '-c', buildWriter(store.put, load, '[ ! -e /tmp/end ]'));
   const acknowledged = await until(
     () => runInClient(`touch /tmp/${load}; cat /tmp/${load}`),

@@ -90,8 +90,15 @@ it.for(CASES)(
     // Gitea indexes a new repository in the background, and is idle only afterwards.
     const awaitIdle = 'while [ -n "$(find "$@" -mmin -0.1 ! -name "*-shm")" ]; do sleep 1; done';
     const mounts = inspect(container)['Mounts'] as readonly { Source: string }[];
-    execFileSync('timeout', ['300', 'sh', '-c', awaitIdle, 'sh', ...mounts.map(({ Source }) => Source)]);
+    const waitUntilIdle = () =>
+      execFileSync('timeout', ['300', 'sh', '-c', awaitIdle, 'sh', ...mounts.map(({ Source }) => Source)]);
+    waitUntilIdle();
 
+    // Proxies and Redis need no evidence. Gitea is stopped once, which shows that it saves nothing on exit.
+    if (application === 'gitea') {
+      await run('backup', name);
+      waitUntilIdle();
+    }
     const { StartedAt } = inspect(container).State;
     const output = await run('backup', name);
     expect(inspect(container).State.StartedAt, output).toBe(StartedAt);

@@ -77,6 +77,7 @@ const KEYS = {
     dumpProofs: 'dump-proofs/',
     freshExtensions: 'fresh-extensions/',
     reusablePayloads: 'reusable-payloads/',
+    stopEvidence: 'stop-evidence/',
     quiesced: 'quiesced/',
     moveMarkers: 'moving/',
     generations: 'generation/',
@@ -251,7 +252,9 @@ describe('clearStack', () => {
     'job-waiter/',
   ];
   const toKey = (prefix: string, stack: string): string =>
-    prefix + stack + ([...NESTED, 'dump-proofs/', 'fresh-extensions/'].includes(prefix) ? '/files' : '');
+    prefix +
+    stack +
+    ([...NESTED, 'dump-proofs/', 'fresh-extensions/', 'stop-evidence/'].includes(prefix) ? '/files' : '');
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
@@ -289,6 +292,7 @@ describe('clearStack', () => {
         'drill-round/',
         'dump-proofs/',
         'fresh-extensions/',
+        'stop-evidence/',
         'reusable-payloads/',
         'installing/',
         'compose-outputs/',
@@ -321,6 +325,7 @@ describe('clearStack', () => {
       [
         'dump-proofs/',
         'fresh-extensions/',
+        'stop-evidence/',
         'kept-secrets/',
         'installing/',
         'compose-outputs/',

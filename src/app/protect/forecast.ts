@@ -3,7 +3,13 @@ import { readManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import type { Place } from '../../core/protect/decide-place.ts';
-import { type DataShare, estimateHistory, estimateSpace, estimateStop } from '../../core/protect/estimate-backup.ts';
+import {
+  type DataShare,
+  estimateHistory,
+  estimateSpace,
+  estimateStop,
+  type StopNeed,
+} from '../../core/protect/estimate-backup.ts';
 import type { Forecast, PlaceReport } from '../../core/protect/report.ts';
 import { isForRestic } from '../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
@@ -25,8 +31,8 @@ export interface ForecastInput {
   /** The stack's backup settings, merged with the fleet's defaults if the stack inherits them. */
   readonly settings: BackupConfig;
   readonly held: readonly HeldPlace[];
-  /** The services that the backup may stop, with true for those that have `quiesce: auto`. */
-  readonly services: ReadonlyMap<string, boolean>;
+  /** The services that the backup may stop. */
+  readonly services: ReadonlyMap<string, StopNeed>;
 }
 
 export async function forecastBackups(run: Run, { stack, settings, held, services }: ForecastInput): Promise<Forecast> {

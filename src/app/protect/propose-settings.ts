@@ -9,6 +9,7 @@ import {
 } from '../../core/protect/decide-place.ts';
 import { proposeRoutine } from '../../core/protect/propose-routine.ts';
 import { proposeSavings } from '../../core/protect/propose-savings.ts';
+import type { SharedTime } from '../../core/protect/share-schedules.ts';
 import { isLarge } from '../../core/protect/subfolders.ts';
 import { formatSourceGlob } from '../../core/spec/backup-selection.ts';
 import type { YamlEdit } from '../../core/spec/edit-yaml.ts';
@@ -35,6 +36,7 @@ export interface FileSurvey {
   /** Whether the checkout's fleet.yaml sets `defaults.safeUpdates`. */
   readonly setsSafeUpdates: boolean;
   readonly backupDefaults: BackupConfig | undefined;
+  readonly sharedTime?: SharedTime;
 }
 
 export interface Proposal {
@@ -90,6 +92,7 @@ export function proposeSettings(survey: FileSurvey): Proposal {
       ? { edits: [], suggestions: [] }
       : proposeRoutine({
           file: path,
+          sharedTime: survey.sharedTime,
           settings: own,
           inherited,
           hooks: { ...declared.hooks, ...document.hooks },

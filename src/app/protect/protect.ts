@@ -6,6 +6,7 @@ import { isStrictlyWithin } from '../../core/paths.ts';
 import { plural } from '../../core/plural.ts';
 import { isBackedUp, judgeRoom } from '../../core/protect/judge-room.ts';
 import type { FileChange, FileEdit, ProtectReport, StackReport } from '../../core/protect/report.ts';
+import { findSharedTime } from '../../core/protect/share-schedules.ts';
 import { editYaml, type YamlEdit } from '../../core/spec/edit-yaml.ts';
 import type { Stack } from '../../core/spec/kinds/stack.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -13,6 +14,7 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { loadBackupSpec } from '../../operations/hooks/backup-spec.ts';
+import { findUsedDatabases } from '../../operations/links/database-uses.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { isInInventory, listInventory } from '../../state/inventory.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -107,9 +109,8 @@ export async function proposeProtection(
     run,
     names.filter((name) => !examined.includes(name) && !isOptedOut(run, name)),
   );
-  const proposed = await forEachFile(sharePlaces(surveyed, bystanders), listCopies, (survey) =>
-    proposeFile(run, survey),
-  );
+  const surveys = await addSharedTimes(run, sharePlaces(surveyed, bystanders));
+  const proposed = await forEachFile(surveys, listCopies, (survey) => proposeFile(run, survey));
   // Defaults for fleet.yaml are proposed only if no stacks are named, because they would also give backups to the other
   // stacks, and so stop their services.
   const fleet = selected.length > 0 ? { files: [], suggestions: [] } : proposeDefaults(run, declared, proposed);
@@ -150,6 +151,23 @@ export async function proposeProtection(
     },
     details: files,
   };
+}
+
+/** The links are taken from all deployed stacks, so that a stack gets the same time if it is protected alone. */
+async function addSharedTimes(run: Run, surveys: readonly FileSurvey[]): Promise<readonly FileSurvey[]> {
+  const { ctx, signal } = run;
+  const files = new Map(
+    [...run.deployed].flatMap(([name, copy]) => (copy instanceof Fault ? [] : [[name, copy.file]])),
+  );
+  const links: [string, string][] = [];
+  for (const [name, { path }] of files) {
+    const applied = ctx.deps.store.applied(name);
+    const uses = applied && (await findUsedDatabases(ctx.forStack(name), applied, signal).catch(ignoreFault));
+    for (const provider of (uses ?? []).flatMap((use) => files.get(use.provider) ?? []))
+      links.push([path, provider.path]);
+  }
+  const schedules = new Map([...files.values()].map(({ path, document }) => [path, document.backup?.schedule]));
+  return surveys.map((survey) => ({ ...survey, sharedTime: findSharedTime(survey.file.path, links, schedules) }));
 }
 
 async function proposeFile(run: Run, survey: FileSurvey): Promise<ProposedFile> {

@@ -4,6 +4,7 @@ import { type DeclaredDatabase, listDatabases } from '../../core/databases/decla
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { DISPENSABLE, isDispensable } from '../../core/protect/classify.ts';
 import type { Part, Place } from '../../core/protect/decide-place.ts';
+import type { StopNeed } from '../../core/protect/estimate-backup.ts';
 import { isBackedUp } from '../../core/protect/judge-room.ts';
 import { countKeptArchives } from '../../core/protect/propose-routine.ts';
 import type { PlaceReport, StackReport } from '../../core/protect/report.ts';
@@ -124,7 +125,11 @@ export async function reportStack(
       ? { place, action: row.action, sizeBytes: Math.max(0, (row.sizeBytes ?? 0) - innerBytes) }
       : [];
   });
-  const services = new Map(stopped.map((service) => [service, autos.includes(service)]));
+  const judgeService = (service: string): StopNeed => {
+    if (inspector.isUnproven(service)) return 'until-proven';
+    return autos.includes(service) ? 'if-data-changes' : 'always';
+  };
+  const services = new Map(stopped.map((service) => [service, judgeService(service)]));
   const paused = await findIrreplaceableServices(
     next.dataCtx,
     next.subject.resolved.desired,
@@ -176,7 +181,8 @@ export async function planWithDumps(
   );
   const stops = [...modes].flatMap(([service, mode]) => (mode === 'none' ? [] : service));
   const { desired } = next.subject.resolved;
-  const inspector = new ServerInspector(next.dataCtx, { desired, captured, modes, signal });
+  const stack = next.subject.stack.name;
+  const inspector = new ServerInspector(next.dataCtx, { stack, desired, captured, locations, modes, signal });
   const reasons = await inspector.findServersToStop();
   const autos = stops.filter((service) => modes.get(service) === 'auto' && !reasons.has(service));
   return { captured, locations, dumped, stops, autos, reasons, inspector };

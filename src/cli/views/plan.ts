@@ -199,10 +199,12 @@ export const formatPostponedHandover = ({ predecessor: outgoing, successor, reso
 
 /** Lists the hook phases before and after a change, in execution order. */
 export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanOutline['hooks']['get']>>): string[] =>
-  hooks.flatMap(({ phase, when, actions, stops, mayKeepRunning }) => [
+  hooks.flatMap(({ phase, when, actions, stops, mayKeepRunning, stopReasons }) => [
     `    ${io.paint('cyan', `hook ${phase}`)} ${when} the change`,
     ...actions.map((action, index) => `      ${index + 1}. ${oneLine(action)}`),
-    ...(stops ? [`      ${io.paint('yellow', `the backup ${formatBackupStops(stops, mayKeepRunning)}`)}`] : []),
+    ...(stops
+      ? [`      ${io.paint('yellow', `the backup ${formatBackupStops(stops, mayKeepRunning, stopReasons)}`)}`]
+      : []),
   ]);
 
 const formatHooks = (io: Painter, view: PlanOutline, stack: string): string[] =>

@@ -17,6 +17,7 @@ const ROOM: Record<StoreRoom['verdict'], string> = {
 
 const CONDITIONS: Record<ExpectedStop['when'], string> = {
   always: 'at each backup',
+  'until-proven': 'at the next backup, and at later ones if that stop calls for it',
   likely: 'probably, as at the last backup',
   'if-data-changes': 'only if the data keeps changing',
 };
@@ -24,7 +25,7 @@ const CONDITIONS: Record<ExpectedStop['when'], string> = {
 const hasUnmeasured = ({ places }: StackReport): boolean =>
   places.some(({ action, sizeBytes }) => action === 'back-up' && sizeBytes === null);
 
-/** Returns one line for each stack whose backup may stop services. */
+/** Returns one line for the services of a stack that are stopped under the same condition, and their reasons. */
 export const listStops = (stacks: readonly StackReport[]): readonly string[] =>
   stacks.flatMap((report) => {
     const { stop } = report.forecast;
@@ -32,10 +33,13 @@ export const listStops = (stacks: readonly StackReport[]): readonly string[] =>
     const duration = hasUnmeasured(report)
       ? 'a copy of unknown size'
       : `about ${formatAge(Math.max(1000, stop.copyMs))}`;
-    return [
-      `${report.stack}: ${report.stops.join(', ')}, ${CONDITIONS[stop.when]}, for ${duration} and a restart`,
-      ...Object.entries(report.stopReasons).map(([service, reason]) => `  ${service}, because ${reason}`),
-    ];
+    const groups = Map.groupBy(report.stops, (service) => stop.services[service] ?? stop.when);
+    return [...groups].flatMap(([when, services]) => [
+      `${report.stack}: ${services.join(', ')}, ${CONDITIONS[when]}, for ${duration} and a restart`,
+      ...Object.entries(report.stopReasons).flatMap(([service, reason]) =>
+        services.includes(service) ? `  ${service}, because ${reason}` : [],
+      ),
+    ]);
   });
 
 export function formatSpace({ stacks, store, resticProblem, resticObstacles }: ProtectReport): string {

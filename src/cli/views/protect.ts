@@ -18,8 +18,7 @@ const ACTIONS = {
   uncovered: ['NOT COVERED', 'NOT COVERED'],
 } as const;
 
-const EXIT_SAVERS =
-  'Known servers such as Redis are stopped if they need it. Any other that saves only on exit needs `quiesce: { SERVICE: stop }`.';
+const OUTAGE = "An outage also includes the application's own start, which can take minutes.";
 
 const UNASKED =
   'These stacks have no page to ask for, so a rehearsal or drill checks little. Add healthchecks or a `test` hook:';
@@ -32,19 +31,13 @@ export function formatProposal(report: ProtectReport): string {
   const places = stacks.flatMap(({ stack, places }) => places.map((place) => ({ stack, ...place })));
   const isOmitted = ({ action, owner }: PlaceReport): boolean => action === 'leave-out' && owner === undefined;
   const [omitted, others] = [places.filter(isOmitted), places.filter((row) => !isOmitted(row))];
-  const addsAuto = changes.some(({ settings }) =>
-    Object.keys(settings).some((key) => key.startsWith('backup.quiesce')),
-  );
   const stops = formatSection('A backup stops:', listStops(stacks));
   const bulk = stacks.flatMap(({ stack, bulk }) => (bulk.length > 0 ? `${stack}: ${bulk.join(', ')}` : []));
   return [
     formatPlaces(others),
     omitted.length > 0 ? `No backup holds these, so check that you can do without them:\n${formatPlaces(omitted)}` : '',
     ...(places.length > 0
-      ? [
-          stops === '' ? 'A backup stops no service.' : stops + (addsAuto ? `\n${EXIT_SAVERS}` : ''),
-          formatSpace(report),
-        ]
+      ? [stops === '' ? 'A backup stops no service.' : `${stops}\n${OUTAGE}`, formatSpace(report)]
       : []),
     formatSection('Warnings:', [
       ...stacks.flatMap(({ stack, stopWarnings, unsealedFiles }) =>

@@ -2,7 +2,8 @@
 import type { Manifest } from './manifest.ts';
 
 /** A service chooses the names of its files, so an unusual one is quoted. */
-const formatPath = (path: string): string => (/^[\p{L}\p{N}._/@+=-]+$/u.test(path) ? path : JSON.stringify(path));
+export const formatPath = (path: string): string =>
+  /^[\p{L}\p{N}._/@+=-]+$/u.test(path) ? path : JSON.stringify(path);
 
 /**
  * `still` names the data that did not change during the backup. `stops` says for other data why its writers were

@@ -105,6 +105,9 @@ export const HEADER_BYTES = 32;
 export const findFormat = (bytes: Buffer): Format | undefined =>
   FORMATS.find(({ header }) => header.test(bytes.toString('latin1', 0, HEADER_BYTES)));
 
+/** Whether these are the first bytes of a SQLite file that has a write-ahead log while it is open. */
+export const isInWalMode = (bytes: Buffer): boolean => findFormat(bytes)?.product === 'SQLite' && bytes[18] === 2;
+
 const [INTERIOR_PAGE, TABLE_LEAF, INDEX_LEAF] = [0x05, 0x0d, 0x0a];
 
 /** Whether a SQLite file has only a schema. Page 1, and the pages that it points to, hold that schema. */

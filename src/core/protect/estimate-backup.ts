@@ -1,7 +1,7 @@
 // Estimates the space that a stack's archives will take, and how long its backup stops services.
 import type { RetentionPolicy } from '../archive/retention.ts';
 import { nextRunMs, type Schedule, toZonedSchedule, validateSchedule } from '../status/schedule.ts';
-import type { ExpectedStop, SpaceEstimate } from './report.ts';
+import type { ExpectedStop, SpaceEstimate, StopCondition } from './report.ts';
 
 const DAY_MS = 86_400_000;
 /** Without `keep` the store grows for ever, so the estimate covers this long. */
@@ -103,9 +103,15 @@ export function estimateSpace(shares: readonly DataShare[], history: History, st
   return space;
 }
 
+/** When a service is stopped, going by its `quiesce` setting and by what is known of it. */
+export type StopNeed = Exclude<StopCondition, 'likely'>;
+
+/** From the most stops to the fewest. */
+const CONDITIONS: readonly StopCondition[] = ['always', 'until-proven', 'likely', 'if-data-changes'];
+
 export interface StopFacts {
-  /** The services that the backup may stop or pause, with true for those that have `quiesce: auto`. */
-  readonly services: ReadonlyMap<string, boolean>;
+  /** The services that the backup may stop or pause. */
+  readonly services: ReadonlyMap<string, StopNeed>;
   readonly shares: readonly DataShare[];
   /** Whether the last backup had to stop services, because files kept changing. */
   readonly keptChanging: boolean;
@@ -115,7 +121,11 @@ export interface StopFacts {
 export function estimateStop({ services, shares, keptChanging }: StopFacts): ExpectedStop | null {
   if (services.size === 0) return null;
   const files = shares.filter(({ isDumped }) => !isDumped);
-  const isAvoidable = [...services.values()].every(Boolean) && files.every(({ showsChanges }) => showsChanges);
+  const judge = (need: StopNeed): StopCondition => {
+    if (!files.every(({ showsChanges }) => showsChanges)) return 'always';
+    return need === 'if-data-changes' && keptChanging ? 'likely' : need;
+  };
+  const conditions = Object.fromEntries([...services].map(([service, need]) => [service, judge(need)]));
   // Of a library, only the new files are read during the stop, if anything can tell which they are.
   const readBytes = files.reduce(
     (sum, { sizeBytes, kind, isInRestic, showsChanges }) =>
@@ -123,7 +133,8 @@ export function estimateStop({ services, shares, keptChanging }: StopFacts): Exp
     0,
   );
   return {
-    when: !isAvoidable ? 'always' : keptChanging ? 'likely' : 'if-data-changes',
+    when: CONDITIONS.find((when) => Object.values(conditions).includes(when)) ?? 'always',
+    services: conditions,
     copyMs: Math.ceil(readBytes / READ_BYTES_PER_MS),
   };
 }

@@ -5,6 +5,7 @@ import { isMap } from '../json.ts';
 import type { YamlEdit } from '../spec/edit-yaml.ts';
 import type { BackupConfig } from '../spec/kinds/backup.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
+import type { SharedTime } from './share-schedules.ts';
 
 /**
  * The proposed retention. `last` keeps the backup from before each update, even if there are several updates on one
@@ -21,6 +22,8 @@ export const SAFE_UPDATES = 'when-possible';
 
 export interface RoutineInput {
   readonly file: string;
+  /** The time of the databases that the stack uses, and of their other clients. */
+  readonly sharedTime?: SharedTime | undefined;
   readonly settings: BackupConfig;
   /** The fleet's defaults, if the stack gets them. */
   readonly inherited: BackupConfig | undefined;
@@ -30,20 +33,27 @@ export interface RoutineInput {
   readonly setsSafeUpdates: boolean;
 }
 
-export function proposeRoutine({ file, settings: own, inherited, hooks, hasArchives, setsSafeUpdates }: RoutineInput): {
+export function proposeRoutine(input: RoutineInput): {
   readonly edits: readonly YamlEdit[];
   readonly suggestions: readonly string[];
 } {
+  const { file, sharedTime, settings: own, inherited, hooks, hasArchives, setsSafeUpdates } = input;
   const settings = { ...inherited, ...own };
   const edits: YamlEdit[] = [];
   const suggestions: string[] = [];
-  // A node runs one backup at a time, and one that waits for an hour is overdue, so the stacks get different times.
-  const slot = createHash('sha256').update(file).digest().readUInt32BE() % (4 * 60);
-  const [minute, hour] = [slot % 60, 1 + Math.floor(slot / 60)];
-  const schedule = `${minute} ${hour} * * *`;
+  const { slot, minute, hour } = chooseSlot(file);
+  const night = chooseSlot(sharedTime?.file ?? file);
+  const schedule = sharedTime?.schedule ?? `${night.minute} ${night.hour} * * *`;
+  // The default that `protect` has written is nobody's choice, so a later client leaves it for the time of its database.
+  // A stack with a schedule of its own inherits nothing, and therefore gets the other defaults in its file.
+  if (inherited?.schedule === DEFAULT_ROUTINE.schedule && sharedTime?.schedule && schedule !== inherited.schedule)
+    for (const [key, value] of Object.entries({ ...inherited, schedule }))
+      if (!(key in own)) edits.push({ path: ['backup', key], value });
   if (settings.schedule === undefined) {
     if (settings.keep && hasArchives)
-      suggestions.push(`set \`backup.schedule: "${schedule}"\`, which makes \`backup.keep\` remove old archives`);
+      suggestions.push(
+        `set \`backup.schedule: ${JSON.stringify(schedule)}\`, which makes \`backup.keep\` remove old archives`,
+      );
     else edits.push({ path: ['backup', 'schedule'], value: schedule });
   }
   if (!settings.keep) {
@@ -62,6 +72,12 @@ export function proposeRoutine({ file, settings: own, inherited, hooks, hasArchi
   if (!setsSafeUpdates && !hasAction(hooks['pre_update'], 'rehearse'))
     edits.push({ path: ['safeUpdates'], value: SAFE_UPDATES });
   return { edits, suggestions };
+}
+
+/** A node runs one backup at a time, and one that waits for an hour is overdue, so the stacks get different times. */
+function chooseSlot(file: string): { readonly slot: number; readonly minute: number; readonly hour: number } {
+  const slot = createHash('sha256').update(file).digest().readUInt32BE() % (4 * 60);
+  return { slot, minute: slot % 60, hour: 1 + Math.floor(slot / 60) };
 }
 
 const hasAction = (actions: unknown, name: string): boolean =>

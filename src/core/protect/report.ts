@@ -33,9 +33,16 @@ export interface SpaceEstimate {
   readonly nextBytes: number;
 }
 
+/**
+ * `until-proven` means until a stop has shown that the service saves nothing on exit. `likely` means that the data kept
+ * changing during the last backup.
+ */
+export type StopCondition = 'always' | 'until-proven' | 'likely' | 'if-data-changes';
+
 export interface ExpectedStop {
-  /** `likely` means that the data kept changing during the last backup. */
-  readonly when: 'always' | 'likely' | 'if-data-changes';
+  /** The condition of the service that is stopped most often. */
+  readonly when: StopCondition;
+  readonly services: Readonly<Record<string, StopCondition>>;
   /** How long the copy takes while the services are down. Their shutdown and start come on top. */
   readonly copyMs: number;
 }

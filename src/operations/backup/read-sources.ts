@@ -21,6 +21,7 @@ import type { BackupTurn } from './backup-turn.ts';
 import type { LacksNames } from './capture/data-location.ts';
 import { type CopyContext, type CopyTiming, ReuseFailed, type SourceToRead } from './copies/format-copy.ts';
 import { SourceCopy } from './copies/source-copy.ts';
+import type { ObservedStop } from './stop-evidence.ts';
 
 export interface ReadSourcesInput
   extends TransferListeners,
@@ -30,6 +31,12 @@ export interface ReadSourcesInput
   readonly modes: ReadonlyMap<string, QuiesceSetting>;
   /** Finds the services with `auto` that need a stop even if their data holds still. */
   readonly findServersToStop: (lacksNames: LacksNames) => Promise<ReadonlyMap<string, string>>;
+  /** Starts to gather evidence about what the services save on exit. `busy` are the copies that did not hold still. */
+  readonly observeStop: (
+    services: readonly string[],
+    copies: readonly SourceCopy[],
+    busy: readonly SourceCopy[],
+  ) => Promise<ObservedStop>;
   /** Finds the services that must be paused instead of stopped, each with a warning. */
   readonly findIrreplaceable: (services: readonly string[]) => Promise<ReadonlyMap<string, string>>;
   /** Names the running containers outside the stack that can write to each source. */
@@ -116,6 +123,7 @@ class SourceReader {
   readonly #keptChanging = new Map<SourceCopy, readonly string[]>();
   #running: ReadonlySet<string> = new Set();
   readonly #otherWriters = new Map<PayloadSource, readonly string[]>();
+  #stop: ObservedStop | null = null;
   #killed: ReadonlySet<string> = new Set();
   #irreplaceable: ReadonlyMap<string, string> = new Map();
   readonly #lacksNames: LacksNames = (source, globs) =>
@@ -254,6 +262,8 @@ class SourceReader {
           for (const copy of updated) await copy.complete(isDowntime);
         };
         const [stale] = await awaitAll([findChanged(pending.filter((copy) => !updated.includes(copy))), update()]);
+        // A backup that starts over stops the services again, and they then have nothing left to save.
+        await this.#stop?.conclude();
         for (const copy of stale) copy.assertWorthReading();
         for (const copy of stale.filter(isQuiet)) await copy.complete(isDowntime);
         // The archive shows the moment of the last stop, so after a further stop, all data that can still change is
@@ -262,6 +272,7 @@ class SourceReader {
         changed = stale.filter((copy) => !isQuiet(copy));
       } while (changed.length > 0);
     } finally {
+      this.#stop?.close();
       // Use a fresh signal: the services must be restarted even if the backup was cancelled.
       const options = { signal: new AbortController().signal, note, onStarted: started.resolve, cancelWait: signal };
       if (move === undefined) this.restarting = restartQuiesced(this.#ctx, stack, { ...options, mayRetry: true });
@@ -286,7 +297,10 @@ class SourceReader {
     for (const name of irreplaceable) note?.(`warning: ${this.#irreplaceable.get(name)}`);
     this.#setMode(irreplaceable, 'pause');
     const modes = new Map(due.map(([name, mode]) => [name, irreplaceable.includes(name) ? 'pause' : mode]));
-    await quiesceStack(this.#ctx, stack, project, modes, signal, move, { note, irreplaceable });
+    const stopped = names.filter((name) => modes.get(name) === 'stop');
+    this.#stop = await this.#input.observeStop(stopped, this.#copies, changed);
+    const { onHookFailure } = this.#stop;
+    await quiesceStack(this.#ctx, stack, project, modes, signal, move, { note, irreplaceable, onHookFailure });
     if (names.some((name) => this.#running.has(name))) this.#input.onDowntime?.();
     this.#killed = await this.#findKilledServices();
   }

@@ -1,7 +1,7 @@
 // Finds the services with `quiesce: auto` that a backup must stop even if their files hold still. It looks at what runs
-// in their containers and at the files in their data, so the name of an image does not matter.
-import { posix } from 'node:path';
+// in their containers and at what earlier stops have shown, so the name of an image does not matter.
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
+import { HEADER_BYTES, isInWalMode } from '../../core/databases/file-formats.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { QuiesceSetting } from '../../core/spec/kinds/backup.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -13,15 +13,18 @@ import {
   type FileSearch,
   KNOWN_SERVERS,
   type KnownServer,
+  runsOnlyKnownPrograms,
   selectCommandLines,
-  toMarkerSearch,
 } from '../lifecycle/known-servers.ts';
 import { listRunningContainers, type RunningContainer } from '../lifecycle/running-containers.ts';
 import type { ServerFacts } from '../lifecycle/server-settings.ts';
-import type { BackupSource, LacksNames } from './capture/data-location.ts';
+import type { BackupSource, DataLocation, LacksNames } from './capture/data-location.ts';
+import { describeExitSave, listWrittenMounts } from './stop-evidence.ts';
 
 export interface ServerQuery {
+  readonly stack: string;
   readonly desired: Desired;
+  readonly locations: readonly DataLocation[];
   readonly captured: readonly BackupSource[];
   readonly modes: ReadonlyMap<string, QuiesceSetting>;
   readonly signal: AbortSignal;
@@ -29,6 +32,9 @@ export interface ServerQuery {
 
 const SERVICES_AT_ONCE = 4;
 const SEARCH_MINUTES = 5;
+/** Matches an exclusion such as `*-wal` or `app.db-*`. */
+const LOG_EXCLUSION = /[-.]wal\*?$|\.(?:db|sqlite3?)-\*$/;
+const UNPROVEN = 'no stop has shown yet that it saves nothing on exit';
 
 /** On Swarm, the `payloads` port of `ctx` must reach the node of each source. */
 export class ServerInspector {
@@ -38,7 +44,9 @@ export class ServerInspector {
   #lacksNames: LacksNames = () => false;
   readonly #reasons = new Map<string, string | null>();
   readonly #processes = new Map<RunningContainer, Promise<readonly string[]>>();
-  readonly #markers = new Map<BackupSource, Promise<string | null>>();
+  readonly #unproven = new Map<string, string>();
+  /** The services whose processes do not tell whether they need a stop. */
+  readonly #unknown = new Set<string>();
 
   constructor(ctx: OperationContext, query: ServerQuery) {
     this.#ctx = ctx;
@@ -46,8 +54,8 @@ export class ServerInspector {
   }
 
   /**
-   * Returns the reason for each service that needs a stop. A service that cannot be inspected needs one too. A second
-   * call adds to the result of the first.
+   * Returns the reason for each service that needs a stop. A service that cannot be inspected needs one too, and so
+   * does one without evidence. A second call adds to the result of the first.
    */
   async findServersToStop(lacksNames: LacksNames = () => false): Promise<ReadonlyMap<string, string>> {
     const { modes, signal } = this.#query;
@@ -57,7 +65,6 @@ export class ServerInspector {
     // An engine that does not answer fails the backup, and is no reason for a stop.
     await this.#listContainers(services);
     this.#lacksNames = lacksNames;
-    this.#markers.clear();
     await forEachConcurrently(services, SERVICES_AT_ONCE, async (service) => {
       try {
         this.#reasons.set(service, await this.#findReason(service));
@@ -73,10 +80,20 @@ export class ServerInspector {
   get reasons(): ReadonlyMap<string, string> {
     const found = new Map<string, string>();
     for (const service of this.#query.modes.keys()) {
-      const reason = this.#reasons.get(service);
+      const reason = this.#reasons.get(service) ?? this.#unproven.get(service);
       if (reason) found.set(service, this.#ctx.deps.redact(reason));
     }
     return found;
+  }
+
+  /** Whether the only reason to stop the service is that no stop has shown yet what it saves. */
+  isUnproven(service: string): boolean {
+    return !this.#reasons.get(service) && this.#unproven.has(service);
+  }
+
+  /** Lists the containers of those `services` whose fate depends on what their stop shows. */
+  listCandidates(services: readonly string[]): Promise<readonly RunningContainer[]> {
+    return this.#listContainers(services.filter((name) => this.#unknown.has(name) && !this.#reasons.get(name)));
   }
 
   /** Describes the side effects of stopping the services. A container that cannot be inspected is left out. */
@@ -101,14 +118,24 @@ export class ServerInspector {
     return (await this.#containers).filter(({ service }) => services.includes(service));
   }
 
-  /** Returns null if the service needs no stop. */
+  /** Returns null if nothing says that the service needs a stop. */
   async #findReason(service: string): Promise<string | null> {
     const sources = this.#query.captured.filter(({ services }) => services.includes(service));
     for (const container of await this.#listContainers([service])) {
-      const reason = (await this.#judgeProcesses(container, sources)) ?? (await this.#judgeFiles(container, sources));
+      const reason = (await this.#judgeProcesses(container, sources)) ?? (await this.#judgeLogs(container, sources));
       if (reason !== null) return reason;
+      if (!runsOnlyKnownPrograms(await this.#listProcesses(container))) this.#unknown.add(service);
     }
-    return null;
+    return this.#unknown.has(service) ? this.#judgeEvidence(service) : null;
+  }
+
+  #judgeEvidence(service: string): string | null {
+    const { stack, locations } = this.#query;
+    const evidence = this.#ctx.deps.state.stack.stopEvidence.get(`${stack}/${service}`);
+    const targets = listWrittenMounts(locations, service).map(({ target }) => target);
+    if (!targets.every((target) => evidence?.unchanged.includes(target)))
+      this.#unproven.set(service, evidence?.doubt ? `${UNPROVEN}; at its last stop, ${evidence.doubt}` : UNPROVEN);
+    return describeExitSave(evidence, targets);
   }
 
   async #judgeProcesses(container: RunningContainer, sources: readonly BackupSource[]): Promise<string | null> {
@@ -122,25 +149,22 @@ export class ServerInspector {
     return null;
   }
 
-  async #judgeFiles(container: RunningContainer, sources: readonly BackupSource[]): Promise<string | null> {
-    for (const source of sources) {
-      const finding = this.#markers.get(source) ?? this.#findStrayMarker(source);
-      this.#markers.set(source, finding);
-      const path = await finding;
-      const server = path === null ? undefined : KNOWN_SERVERS.find(({ marker }) => marker === posix.basename(path));
-      if (server && (await this.#needsStop(server, container, [])))
-        return `${source.identity.kind} ${source.location.name} has a file ${server.marker}, and ${server.reason}`;
+  /**
+   * Only a stop gets the rows of a write-ahead log that the archive lacks into the database's file. A stop cannot be
+   * trusted to show that, because the log may happen to be empty.
+   */
+  async #judgeLogs(container: RunningContainer, sources: readonly BackupSource[]): Promise<string | null> {
+    const { locations, signal } = this.#query;
+    const glob = sources.flatMap(({ exclude }) => exclude).find((glob) => LOG_EXCLUSION.test(glob));
+    if (glob !== undefined) return `\`backup.exclude\` leaves out ${glob}, where a database has its latest rows`;
+    const mounts = listWrittenMounts(locations, container.service);
+    for (const { target, source } of mounts) {
+      if (source.kind !== 'file' || mounts.some((other) => other.target === `${target}-wal`)) continue;
+      const file = await requireEngine(container).readFileStart(container.id, target, HEADER_BYTES, signal);
+      if (file && isInWalMode(file.bytes))
+        return `the SQLite file ${target} is mounted without its log, which has its latest rows; mount its folder instead`;
     }
     return null;
-  }
-
-  /** Finds a data file of a known server that none of the source's writers is seen to run. */
-  async #findStrayMarker(source: BackupSource): Promise<string | null> {
-    const writers = await this.#listContainers(source.services);
-    const processes: string[] = [];
-    for (const container of writers) processes.push(...(await this.#listProcesses(container)));
-    const unseen = KNOWN_SERVERS.filter((server) => selectCommandLines(server, processes).length === 0);
-    return this.#findFile(source, toMarkerSearch(unseen));
   }
 
   async #needsStop(server: KnownServer, container: RunningContainer, commandLines: readonly string[]) {

@@ -143,6 +143,8 @@ export interface HookPreview {
   readonly stops?: readonly string[];
   /** Those of `stops` that have `quiesce: auto`, and keep running if their data holds still. */
   readonly mayKeepRunning?: readonly string[];
+  /** By service, why the backup stops it although it has `quiesce: auto`. */
+  readonly stopReasons?: Readonly<Record<string, string>>;
 }
 
 /** Lists the phases that a deploy would run, in order, omitting those without actions. */

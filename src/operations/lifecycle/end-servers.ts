@@ -6,10 +6,8 @@ import { waitAtMost } from '../../core/async/race.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import type { ContainerEngine, RunResult } from '../../ports/container-engine.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { KNOWN_SERVERS, selectCommandLines } from './known-servers.ts';
+import { INIT, KNOWN_SERVERS, selectCommandLines } from './known-servers.ts';
 
-/** Each of these passes the stop signal on to the one program that it starts. */
-const INIT = /^(?:docker-init|tini(?:-static)?|dumb-init|catatonit)$/;
 /** Each of these stops all its programs in order, and would restart one that ends. */
 const SUPERVISOR = /(?:^|[ /])(?:supervisord|s6-supervise|runsv|systemd)(?: |$)/;
 const SAVE_SECONDS = 60;
@@ -49,6 +47,8 @@ export function listUnreachedServers(commandLines: readonly string[]): readonly 
 export interface StopOptions {
   readonly signal: AbortSignal;
   readonly note?: ((line: string) => void) | undefined;
+  /** Called for a service whose `pre_stop` hook has failed. */
+  readonly onHookFailure?: ((service: string) => void) | undefined;
 }
 
 /** Call this right before the container is stopped. A server that cannot be ended causes only a warning. */

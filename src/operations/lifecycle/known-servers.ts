@@ -1,6 +1,6 @@
-// The servers that lose data if they start from a copy that was taken while they ran, even though none of their files
-// changed during that copy. `quiesce: auto` stops them. A server that only holds back statistics, logs or a cache is
-// not listed, and neither is one that writes within about a second, because the backup's scans see such a write.
+// The programs about which `quiesce: auto` needs no evidence from a stop, or would be misled by it. A server is listed only
+// if a stop may miss its need: an idle stop saves nothing, what it saves looks like a checkpoint, or it needs a signal of
+// its own when a script has started it.
 import { posix } from 'node:path';
 import {
   findRedisPersistence,
@@ -18,8 +18,6 @@ export interface FileSearch {
 export interface KnownServer {
   /** Matches the file name of the server's program. */
   readonly program: RegExp;
-  /** The name of a data file that gives the server away if its program has another name. */
-  readonly marker?: string;
   /** If set, the server needs a stop only if its data has such a file. */
   readonly onlyWith?: FileSearch;
   /** If set, it tells from the server's settings whether a stop is needed. In doubt, it answers true. */
@@ -32,13 +30,11 @@ export interface KnownServer {
 
 /** A database may lie deep inside the one volume of an image that has several programs. */
 const DATABASE_DEPTH = 8;
-const MARKER_DEPTH = 2;
 const REDIS = /^(?:redis|valkey|keydb|redict)-server$/;
 
 export const KNOWN_SERVERS: readonly KnownServer[] = [
   {
     program: REDIS,
-    marker: 'dump.rdb',
     // A server that persists nothing would only lose its keys by a stop.
     needsStop: async (facts) => (await findRedisPersistence(facts, REDIS)) === 'snapshots',
     reason: 'Redis and its forks save their latest writes only on exit, unless they are started with `appendonly yes`',
@@ -56,7 +52,6 @@ export const KNOWN_SERVERS: readonly KnownServer[] = [
   },
   {
     program: /^mosquitto$/,
-    marker: 'mosquitto.db',
     needsStop: hasMosquittoPersistence,
     reason: 'Mosquitto saves its latest retained and queued messages only on exit',
   },
@@ -90,29 +85,35 @@ export const KNOWN_SERVERS: readonly KnownServer[] = [
     onlyWith: { names: ['global.json', 'flow.json'], depth: 3 },
     reason: 'Node-RED saves its context only every 30 seconds and on exit',
   },
-  {
-    program: /^(?:java|bedrock_server.*)$/,
-    onlyWith: { names: ['level.dat'], depth: 3 },
-    reason: 'Minecraft saves its world only every few minutes and on exit',
-  },
 ];
 
 /** The names of all files that decide whether a known server needs a stop. */
-export const SERVER_FILE_NAMES: readonly string[] = KNOWN_SERVERS.flatMap(({ marker, onlyWith }) =>
-  [marker ?? [], onlyWith?.names ?? []].flat(),
-);
+export const SERVER_FILE_NAMES: readonly string[] = KNOWN_SERVERS.flatMap(({ onlyWith }) => onlyWith?.names ?? []);
+
+/** Each of these passes the stop signal on to the one program that it starts. */
+export const INIT = /^(?:docker-init|tini(?:-static)?|dumb-init|catatonit)$/;
+/** These write their certificates when they get them, and a stop would take every site down. nginx adds a colon. */
+const PROXY = /^(?:traefik|caddy|nginx:?|haproxy|envoy)$/;
 
 /** These run the program that their first argument names, such as one for another processor. */
 const LOADER = /^(?:qemu-.*|.*-binfmt-P|rosetta|ld-.*\.so.*)$/;
 
 /** Selects the command lines that run the server. A Redis Sentinel runs the same program, but has no keys. */
 export const selectCommandLines = ({ program }: KnownServer, commandLines: readonly string[]): readonly string[] =>
-  commandLines.filter((line) => {
-    const [first = '', second = ''] = line.split(' ', 2).map((word) => posix.basename(word));
-    return program.test(LOADER.test(first) ? second : first) && !line.endsWith(' [sentinel]');
-  });
+  commandLines.filter((line) => program.test(readProgram(line)) && !line.endsWith(' [sentinel]'));
 
-export const toMarkerSearch = (servers: readonly KnownServer[]): FileSearch => ({
-  names: servers.flatMap(({ marker }) => marker ?? []),
-  depth: MARKER_DEPTH,
-});
+/**
+ * Whether a container runs only proxies, and servers whose settings say if they need a stop. Any other process, even a
+ * shell, may save something on exit.
+ */
+export function runsOnlyKnownPrograms(commandLines: readonly string[]): boolean {
+  const programs = commandLines.map(readProgram).filter((name) => !INIT.test(name));
+  const isKnown = (name: string): boolean =>
+    PROXY.test(name) || KNOWN_SERVERS.some(({ program, needsStop }) => needsStop && program.test(name));
+  return programs.length > 0 && programs.every(isKnown);
+}
+
+function readProgram(commandLine: string): string {
+  const [first = '', second = ''] = commandLine.split(' ', 2).map((word) => posix.basename(word));
+  return LOADER.test(first) ? second : first;
+}

@@ -46,6 +46,7 @@ export interface QuiesceOptions {
   readonly note?: ((line: string) => void) | undefined;
   /** The Swarm services whose containers are paused, because a stop would replace them. */
   readonly irreplaceable?: readonly string[];
+  readonly onHookFailure?: StopOptions['onHookFailure'];
 }
 
 /**
@@ -59,7 +60,7 @@ export async function quiesceStack(
   modes: ReadonlyMap<string, Quiesce>,
   signal: AbortSignal,
   move?: string,
-  { note, irreplaceable = [] }: QuiesceOptions = {},
+  { note, irreplaceable = [], onHookFailure }: QuiesceOptions = {},
 ): Promise<void> {
   const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
@@ -90,7 +91,7 @@ export async function quiesceStack(
     const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
     state.stack.moveMarkers.put(stack, { move, starts });
   }
-  await stopContainers(ctx, stack, quiesced, { signal, note });
+  await stopContainers(ctx, stack, quiesced, { signal, note, onHookFailure });
 }
 
 async function endServersInTasks(

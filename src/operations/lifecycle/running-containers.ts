@@ -7,6 +7,8 @@ import { listClusterEngines } from '../runtime/swarm/cluster-nodes.ts';
 export interface RunningContainer {
   readonly service: string;
   readonly id: string;
+  /** False while its health check has not passed. */
+  readonly isReady: boolean;
   /** Null on a Swarm node that cannot be reached. */
   readonly engine: ContainerEngine | null;
 }
@@ -21,7 +23,7 @@ export async function listRunningContainers(
   if (!isSwarm)
     return (await engine.observeProject(project, signal))
       .filter(({ state, oneOff }) => state === 'running' && !oneOff)
-      .map(({ service, id }) => ({ service, id, engine }));
+      .map(({ service, id, health }) => ({ service, id, isReady: health === 'none' || health === 'healthy', engine }));
   const swarm = await ctx.deps.swarm.observe(signal);
   const tasks = listStackServices(swarm, project).flatMap((service) =>
     swarm.tasks
@@ -31,10 +33,11 @@ export async function listRunningContainers(
       .map(({ NodeID = '', Status }) => ({
         service: getServiceKey(service, project),
         id: Status.ContainerStatus?.ContainerID ?? '',
+        isReady: Status.State === 'running',
         node: NodeID,
       })),
   );
   const nodes = tasks.map(({ node }) => node);
   const { contexts } = await listClusterEngines(ctx, swarm, signal, nodes);
-  return tasks.map(({ service, id, node }) => ({ service, id, engine: contexts.get(node)?.deps.engine ?? null }));
+  return tasks.map(({ node, ...task }) => ({ ...task, engine: contexts.get(node)?.deps.engine ?? null }));
 }

@@ -104,11 +104,12 @@ export async function stopContainers(
   const index = await ctx.observer.observe([scope.project]);
   recordCoveredData(deps, stack, index);
   const affected = selectQuiesced(listProjectContainers(index, scope.project), quiesced);
-  await stopInOrder(scope.desired, affected, async (_service, replicas) => {
+  await stopInOrder(scope.desired, affected, async (service, replicas) => {
     const select = (mode: Quiesce): readonly ObservedContainer[] =>
       replicas.filter((container) => quiesced.some(({ id, how }) => id === container.id && how === mode));
     signal.throwIfAborted();
-    await stopService({ ...scope, beforeStop }, select('stop'), 'interrupt');
+    const onFailure = (): void => options.onHookFailure?.(service);
+    await stopService({ ...scope, beforeStop, onFailure }, select('stop'), 'interrupt');
     for (const { id } of select('pause')) await finishIfCancelled(signal, (signal) => deps.engine.pause(id, signal));
   });
 }

@@ -35,3 +35,13 @@ export interface MoveMarker {
    */
   readonly starts: Readonly<Record<string, string>>;
 }
+
+/** What the stops of backups have shown about a service. Mounts are named by their paths in its containers. */
+export interface StopEvidence {
+  /** By mount, some of the files that it has saved on exit. No later stop removes an entry. */
+  readonly saved: Readonly<Record<string, readonly string[]>>;
+  /** The mounts that it had when an orderly stop saved nothing. */
+  readonly unchanged: readonly string[];
+  /** Why its last stop proved nothing. */
+  readonly doubt?: string;
+}

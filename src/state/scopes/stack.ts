@@ -37,7 +37,7 @@ import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../recor
 import type { BuiltImage, ImageCheck, OutsideImage, UnpinnedImages } from '../records/images.ts';
 import type { JobPause, JobRecord } from '../records/job.ts';
 import type { KeptSecrets } from '../records/kept-secrets.ts';
-import type { ClientStop, MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
+import type { ClientStop, MoveMarker, QuiescedContainer, StopEvidence } from '../records/quiesce.ts';
 import type { RehearsalSkip, StoredRehearsal } from '../records/rehearsal.ts';
 import type { ComposeOutput, ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
@@ -221,6 +221,8 @@ export function defineStackScope(store: StateStore) {
     reusablePayloads: define<readonly ReusablePayload[]>('reusable-payloads/', {
       clearOn: ['uninstall', 'purge', 'drill-end'],
     }),
+    /** By `STACK/SERVICE`. It survives updates and an uninstall, as the data does. */
+    stopEvidence: define<StopEvidence>('stop-evidence/', { isNested: true, clearOn: ['purge', 'drill-end'] }),
     quiesced: define<readonly QuiescedContainer[]>('quiesced/'),
     /** Deleted when the containers may start again, and pass to `quiesced`, or when a restore has replaced them. */
     clientStops: define<ClientStop>('client-stop/', { clearOn: 'always' }),

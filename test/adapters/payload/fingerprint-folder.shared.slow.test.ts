@@ -9,6 +9,7 @@ import {
   fingerprintFolder,
 } from '../../../src/adapters/payload/staging/fingerprint-folder.ts';
 import { type Programs, run, spawnStream } from '../../../src/adapters/process/run.ts';
+import { listExitWrites } from '../../../src/core/archive/exit-writes.ts';
 
 const { signal } = new AbortController();
 const base = mkdtempSync(join(tmpdir(), 'wlt-fingerprint-'));
@@ -40,6 +41,39 @@ async function isNoticed(change: string, setUp = 'true'): Promise<boolean> {
   sh(root, change);
   return (await take(root))!.digest !== before.digest;
 }
+
+describe.concurrent('the comparison across a stop', () => {
+  const WAL = 'echo x >app.db; echo x >app.db-wal';
+  const POSTGRES = 'mkdir -p pg/pg_wal pg/global; echo x >pg/pg_wal/000000010000000000000001';
+  it.for<[string, string, string, string[]]>([
+    ['a file that is saved again', 'true', 'echo two >dir/b', ['dir/b']],
+    ['a file that is replaced', 'true', 'echo x >new; mv new dir/c', ['dir/c']],
+    ['a removal', 'true', 'rm dir/b', ['.']],
+    [
+      'logs, locks and pid files',
+      'mkdir logs; touch a.pid LOCK',
+      'rm a.pid LOCK; date | tee a.log logs/b a-journal',
+      [],
+    ],
+    ['the records of LevelDB', 'true', 'echo x >000003.log', ['000003.log']],
+    ['a checkpoint', WAL, 'echo y >app.db; rm app.db-wal', []],
+    ['a checkpoint that empties its log', WAL, 'echo y >app.db; : >app.db-wal', []],
+    ['a save beside a checkpoint', WAL, 'echo y | tee app.db dir/b; rm app.db-wal', ['dir/b']],
+    ['new rows in a log', WAL, 'echo y >>app.db-wal', ['app.db-wal']],
+    ['new rows after an empty log', 'echo x >app.db; touch app.db-wal', 'echo y >app.db; rm app.db-wal', ['app.db']],
+    ['the checkpoint of an excluded log', 'echo x | tee app.db cache/app.db-wal', 'echo y >app.db', ['app.db']],
+    ['the checkpoint of PostgreSQL', POSTGRES, 'echo y | tee pg/global/pg_control dir/b', ['dir/b']],
+    ['a snapshot beside an append-only file', 'echo x >dir/appendonly.aof', 'echo y >dir/dump.rdb', []],
+  ])('judges %s', async ([, setUp, exit, written], { expect }) => {
+    const root = createFolder();
+    sh(root, setUp);
+    const before = (await take(root))!;
+    await before.awaitBarrier();
+    sh(root, exit);
+    const after = (await take(root, { since: before }))!;
+    expect(listExitWrites(before.dataFiles, after.dataFiles)).toEqual(written);
+  });
+});
 
 describe.concurrent('the fingerprint of a folder', () => {
   it.for([

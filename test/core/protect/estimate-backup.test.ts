@@ -6,6 +6,7 @@ import {
   estimateHistory,
   estimateSpace,
   estimateStop,
+  type StopNeed,
 } from '../../../src/core/protect/estimate-backup.ts';
 
 const HOUR_MS = 3600_000;
@@ -67,12 +68,24 @@ it('needs no room for a second copy of what restic has stored', () => {
   expect(estimateSpace([photos], HISTORY, { count: 1, isLastInRestic: true }).nextBytes).toBe(5 * GB);
 });
 
-it.each<[string, boolean, DataShare, boolean, string, number]>([
-  ['auto', true, photos, false, 'if-data-changes', 60_000],
-  ['auto after a stop', true, photos, true, 'likely', 60_000],
-  ['stop', false, photos, false, 'always', 60_000],
-  ['auto with tar on NFS', true, { ...photos, isInRestic: false, showsChanges: false }, false, 'always', 5_010_000],
-])('expects the stop with %s', (_name, isAuto, share, keptChanging, when, copyMs) => {
+it.each<[string, StopNeed, DataShare, boolean, string, number]>([
+  ['auto', 'if-data-changes', photos, false, 'if-data-changes', 60_000],
+  ['auto after a stop', 'if-data-changes', photos, true, 'likely', 60_000],
+  ['auto without evidence', 'until-proven', photos, false, 'until-proven', 60_000],
+  ['stop', 'always', photos, false, 'always', 60_000],
+  [
+    'auto with tar on NFS',
+    'if-data-changes',
+    { ...photos, isInRestic: false, showsChanges: false },
+    false,
+    'always',
+    5_010_000,
+  ],
+])('expects the stop with %s', (_name, need, share, keptChanging, when, copyMs) => {
   const shares = [share, database, { ...database, isDumped: true, showsChanges: false }];
-  expect(estimateStop({ services: new Map([['web', isAuto]]), shares, keptChanging })).toEqual({ when, copyMs });
+  expect(estimateStop({ services: new Map([['web', need]]), shares, keptChanging })).toEqual({
+    when,
+    services: { web: when },
+    copyMs,
+  });
 });

@@ -7,6 +7,7 @@ import { readArchive, readArchiveBlob } from '../../../src/operations/archive/re
 import { backup } from '../../../src/operations/backup/backup.ts';
 import type { BackupOptions } from '../../../src/operations/backup/backup-options.ts';
 import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
+import { listStoppedByBackup } from '../../../src/operations/rehearse/preview-stops.ts';
 import type { PayloadSource } from '../../../src/ports/payloads.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -18,7 +19,8 @@ volumes: { data: {}, photos: {} }
 `;
 const getKey = (source: PayloadSource): string => (source.kind === 'volume' ? source.name.replace('shop_', '') : '');
 
-async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' } = {}) {
+/** With `isProven`, an earlier backup has shown that no service saves anything on exit. */
+async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]', isProven = true } = {}) {
   const sim = new SimEnvironment();
   onTestFinished(() => sim.dispose());
   const archives = new SimArchives(sim);
@@ -30,10 +32,13 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' }
     'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: ${quiesce} }\n`,
   });
   await sim.apply();
+  if (isProven)
+    for (const [service, target] of Object.entries({ db: '/data', web: '/photos' }))
+      sim.deps.state.stack.stopEvidence.put(`shop/${service}`, { saved: {}, unchanged: [target] });
   const isRunning = (service: string): boolean => sim.world.container(`shop-${service}-1`).state === 'running';
   /** The steps of the backup, without its scans. `onStep` is also told of those. */
   const steps: string[] = [];
-  const control = { unscannable: '', hasNoPs: false, onStep: (_step: string): void => {} };
+  const control = { unscannable: '', hasNoPs: false, exitCode: 0, onStep: (_step: string): void => {} };
   const take = (step: string): void => {
     if (!step.startsWith('scan')) steps.push(step);
     control.onStep(step);
@@ -53,7 +58,8 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' }
       const facts = { sizeBytes: 1, entryCount: 1, newestChangeMs: 0, isReusable: false };
       const names = Object.keys(archives.volumes.get(`shop_${key}`) ?? {}).map((path) => basename(path));
       const absentNames = soughtNames.filter((glob) => !names.some((name) => matchesGlob(name, glob)));
-      return { ...facts, digest, changedPaths, absentNames, awaitBarrier: async () => true };
+      const dataFiles = { digest, hasContent: names.length > 0, changed: changedPaths, logged: [] };
+      return { ...facts, digest, changedPaths, dataFiles, absentNames, awaitBarrier: async () => true };
     },
     read(source, options) {
       lastRead = getKey(source);
@@ -80,7 +86,13 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' }
     };
   const listProcesses: typeof engine.listProcesses = (id, signal) =>
     control.hasNoPs ? Promise.reject(new Fault('ENGINE_REFUSED', 'no ps')) : engine.listProcesses(id, signal);
-  const watched = { ...engine, listProcesses, stop: watch('stop'), start: watch('start') };
+  const observeProject: typeof engine.observeProject = async (project, signal) =>
+    (await engine.observeProject(project, signal)).map((container) =>
+      container.state === 'exited' && container.service === 'db'
+        ? { ...container, exitCode: control.exitCode }
+        : container,
+    );
+  const watched = { ...engine, listProcesses, observeProject, stop: watch('stop'), start: watch('start') };
   archives.open({ payloads, engine: watched });
   archives.open({ payloads, engine: watched, archives: { ...sim.deps.archives!, isRemote } });
 
@@ -106,7 +118,7 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]' }
     if (step === 'scan data' && !steps.includes('stop db')) write('data');
   };
   const addFile = (path: string): void => void archives.volumes.set('shop_data', { [path]: '' });
-  return { sim, payloads, control, steps, write, addFile, keepBusy, backUp };
+  return { sim, archives, payloads, control, steps, write, addFile, keepBusy, backUp };
 }
 
 describe('`quiesce: auto`', () => {
@@ -187,9 +199,94 @@ describe('`quiesce: auto`', () => {
   });
 });
 
-describe('a server that is known to need a stop', () => {
-  const listStops = (steps: readonly string[]): readonly string[] => steps.filter((step) => step.startsWith('stop'));
+const listStops = (steps: readonly string[]): readonly string[] => steps.filter((step) => step.startsWith('stop'));
 
+describe('the evidence of a stop', () => {
+  async function setUpUnproven(command = '[serve]') {
+    const scene = await setUp('auto', { command, isProven: false });
+    const listNextStops = async (): Promise<readonly string[]> => {
+      scene.steps.length = 0;
+      await scene.backUp();
+      return listStops(scene.steps).toSorted();
+    };
+    const update = async (compose: string): Promise<void> => {
+      scene.sim.source.push({ 'stacks/shop/compose.yaml': compose });
+      await scene.sim.apply();
+    };
+    return { ...scene, listNextStops, update };
+  }
+
+  it('is gathered by one stop, which costs one scan of each volume, and survives an update', async () => {
+    const { control, steps, listNextStops, update } = await setUpUnproven();
+    const scansDuringStop: string[] = [];
+    control.onStep = (step) => {
+      if (step.startsWith('scan') && steps.includes('stop db') && !steps.includes('start db'))
+        scansDuringStop.push(step);
+    };
+    expect(await listNextStops()).toEqual(['stop db', 'stop web']);
+    expect(scansDuringStop.toSorted()).toEqual(['scan data', 'scan photos']);
+    await update(declareServices('[serve, --faster]'));
+    expect(await listNextStops()).toEqual([]);
+  });
+
+  it('keeps stopping a service that saved on exit, also after a stop that saved nothing and an update', async () => {
+    const { control, write, listNextStops, update } = await setUpUnproven();
+    control.onStep = (step) => void (step === 'stop db' && write('data'));
+    await listNextStops();
+    control.onStep = () => {};
+    expect(await listNextStops()).toEqual(['stop db']);
+    await update(declareServices('[serve, --faster]'));
+    expect(await listNextStops()).toEqual(['stop db']);
+  });
+
+  it.each(['a kill', 'an error', 'no data', 'no scan', 'busy files'] as const)(
+    'is not given by a stop with %s',
+    async (trouble) => {
+      const { sim, archives, control, write, keepBusy, steps, listNextStops } = await setUpUnproven();
+      if (trouble === 'a kill') control.exitCode = 137;
+      if (trouble === 'an error') control.exitCode = 1;
+      if (trouble === 'no data') archives.volumes.set('shop_data', {});
+      if (trouble === 'no scan') control.unscannable = 'data';
+      if (trouble === 'busy files') control.onStep = (step) => (step === 'stop db' ? write('data') : keepBusy(step));
+      await listNextStops();
+      expect(steps).toContain('stop db');
+      expect(sim.deps.state.stack.stopEvidence.get('shop/db')).toEqual({
+        saved: {},
+        unchanged: [],
+        doubt: expect.any(String),
+      });
+      Object.assign(control, { exitCode: 0, unscannable: '', onStep() {} });
+      write('data');
+      expect(await listNextStops()).toEqual(['stop db']);
+      expect(await listNextStops()).toEqual([]);
+    },
+  );
+
+  it('is gathered again for a new mount', async () => {
+    const { listNextStops, update } = await setUpUnproven();
+    await listNextStops();
+    await update(declareServices('[serve]').replace('["data:/data"]', '["data:/data", "photos:/more"]'));
+    expect(await listNextStops()).toEqual(['stop db']);
+  });
+
+  it.each(['[traefik]', '[redis-server, --save, ""]'])('is not needed for %s', async (command) => {
+    const { listNextStops } = await setUpUnproven(command);
+    expect(await listNextStops()).toEqual(['stop web']);
+  });
+
+  it('shows in a plan', async () => {
+    const { sim, control, write, listNextStops } = await setUpUnproven();
+    const preview = () => sim.run(listStoppedByBackup(sim.ctx, 'shop', new AbortController().signal));
+    expect((await preview()).mayKeepRunning).toEqual([]);
+    control.onStep = (step) => void (step === 'stop db' && write('data'));
+    await listNextStops();
+    const { mayKeepRunning, stopReasons } = await preview();
+    expect(mayKeepRunning).toEqual(['web']);
+    expect(Object.keys(stopReasons)).toEqual(['db']);
+  });
+});
+
+describe('a server that is known to need a stop', () => {
   it('is the only service that stops, and what it saves as it ends is archived', async () => {
     const { sim, control, steps, write, backUp } = await setUp('auto', { command: '[redis-server]' });
     control.onStep = (step) => void (step === 'stop db' && write('data'));
@@ -212,14 +309,12 @@ describe('a server that is known to need a stop', () => {
   it.each([
     { command: '[redis-server]', file: 'appendonlydir/appendonly.aof.manifest', stops: ['stop db'] },
     { command: '[redis-server, --appendonly, "yes"]', file: 'dump.rdb', stops: [] },
-    { command: '[renamed]', file: 'dump.rdb', stops: ['stop db'] },
-    { command: '[renamed]', file: 'mosquitto.db', stops: ['stop db'] },
     { command: '[postgres]', file: 'base/5/16384', stops: [] },
     { command: '[postgres]', file: 'base/5/16384_init', stops: ['stop db'] },
     { command: '[mysqld]', file: 'shop/log.ARZ', stops: ['stop db'] },
     { command: '[mariadbd]', file: 'shop/log.MYI', stops: [] },
-    { command: '[java]', file: 'world/level.dat', stops: ['stop db'] },
-    { command: '[smbd]', file: 'world/level.dat', stops: [] },
+    { command: '[node-red]', file: 'context/global/global.json', stops: ['stop db'] },
+    { command: '[smbd]', file: 'context/global/global.json', stops: [] },
   ])('is told from the command $command and the file $file', async ({ command, file, stops }) => {
     const { steps, addFile, backUp } = await setUp('auto', { command });
     addFile(file);

@@ -37,6 +37,7 @@ async function setUp(settings = '{}') {
           entryCount: 1,
           newestChangeMs: 0,
           changedPaths: [],
+          dataFiles: { digest: '', hasContent: true, changed: [], logged: [] },
           absentNames: [],
           isReusable: true,
           awaitBarrier: async () => control.hasBarrier,

@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type DataFiles, findLoggedPath, MAX_DATA_PATHS, mayHoldData } from '../../../core/archive/exit-writes.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { PayloadFingerprint } from '../../../ports/payloads.ts';
 import { cleanEnvironment, type Programs } from '../../process/run.ts';
@@ -82,6 +83,7 @@ export async function fingerprintFolder(
     entryCount,
     newestChangeMs,
     changedPaths: scan.listChangedPaths(),
+    dataFiles: scan.describeDataFiles(),
     absentNames: scan.absentNames,
     // A later backup may rely on the fingerprint only for a folder on this host, since a reboot of another node would
     // go unnoticed. No ctime may lie in the future either: after the clock was set back, a later write could get the
@@ -148,6 +150,11 @@ class FolderScan {
   readonly #hash = createHash('sha256');
   /** The versions that wait to be hashed together, which is much quicker than one call for each entry. */
   #unhashed = '';
+  readonly #dataHash = createHash('sha256');
+  #unhashedData = '';
+  #hasContent = false;
+  readonly #changedData: string[] = [];
+  readonly #logged = new Set<string>();
   #rest = '';
   #hasFileSystem = false;
   #device: string | undefined;
@@ -195,7 +202,19 @@ class FolderScan {
       .sort();
   }
 
+  describeDataFiles(): DataFiles {
+    const decode = (path: string): string => Buffer.from(path, 'latin1').toString();
+    return {
+      digest: this.#dataHash.digest('hex'),
+      hasContent: this.#hasContent,
+      changed: this.#changedData.map(decode).sort(),
+      logged: [...this.#logged].map(decode),
+    };
+  }
+
   #flush(): void {
+    this.#dataHash.update(this.#unhashedData, 'latin1');
+    this.#unhashedData = '';
     this.#hash.update(this.#unhashed, 'latin1');
     this.#unhashed = '';
   }
@@ -206,6 +225,7 @@ class FolderScan {
     if (version === undefined || device !== this.#device) return false;
     const entry = { version, path, isDirectory: type === 'd', changedAtMs: Number(ctime) * 1000 };
     this.entryCount++;
+    if (type === 'f') this.#noteFile(entry, Number(size));
     this.#noteName(path.slice(path.lastIndexOf('/') + 1));
     this.tarBytes += ENTRY_OVERHEAD_BYTES + (type === 'f' ? Math.min(Number(size), Number(blocks) * 512) : 0);
     if (type === 'f' && path.endsWith('-wal') && this.#sqliteLogs.size < MAX_SQLITE_FILES)
@@ -215,6 +235,16 @@ class FolderScan {
       this.#sqliteIndexes.set(detach(path.slice(0, -4)), { ...entry, version: detach(version), path: detach(path) });
     else this.#add(entry);
     return true;
+  }
+
+  #noteFile({ version, path, changedAtMs }: Entry, sizeBytes: number): void {
+    const logged = findLoggedPath(path, sizeBytes);
+    if (logged !== null && this.#logged.size < MAX_DATA_PATHS) this.#logged.add(detach(logged));
+    const name = path || this.#rootName;
+    if (!mayHoldData(name, sizeBytes)) return;
+    this.#unhashedData += `${version}\0`;
+    this.#hasContent ||= sizeBytes > 0;
+    if (changedAtMs > this.#sinceMs && this.#changedData.length < MAX_DATA_PATHS) this.#changedData.push(detach(name));
   }
 
   #noteName(name: string): void {

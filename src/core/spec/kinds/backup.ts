@@ -10,8 +10,8 @@ import { BackupSettings, Databases, type QUIESCE } from './stack.ts';
 
 export type Quiesce = (typeof QUIESCE)[number];
 /**
- * A backup turns `auto` into `stop` if the service's data changes while it is read, or if it runs a server that is known
- * to need a stop, and otherwise into `none`.
+ * A backup turns `auto` into `stop` if the service's data changes while it is read, or if it may save data on exit,
+ * and otherwise into `none`.
  */
 export type QuiesceSetting = Quiesce | 'auto';
 

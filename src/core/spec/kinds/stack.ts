@@ -114,7 +114,7 @@ export const QUIESCE = ['stop', 'pause', 'none'] as const;
 
 export const AutoQuiesce = Type.Literal('auto', {
   description:
-    '`auto`: a backup stops a service only if its data changes while it is copied, or if it is known to need a stop',
+    '`auto`: a backup stops a service only if its data changes while it is copied, or if it may save data on exit, which one stop finds out',
 });
 
 const QuiesceByService = Type.Unsafe<Record<string, (typeof QUIESCE)[number] | 'auto'>>({
@@ -220,7 +220,7 @@ export const BackupSettings = Type.Object(
     quiesce: Type.Optional(
       Type.Union([AutoQuiesce, QuiesceByService], {
         description:
-          '`auto`, which stops a service only if its data changes while it is copied or it is known to need a stop, or a map of services to how they are quiesced during a backup; an unlisted service is stopped if it can write backed-up data',
+          '`auto`, which stops a service only if its data changes while it is copied or it may save data on exit, or a map of services to how they are quiesced during a backup; an unlisted service is stopped if it can write backed-up data',
       }),
     ),
     volumes: Type.Optional(

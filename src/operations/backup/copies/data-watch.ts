@@ -10,6 +10,8 @@ import type {
 export class DataWatch {
   /** The paths that the scans last saw change. */
   changedPaths: readonly string[] = [];
+  /** The files that may hold data, and that any scan saw change. */
+  readonly changedDataFiles = new Set<string>();
   /** The newest fingerprint. Null if the data was not scanned, or if a scan proves nothing about it. */
   latest: PayloadFingerprint | null = null;
   /**
@@ -37,6 +39,7 @@ export class DataWatch {
     const options = { ...this.options, mayUseHelper, since: this.latest ?? undefined };
     this.latest = await this.#payloads.fingerprint(this.#source, options);
     if (this.latest?.changedPaths.length) this.changedPaths = this.latest.changedPaths;
+    for (const path of this.latest?.dataFiles.changed ?? []) this.changedDataFiles.add(path);
     return this.latest;
   }
 

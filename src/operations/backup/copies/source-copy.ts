@@ -2,9 +2,9 @@
 // hold for tar and restic alike. read-sources.ts decides when each step runs.
 
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreFault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
-import type { ReadPayloadOptions } from '../../../ports/payloads.ts';
+import type { PayloadFingerprint, ReadPayloadOptions } from '../../../ports/payloads.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { DataWatch } from './data-watch.ts';
 import type { CopyContext, CopyParts, CopyTiming, FormatCopy, Pass, SourceToRead } from './format-copy.ts';
@@ -29,6 +29,7 @@ export class SourceCopy {
   /** The files that were seen to change during the last pass. */
   #changedFiles = new Set<string>();
   #isScanOutdated = false;
+  #extraScan: { readonly since: PayloadFingerprint; readonly scan: PayloadFingerprint | null } | null = null;
 
   constructor(entry: SourceToRead, timing: CopyTiming, context: CopyContext) {
     const { payloads, signal, soughtNames } = context;
@@ -43,6 +44,14 @@ export class SourceCopy {
   /** The paths that the scans last saw change. */
   get changedPaths(): readonly string[] {
     return this.#watch.changedPaths;
+  }
+
+  get changedDataFiles(): ReadonlySet<string> {
+    return this.#watch.changedDataFiles;
+  }
+
+  get latestScan(): PayloadFingerprint | null {
+    return this.#watch.latest;
   }
 
   get isWatched(): boolean {
@@ -102,6 +111,20 @@ export class SourceCopy {
     const [firstPassMs = 0, ...later] = this.#passesMs;
     if (this.needsUpdate && firstPassMs >= SLOW_PASS_MS && later.length === 0) return this.#copyLive(false);
     return mayHoldStill && this.#copyLive(true);
+  }
+
+  /**
+   * Returns the scan that has followed `since`. If the copy needed none, `mayScan` allows one, which has no effect on the
+   * copy.
+   */
+  async scanAfter(since: PayloadFingerprint, mayScan: boolean): Promise<PayloadFingerprint | null> {
+    const { latest, options } = this.#watch;
+    if (latest !== since) return latest;
+    if (mayScan && this.#extraScan?.since !== since) {
+      const scanning = this.#context.payloads.fingerprint(this.entry.source, { ...options, mayUseHelper: true, since });
+      this.#extraScan = { since, scan: await scanning.catch(ignoreFault) };
+    }
+    return this.#extraScan?.since === since ? this.#extraScan.scan : null;
   }
 
   /** Throws if the data cannot be read, so that no service is stopped for a read that is bound to fail. */

@@ -16,11 +16,15 @@ export async function chooseQuiesce(plan: ArchivePlan, contents: ArchiveContents
   const { ctx, subject, options } = plan;
   const { desired } = subject.resolved;
   const modes = chooseBySettings(plan, contents);
-  const servers = new ServerInspector(ctx, { desired, captured: contents.captured, modes, signal: options.signal });
-  // Only the processes are judged here. The files are judged once the backup has scanned them.
-  const stops = await servers.findServersToStop(() => true);
+  const { captured, capture } = contents;
+  const query = { stack: subject.stack.name, desired, captured, locations: capture.locations, modes };
+  const servers = new ServerInspector(ctx, { ...query, signal: options.signal });
+  // The files are judged once the backup has scanned them. A service without evidence keeps `auto` until then, because
+  // its stop is compared with those scans.
+  const reasons = await servers.findServersToStop(() => true);
+  const needsStop = (service: string): boolean => reasons.has(service) && !servers.isUnproven(service);
   return {
-    modes: new Map([...modes].map(([service, mode]) => [service, stops.has(service) ? 'stop' : mode])),
+    modes: new Map([...modes].map(([service, mode]) => [service, needsStop(service) ? 'stop' : mode])),
     servers,
   };
 }

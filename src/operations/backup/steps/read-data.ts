@@ -11,6 +11,7 @@ import type { SourceToRead } from '../copies/format-copy.ts';
 import { findIrreplaceableServices, listGeneratedHostnames, toHostnameGlob } from '../hostname-caveats.ts';
 import { findOtherWriters } from '../other-users.ts';
 import { type ReadSourcesInput, readSources } from '../read-sources.ts';
+import { observeStop } from '../stop-evidence.ts';
 import type { QuiesceChoice } from './choose-quiesce.ts';
 import { describeArchive } from './describe-archive.ts';
 import type { OpenStore } from './open-store.ts';
@@ -45,6 +46,8 @@ export async function readData(
     }),
   );
   const hostnames = sources.length === 0 ? [] : await listGeneratedHostnames(ctx, desired, swarm?.cluster);
+  const listCandidates = (services: readonly string[]) => servers.listCandidates(services);
+  const observer = { stack: subject.stack.name, project: desired.project, locations, listCandidates, signal, note };
   const input: ReadSourcesInput = {
     stack: subject.stack.name,
     project: desired.project,
@@ -53,6 +56,7 @@ export async function readData(
     modes,
     soughtNames: [...SERVER_FILE_NAMES, ...hostnames.map(({ id }) => toHostnameGlob(id))],
     findServersToStop: (lacksNames) => servers.findServersToStop(lacksNames),
+    observeStop: (...stop) => observeStop(ctx, observer, ...stop),
     findIrreplaceable: async (services) => {
       const warnings = new Map(await findIrreplaceableServices(ctx, desired, locations, services, signal));
       for (const { service, path } of await listLostFiles(ctx.deps, subject.resolved, signal))

@@ -1,0 +1,157 @@
+// Learns from the stops of a backup which services with `quiesce: auto` save data on exit, and stores that evidence.
+import { formatPath } from '../../core/archive/auto-quiesce.ts';
+import { listExitWrites } from '../../core/archive/exit-writes.ts';
+import type { PayloadFingerprint, PayloadSource } from '../../ports/payloads.ts';
+import type { StopEvidence } from '../../state/records/quiesce.ts';
+import type { OperationContext } from '../context.ts';
+import { watchExitCodes } from '../lifecycle/exit-codes.ts';
+import type { RunningContainer } from '../lifecycle/running-containers.ts';
+import type { DataLocation } from './capture/data-location.ts';
+import type { SourceCopy } from './copies/source-copy.ts';
+
+/**
+ * The exit codes of a program that has ended by itself, or by SIGHUP, SIGINT, SIGQUIT or SIGTERM. A Go program that does
+ * not handle the signal exits with 2 if it is the container's first process.
+ */
+const ORDERLY_EXIT_CODES: ReadonlySet<number> = new Set([0, 2, 129, 130, 131, 143]);
+const MAX_NAMED_FILES = 3;
+const MAX_PATH_LENGTH = 200;
+
+/** Lists where a service can write to data that the backup reads, by the paths in its containers. */
+export const listWrittenMounts = (
+  locations: readonly DataLocation[],
+  service: string,
+): readonly { readonly target: string; readonly source: PayloadSource }[] =>
+  locations.flatMap(({ capture, mounts }) => {
+    if (!capture?.services.includes(service)) return [];
+    const own = mounts.filter((mount) => mount.service === service && mount.isWritable);
+    // A service that mounts only a part of a folder is among its writers, but not among its mounts.
+    const targets = own.length > 0 ? own.map(({ target }) => target) : [capture.location.name];
+    return targets.map((target) => ({ target, source: capture.source }));
+  });
+
+/** Names a file that the service was seen to save on exit, unless the service has lost that mount since. */
+export function describeExitSave(evidence: StopEvidence | null, targets: readonly string[]): string | null {
+  const saved = Object.entries(evidence?.saved ?? {}).filter(([target]) => targets.includes(target));
+  const names = saved.flatMap(([target, paths]) => paths.map((path) => (path === '.' ? target : path)));
+  if (names.length === 0) return null;
+  return `an earlier stop has shown that it saves data on exit: ${names.slice(0, MAX_NAMED_FILES).map(formatPath).join(', ')}`;
+}
+
+export interface ObservedStop {
+  /** Call this for a service whose `pre_stop` hook has failed. */
+  onHookFailure(service: string): void;
+  /** Stores the evidence, and closes the observation. Call this after the scans of the stop, before the restart. */
+  conclude(): Promise<void>;
+  close(): void;
+}
+
+export interface StopObserverInput {
+  readonly stack: string;
+  readonly project: string;
+  readonly locations: readonly DataLocation[];
+  /** Lists the containers of those services whose stop could teach something. */
+  readonly listCandidates: (services: readonly string[]) => Promise<readonly RunningContainer[]>;
+  readonly signal: AbortSignal;
+  readonly note: (line: string) => void;
+}
+
+/** What one stop did to one volume or folder. `written` is null if the scans cannot tell. */
+interface Comparison {
+  readonly written: readonly string[] | null;
+  readonly hasContent: boolean;
+  /** Whether the stop changed files that were changing anyway. */
+  readonly isBlurred: boolean;
+}
+
+/** Call this right before `services` are stopped. `busy` are the copies whose data did not hold still. */
+export async function observeStop(
+  ctx: OperationContext,
+  input: StopObserverInput,
+  services: readonly string[],
+  copies: readonly SourceCopy[],
+  busy: readonly SourceCopy[],
+): Promise<ObservedStop> {
+  const { stack, project, locations, signal, note } = input;
+  const store = ctx.deps.state.stack.stopEvidence;
+  const containers = await input.listCandidates(services);
+  const exits = await watchExitCodes(ctx, stack, project, containers, signal);
+  const before = new Map(
+    copies.map((copy) => [
+      copy.entry.source,
+      { copy, scan: copy.latestScan, changing: busy.includes(copy) ? new Set(copy.changedDataFiles) : null },
+    ]),
+  );
+  const failedHooks = new Set<string>();
+
+  async function compare(source: PayloadSource, isFirstStop: boolean): Promise<Comparison> {
+    const { copy, scan = null, changing = null } = before.get(source) ?? {};
+    // The backup scans data that held still during the stop anyway. Busy data seldom proves anything, so only the first
+    // stop spends downtime on a scan of it.
+    const after = copy && scan ? await copy.scanAfter(scan, isFirstStop || changing === null) : null;
+    return compareScans(scan, after, changing);
+  }
+
+  async function judge(service: string, exitCodes: ReadonlyMap<string, number>): Promise<void> {
+    const previous = store.get(`${stack}/${service}`);
+    const mounts: (Comparison & { readonly target: string })[] = [];
+    for (const { target, source } of listWrittenMounts(locations, service))
+      mounts.push({ target, ...(await compare(source, previous === null)) });
+    const saved = mounts.flatMap(({ target, written }) =>
+      written?.length
+        ? [[target, written.slice(0, MAX_NAMED_FILES).map((path) => path.slice(-MAX_PATH_LENGTH))] as const]
+        : [],
+    );
+    const own = containers.filter((container) => container.service === service);
+    const doubt = failedHooks.has(service) ? 'its `pre_stop` hook failed' : findDoubt(own, exitCodes, mounts);
+    const proven = doubt === null && saved.length === 0 ? mounts.map(({ target }) => target) : [];
+    store.put(`${stack}/${service}`, {
+      saved: { ...previous?.saved, ...Object.fromEntries(saved) },
+      unchanged: [...new Set([...(previous?.unchanged ?? []), ...proven])],
+      ...(doubt !== null && { doubt }),
+    });
+    if (saved.length > 0) note(`${service} saved data on exit, so every backup will stop it`);
+    else if (proven.some((target) => !previous?.unchanged.includes(target)))
+      note(`${service} saved nothing on exit, so later backups leave it running while its data holds still`);
+  }
+
+  return {
+    onHookFailure: (service) => void failedHooks.add(service),
+    async conclude() {
+      const exitCodes = await exits.read();
+      exits.close();
+      for (const service of new Set(containers.map(({ service }) => service))) await judge(service, exitCodes);
+    },
+    close: exits.close,
+  };
+}
+
+/** `changing` are the files that changed while the service ran, or null if the data held still. */
+function compareScans(
+  before: PayloadFingerprint | null,
+  after: PayloadFingerprint | null,
+  changing: ReadonlySet<string> | null,
+): Comparison {
+  if (!before || !after) return { written: null, hasContent: true, isBlurred: false };
+  const all = listExitWrites(before.dataFiles, after.dataFiles);
+  const written = all.filter((path) => !changing || (path !== '.' && !changing.has(path)));
+  return { written, hasContent: before.dataFiles.hasContent, isBlurred: written.length < all.length };
+}
+
+/** Returns why a stop that saved nothing does not show that the service never does, or null. */
+function findDoubt(
+  containers: readonly RunningContainer[],
+  exitCodes: ReadonlyMap<string, number>,
+  mounts: readonly Comparison[],
+): string | null {
+  for (const { id, isReady } of containers) {
+    const code = exitCodes.get(id);
+    if (code === undefined) return 'its exit code is unknown';
+    if (code === 137) return 'it was killed; let it handle its stop signal, or raise its `stop_grace_period`';
+    if (!ORDERLY_EXIT_CODES.has(code)) return `it exited with code ${code}`;
+    if (!isReady) return 'it was not healthy';
+  }
+  if (mounts.some(({ written }) => written === null)) return 'its files could not be compared';
+  if (mounts.some(({ isBlurred }) => isBlurred)) return 'its files were changing anyway';
+  return mounts.some(({ hasContent }) => hasContent) ? null : 'it had no data yet';
+}
