@@ -7,7 +7,8 @@ import type { UnreadyDependency } from '../core/status/outcome.ts';
 import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { listEarlierCopies } from '../operations/reconcile/earlier-copies.ts';
 import { needsWork } from '../operations/reconcile/needs-work.ts';
-import { isDown, isFixOfOutage, isServing } from '../operations/reconcile/outages.ts';
+import { isDown, isServing, isUrgentFor } from '../operations/reconcile/outages.ts';
+import { returnsPast } from '../operations/reconcile/promotion.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { findActivityInTheWay } from '../state/activities.ts';
 import type { ControllerScope } from './scope.ts';
@@ -62,9 +63,10 @@ export class DependencyWaits {
   }
 
   #listUnreadyDependencies(evaluated: EvaluatedStack): readonly AwaitedStack[] {
-    const isUrgent = isFixOfOutage(this.#scope.deps, evaluated);
+    const { deps } = this.#scope;
     return evaluated.dependencies
-      .map(({ stack, kind }) => ({ provider: stack, dependency: kind, isUrgent }))
+      .filter(({ stack, kind }) => kind !== 'declared' || !returnsPast(deps, evaluated, stack))
+      .map(({ stack, kind }) => ({ provider: stack, dependency: kind, isUrgent: isUrgentFor(deps, evaluated, stack) }))
       .filter((awaited) => this.#mustWait(evaluated.name, awaited));
   }
 

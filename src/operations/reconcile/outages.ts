@@ -2,6 +2,7 @@
 import type { Condition } from '../../core/status/condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { hasRunVersion, isPromotedFrom, returnsPast } from './promotion.ts';
 
 const readHealthy = ({ store }: Dependencies, stack: string): Condition | undefined =>
   store.conditions(stack).find(({ type }) => type === 'Healthy');
@@ -21,8 +22,11 @@ export function isServing(deps: Dependencies, stack: string): boolean {
   return readHealthy(deps, stack)?.status === 'True' && !(attempt?.touched && attempt.lastFault === null);
 }
 
+/** Whether the deploy fixes an outage, and is no release that `provider` must try first. */
+export const isUrgentFor = (deps: Dependencies, dependent: EvaluatedStack, provider: string): boolean =>
+  isFixOfOutage(deps, dependent) && (!isPromotedFrom(deps, dependent, provider) || hasRunVersion(deps, dependent));
+
 /** Whether a deploy goes ahead although the update of its dependency `provider` is held. */
 export const canDoWithDeployed = (deps: Dependencies, dependent: EvaluatedStack, provider: string): boolean =>
-  isFixOfOutage(deps, dependent) &&
-  isServing(deps, provider) &&
+  (returnsPast(deps, dependent, provider) || (isUrgentFor(deps, dependent, provider) && isServing(deps, provider))) &&
   dependent.dependencies.every(({ stack, kind }) => stack !== provider || kind === 'declared');
