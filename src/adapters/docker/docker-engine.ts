@@ -58,6 +58,7 @@ import {
 } from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';
 import { RegistryDigests } from './registry-digests.ts';
+import { ScratchNetworks } from './scratch-networks.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot, hasFilesOf } from './volume-owner.ts';
 
@@ -125,6 +126,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
   const compose = openCompose({ run, environment, host, limits });
   const digests = new RegistryDigests(environment);
   const addresses = new FixedAddresses(client, options.getHelpers);
+  const scratchNetworks = new ScratchNetworks(client, options.getHelpers);
   const cache = new ContainerCache(() => clock.nowMs());
   const { identify, inspect, observe, observeProject, observeImages, findProject } = createStateReader(
     client,
@@ -238,7 +240,9 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     const model = joinSharedNetworks(input.model, project, networks.map(toObservedNetwork));
     const runCompose = (): Promise<void> =>
       mutateProject(input, () => withEngine(host, signal, (signal) => compose.up({ ...input, model, signal })));
-    await addresses.guardUp(input, () => reportCreated({ client, inspect }, input, runCompose));
+    await addresses.guardUp(input, () =>
+      reportCreated({ client, inspect }, input, () => scratchNetworks.guardUp({ ...input, model }, runCompose)),
+    );
   }
 
   async function down(project: string, signal: AbortSignal): Promise<void> {
@@ -385,9 +389,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         signal,
       });
     },
-    async createNetwork(spec, signal) {
-      await client.send({ method: 'POST', path: '/networks/create', body: { ...spec, CheckDuplicate: true }, signal });
-    },
+    createNetwork: (spec, signal) => scratchNetworks.create(spec, signal),
     removeNetwork,
     hasFilesOf: (volume, uid, image, signal) => hasFilesOf(client, volume, uid, image, signal),
     chownVolume: (volume, owner, image, signal) => chownVolumeRoot(client, volume, owner, image, signal),

@@ -56,7 +56,7 @@ const ERROR_RULES: readonly ErrorRule[] = [
     data: { reason: 'mount-missing' },
   },
   {
-    pattern: /non-overlapping ipv4 address pool|pool overlaps with other one/i,
+    pattern: /non-overlapping ipv4 address pool|address pools have been fully subnetted|pool overlaps with other one/i,
     code: 'ENGINE_REFUSED',
     data: { reason: 'address-pool' },
   },

@@ -19,3 +19,6 @@ export function getNodeName(id: string): string {
   const at = id.indexOf('@');
   return at <= 0 ? LOCAL_NODE : id.slice(at + 1);
 }
+
+/** Ends the name of the temporary stack in which a restore replays its dumps. */
+export const FIRST_BOOT_SUFFIX = '-boot1';

@@ -51,6 +51,10 @@ export function isPassingFailure({ code, message }: { readonly code: string; rea
   return isOutageCode(code as FaultCode) || PASSING_CODES.has(code);
 }
 
+/** Whether the engine has no subnet left for a new network. The wording depends on its version. */
+export const lacksSubnets = ({ message }: { readonly message: string }): boolean =>
+  /non-overlapping ipv4 address pool|address pools have been fully subnetted/i.test(message);
+
 /** Whether Compose has failed on an error of the engine that is not known to come every time. */
 export const isEngineSlip = ({ code, message }: { readonly code: string; readonly message: string }): boolean =>
   code === 'COMPOSE_FAILED' &&

@@ -4,7 +4,7 @@
 import { type DatabaseRecord, MANIFEST_VERSION } from '../../core/archive/manifest.ts';
 import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { FIRST_BOOT_SUFFIX, formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
@@ -29,9 +29,11 @@ import { createPrivateFolders, listFolderHosts } from './swarm/folder-nodes.ts';
 import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { findVolumeAliases, listStagedVolumes } from './switch/volume-aliases.ts';
 
-const SUFFIX = '-boot1';
 export const toFirstBootName = (target: string): string =>
-  formatStackId(`${getProjectName(target).slice(0, 63 - SUFFIX.length)}${SUFFIX}`, getNodeName(target));
+  formatStackId(
+    `${getProjectName(target).slice(0, 63 - FIRST_BOOT_SUFFIX.length)}${FIRST_BOOT_SUFFIX}`,
+    getNodeName(target),
+  );
 
 const buildRestoreHooks = ({ restoreJobs }: RestorePlan) => ({ post_restore: restoreJobs.map((job) => ({ job })) });
 

@@ -67,6 +67,7 @@ describe('classifying Docker and Compose errors', () => {
       'ENGINE_REFUSED',
       { reason: 'address-pool' },
     ],
+    ['all predefined address pools have been fully subnetted', 'ENGINE_REFUSED', { reason: 'address-pool' }],
     ['an unrecognised error', 'COMPOSE_FAILED', {}],
   ])('%s', (message, code, data) => {
     const fault = classifyEngineError(message, 'COMPOSE_FAILED', { status: 500 });

@@ -22,7 +22,7 @@ export interface HelperSpec {
   readonly capabilities: readonly string[];
   /** Defaults to `/`. */
   readonly workDir?: string;
-  /** Addresses that the container occupies, so that no other gets them. Without them, the container has no network. */
+  /** Addresses that the container occupies, so that no other gets them. Without a network, the container has none. */
   readonly reserves?: { readonly network: string; readonly addresses: readonly string[] } | undefined;
 }
 

@@ -9,6 +9,8 @@ import { openApiClient } from '../api/client.ts';
 import type { EngineHost } from '../api/endpoint.ts';
 import { FrameReader } from '../api/log-stream.ts';
 import { type ApiContainer, composeLabel } from '../api/objects.ts';
+import type { HelperContainers } from '../helper/helper-containers.ts';
+import { ScratchNetworks } from '../scratch-networks.ts';
 import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels } from './container-spec.ts';
 import { buildCreateRequest, packJobFiles } from './create-request.ts';
 import { toEngineMounts } from './mounts.ts';
@@ -19,6 +21,8 @@ export interface JobRunnerOptions {
   readonly host: EngineHost;
   readonly clock: Clock;
   readonly callMs?: number;
+  /** Without helper containers, the network of a temporary stack gets no spare subnet. */
+  readonly getHelpers?: () => HelperContainers;
 }
 
 const DEFAULT_CALL_MS = 30_000;
@@ -42,6 +46,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
   const { clock, host } = options;
   const callMs = options.callMs ?? DEFAULT_CALL_MS;
   const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
+  const networks = new ScratchNetworks(client, options.getHelpers);
   const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
 
   async function inspectState(name: string, signal: AbortSignal): Promise<ApiContainerState | null> {
@@ -124,7 +129,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
       VolumesFrom: await resolveVolumesFrom(input, spec, signal),
     };
     const declared: string[] = [];
-    for (const key of spec.networks) declared.push(await ensureNetwork(client, input, spec, key, signal));
+    for (const key of spec.networks) declared.push(await ensureNetwork(client, networks, input, spec, key, signal));
     for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
     const { links = [] } = input;
     const [first, ...others] = new Set([...declared, ...links.map(({ network }) => network)]);

@@ -6,6 +6,7 @@ import { toNetworkSpec } from '../../../core/render/network-spec.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import type { ApiClient } from '../api/client.ts';
 import { type ApiContainer, type ApiNetwork, composeLabel, toObservedNetwork } from '../api/objects.ts';
+import type { ScratchNetworks } from '../scratch-networks.ts';
 import { chownVolumeRoot } from '../volume-owner.ts';
 import type { JobContainerMount, JobContainerSpec } from './container-spec.ts';
 
@@ -36,6 +37,7 @@ export async function resolveNetworkMode(
  */
 export async function ensureNetwork(
   client: ApiClient,
+  networks: ScratchNetworks,
   input: JobInput,
   spec: JobContainerSpec,
   key: string,
@@ -52,7 +54,7 @@ export async function ensureNetwork(
   const former = findFormerNetwork(desired, key, existing);
   if (former) return former.name;
   const body = toNetworkSpec(name, definition, buildComposeLabels(input, composeLabel.network, key, hash));
-  await client.send({ method: 'POST', path: '/networks/create', body, signal });
+  await networks.create(body, signal);
   return name;
 }
 

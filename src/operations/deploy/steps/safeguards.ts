@@ -5,6 +5,7 @@ import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
+import { lacksSubnets } from '../../../core/status/circumstance.ts';
 import { isGateCode } from '../../../core/status/limited-attempts.ts';
 import {
   hasUpdateFailed,
@@ -88,7 +89,7 @@ export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step
 /** Returns null if the update goes on without a result. */
 async function runRehearsal(
   run: DeployRun,
-  { evaluated, rehearsal }: DueSafeguards,
+  { evaluated, rehearsal, acceptsInconclusive }: DueSafeguards,
   options: { readonly signal: AbortSignal; readonly note: Note; readonly turn: RehearsalTurn },
 ): Promise<Rehearsal | null> {
   const { rehearseUpdate } = run.ctx;
@@ -110,7 +111,10 @@ async function runRehearsal(
     isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
   }).catch((error: unknown) => {
     const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
-    if (rehearsal?.onFailure !== 'continue' || !isOfGate) throw error;
+    if (!isOfGate) throw error;
+    // Used-up subnets do not come back by themselves, and a stack that is down cannot wait for the cure.
+    const isUrgent = acceptsInconclusive && lacksSubnets(error) && isFixOfOutage(run.deps, evaluated);
+    if (rehearsal?.onFailure !== 'continue' && !isUrgent) throw error;
     options.note(`warning: ${error.message}`);
     warnOnce(run, evaluated, 'UpdateUnrehearsed', error.message);
     return null;
