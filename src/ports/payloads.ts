@@ -81,6 +81,8 @@ export interface StagePayloadOptions extends Pick<ReadPayloadOptions, 'signal' |
 export interface FingerprintPayloadOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude' | 'onStall'> {
   /** Also scans data that only a helper container can reach. Default: false. */
   readonly mayUseHelper?: boolean;
+  /** Also scans data whose changes might not show in its metadata. An equal digest then proves nothing. */
+  readonly isBestEffort?: boolean;
   /** An earlier fingerprint of the same data. */
   readonly since?: PayloadFingerprint | undefined;
   /** The names of files or folders to look out for. They may have `*` and ranges such as `[0-9]`. */
@@ -103,6 +105,9 @@ export interface StagedPayload {
   /** Frees the disk space. It is idempotent. */
   discard(): Promise<void>;
 }
+
+/** How many changed paths a fingerprint names at most. */
+export const MAX_CHANGED_PATHS = 10;
 
 /** Identifies the state of a volume or folder by its metadata. */
 export interface PayloadFingerprint {

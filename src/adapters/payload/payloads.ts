@@ -305,7 +305,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
    * is possible, as when only the engine's archive API can read the source.
    */
   async function findScannedFolder(source: PayloadSource, scanOptions: FingerprintPayloadOptions) {
-    const { signal, exclude = [], onStall, mayUseHelper, since, soughtNames } = scanOptions;
+    const { signal, exclude = [], onStall, mayUseHelper, since, soughtNames, isBestEffort } = scanOptions;
     const { location } = await locateSource(source, signal, onStall);
     const { kind } = await selectTransport(location, excludesPart(exclude), signal, onStall);
     const displayName = describePayloadLocation(location);
@@ -318,6 +318,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       onStall,
       since,
       soughtNames,
+      isBestEffort,
     };
     if (kind === 'host-path') return { ...folder, root: getPayloadHostPath(location) };
     const open = mayUseHelper ? captureHelpers.get(source) : undefined;

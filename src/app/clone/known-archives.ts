@@ -4,6 +4,7 @@ import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
 import { compareNewestFirst } from '../../core/archive/order.ts';
 import { describeOtherChoice, isNewerThanGroup } from '../../core/archive/recovery-choice.ts';
 import { isArchiveIdPrefix, LATEST, selectArchive } from '../../core/archive/select-archive.ts';
+import { isChoosable } from '../../core/archive/wholeness.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive, SharedServer } from '../../core/published/document.ts';
 import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
@@ -106,9 +107,8 @@ export function listCandidates(inventory: ControllerInventory | null, need: Arch
   );
 }
 
-/** Safety archives are skipped: each holds the data that an earlier restore was meant to replace. */
 function selectLatest(newestFirst: readonly ReadableArchive[]): ReadableArchive | undefined {
-  const backups = newestFirst.filter((archive) => archive.kind === 'group' || archive.purpose !== 'safety');
+  const backups = newestFirst.filter(isChoosable);
   // The main store goes first, because a replica may still have a newer backup that the operator has removed.
   return backups.find(({ store }) => store === undefined) ?? backups[0];
 }
@@ -116,7 +116,9 @@ function selectLatest(newestFirst: readonly ReadableArchive[]): ReadableArchive 
 export function findLatestArchive(inventory: ControllerInventory | null, need: ArchiveNeed): ReadableArchive {
   const latest = selectLatest(listCandidates(inventory, need));
   if (latest !== undefined) return latest;
-  throw new UsageError(`${need.stacks.join(', ')} has only safety archives\n  help     name one with --archive ID`);
+  throw new UsageError(
+    `${need.stacks.join(', ')} has only safety archives or archives of vanished data\n  help     name one with --archive ID`,
+  );
 }
 
 /**

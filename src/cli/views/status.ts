@@ -348,8 +348,7 @@ function formatBackup(
     ]);
   else rows.push(['backup', io.paint('yellow', 'none yet')]);
   if (timing.schedule !== null) rows.push(['schedule', formatTiming(timing)]);
-  if (last?.partial)
-    rows.push(['partial', io.paint('yellow', 'some data is left out; see `windlass backups coverage`')]);
+  if (last?.partial) rows.push(['partial', io.paint('yellow', 'the last archive is not whole')]);
   if (overdueSinceMs !== null)
     rows.push(['overdue', io.paint('red', `a backup was due ${formatAge(nowMs - overdueSinceMs)} ago`)]);
   if (failing)

@@ -108,13 +108,13 @@ async function runBackup(scope: NodeScope, stack: string, isStillDue: () => bool
   try {
     if (!(await isStillDue())) return;
     const note = (line: string): void => reporter.log(line, { stack });
-    const { archive } = await backup(ctx, stack, {
+    const { archive, partial } = await backup(ctx, stack, {
       signal: AbortSignal.any([stop, abort]),
       note,
       trigger: 'schedule',
     });
     clearBackupFailures(ctx, stack);
-    reporter.log(`archive ${archive.slice(0, 12)}`, { stack, reason: 'BackedUp' });
+    reporter.log(`archive ${archive.slice(0, 12)}${partial ? ' is partial' : ''}`, { stack, reason: 'BackedUp' });
   } finally {
     // The status may still say that the stack is being backed up, and a deploy may have waited.
     queue.hint(stack, 'backup');

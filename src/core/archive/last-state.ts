@@ -1,10 +1,13 @@
 // Orders a stack's archives by how close each is to the data that the stack last had.
+
 import { compareNewestFirst, getOrderMs, type Ordered } from './order.ts';
+import { isChoosable } from './wholeness.ts';
 
 interface ListedArchive extends Ordered {
   readonly id: string;
   readonly stack: string;
   readonly purpose: 'backup' | 'safety';
+  readonly vanished?: true;
 }
 
 /** Describes the last restore into a stack. `stack` and `madeAtMs` describe the archive that was restored. */
@@ -27,7 +30,7 @@ export function rankArchives<Entry extends ListedArchive>(
   origin: DataOrigin | undefined,
 ): readonly Entry[] {
   const listBackups = (name: string): readonly Entry[] =>
-    listed.filter((entry) => entry.stack === name && entry.purpose === 'backup').sort(compareNewestFirst);
+    listed.filter((entry) => entry.stack === name && isChoosable(entry)).sort(compareNewestFirst);
   const own = listBackups(stack);
   if (!origin) return own;
   const restored = listed.filter(({ id }) => id === origin.id);

@@ -1,11 +1,14 @@
 // A recovery takes either a group archive, whose stacks were backed up together, or each stack's own backup, which may
 // be newer. This file tells the signers about the choice that a request did not make.
+
 import { formatInstant, type Request } from '../spec/kinds/request.ts';
 import { compareNewestFirst, type Ordered } from './order.ts';
+import { isChoosable } from './wholeness.ts';
 
 interface Dated extends Ordered {
   readonly id: string;
   readonly damagedAtMs?: number | null;
+  readonly vanished?: true;
 }
 type Backup = Dated & { readonly kind: 'archive'; readonly stack: string; readonly purpose: string };
 type Group = Dated & {
@@ -35,8 +38,8 @@ export function describeOtherChoice(
   const named = ids.flatMap((id) => readable.find((entry) => entry.id === id) ?? []);
   const taken = stacks.flatMap((stack) => named.find((entry) => holdsStack(entry, stack)) ?? []);
   if (taken.length < stacks.length) return [];
-  const usable = readable.filter(({ damagedAtMs }) => (damagedAtMs ?? null) === null);
-  const backups = usable.filter((entry) => entry.kind === 'archive').filter(({ purpose }) => purpose !== 'safety');
+  const usable = readable.filter(({ damagedAtMs }) => (damagedAtMs ?? null) === null).filter(isChoosable);
+  const backups = usable.filter((entry) => entry.kind === 'archive');
 
   const newer = taken.flatMap((archive, index) => {
     const newest = backups.find(({ stack }) => stack === stacks[index]);

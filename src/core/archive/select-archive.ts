@@ -1,8 +1,10 @@
 // Decides which archive a user means by an ID, the start of an ID, a stack's name or `latest`.
+
 import { Fault } from '../fault.ts';
 import { findClosestMatch, formatNameList } from '../spec/suggest.ts';
 import { formatStackId, getNodeName, getProjectName } from '../state/stack-id.ts';
 import { compareNewestFirst, type Ordered } from './order.ts';
+import { isChoosable } from './wholeness.ts';
 
 export const LATEST = 'latest';
 
@@ -16,6 +18,7 @@ export type SelectableArchive =
       readonly madeAtMs: number;
       readonly orderMs?: number;
       readonly damagedAtMs?: number | null;
+      readonly vanished?: true;
     }
   | { readonly kind: 'group' | 'damaged'; readonly id: string };
 
@@ -30,8 +33,8 @@ const listStacks = (archives: readonly SelectableArchive[]): readonly string[] =
 
 /**
  * Returns null if nothing matches, and throws USAGE if the name is ambiguous. A stack's name selects its newest backup,
- * and `latest` that of `stack`, or of any stack. Both skip damaged archives, and also safety archives, each of which
- * holds the data that a restore was meant to replace.
+ * and `latest` that of `stack`, or of any stack. Both skip damaged archives, those of vanished data, and safety
+ * archives, each of which holds the data that a restore was meant to replace.
  */
 export function selectArchive<Archive extends SelectableArchive>(
   archives: readonly Archive[],
@@ -45,7 +48,7 @@ export function selectArchive<Archive extends SelectableArchive>(
   let newest: { readonly archive: Archive; readonly entry: Ordered } | null = null;
   for (const archive of archives) {
     const entry: SelectableArchive = archive;
-    if (entry.kind !== 'archive' || entry.purpose === 'safety' || (entry.damagedAtMs ?? null) !== null) continue;
+    if (entry.kind !== 'archive' || !isChoosable(entry) || (entry.damagedAtMs ?? null) !== null) continue;
     if (entry.stack === (owner ?? entry.stack) && (newest === null || compareNewestFirst(entry, newest.entry) < 0))
       newest = { archive, entry };
   }
@@ -73,7 +76,7 @@ export function createNoArchiveFault(archives: readonly SelectableArchive[], nam
   if (owner === undefined ? stacks.length > 0 : stacks.includes(owner))
     return new Fault(
       'ARCHIVE_MISSING',
-      `${owner ?? 'the store'} has only safety archives and damaged archives; name one by its ID`,
+      `${owner ?? 'the store'} has only safety archives, damaged archives and archives of vanished data; name one by its ID`,
     );
   if (name === LATEST) return new Fault('ARCHIVE_MISSING', `${owner ?? 'the store'} has no archive`);
   const closest = findClosestMatch(name, [LATEST, ...stacks]);

@@ -1,9 +1,11 @@
 // Decides whether an archive is whole. It is not if it lacks data that nobody has excluded, or if files changed while
 // they were read and nobody has accepted that. Listings and results call such an archive partial.
-import { listUncoveredMounts, SYSTEM_PATHS } from './coverage.ts';
+import { isExpendablePlace } from '../storage/expendable.ts';
+import { listUncoveredMounts, type MountCoverage, SYSTEM_PATHS } from './coverage.ts';
 import type { Manifest } from './manifest.ts';
 
-export type JudgedArchive = Pick<Manifest, 'mounts' | 'notCaptured' | 'payloads' | 'quiesced'>;
+export type JudgedArchive = Pick<Manifest, 'mounts' | 'notCaptured' | 'payloads' | 'quiesced'> &
+  Partial<Pick<Manifest, 'images'>>;
 
 export interface ArchiveGap {
   /**
@@ -25,6 +27,9 @@ export interface WholenessMarks {
 
 /** The stored reason of an uncovered mount whose data was certainly lost when the backup ran. */
 export const VANISHED = 'vanished';
+
+/** The reasons of the uncovered mounts that no setting asks for. A cache or a log among those is no gap. */
+const UNASKED = ['not-included', 'node-unknown', 'replicated', 'ends-with-task'];
 
 /**
  * Before version 4, a manifest named the data that it leaves out only in these sentences, which are therefore part of
@@ -52,9 +57,31 @@ export function markPartial(manifest: JudgedArchive): WholenessMarks {
   return gaps.length > 0 ? { partial: true } : {};
 }
 
-function listOmissions({ mounts, notCaptured }: JudgedArchive): readonly ArchiveGap[] {
+/** Returns the marks of a group archive, given those of its members. */
+export const mergeMarks = (members: readonly WholenessMarks[]): WholenessMarks => ({
+  ...(members.some(({ partial }) => partial) && { partial: true }),
+  ...(members.some(({ vanished }) => vanished) && { vanished: true }),
+});
+
+/** Whether `latest`, a recovery, a drill or a rehearsal may choose the archive. A partial one is better than none. */
+export const isChoosable = ({ purpose, vanished }: { readonly purpose?: string; readonly vanished?: true }): boolean =>
+  purpose !== 'safety' && !vanished;
+
+export const formatGap = ({ detail, help }: ArchiveGap): string => (help ? `${detail}: ${help}` : detail);
+
+/** Returns the part of a container's name that stays when Compose or Swarm replaces the container. */
+export const toWriterName = (container: string): string =>
+  container.replace(/^[0-9a-f]{12}_/, '').replace(/[-_](?:\d+|run[-_][0-9a-f]+)$|\.(?:\d+|\w{25})\.\w{25}$/, '');
+
+function listOmissions({ mounts, notCaptured, images = [] }: JudgedArchive): readonly ArchiveGap[] {
   if (!mounts) return notCaptured.filter(isLegacyOmission).map((detail) => ({ kind: 'uncovered', detail }));
-  const byDetail = new Map(listUncoveredMounts({ mounts }).map((mount) => [mount.detail, mount]));
+  const isData = ({ service, source, target, reason }: MountCoverage): boolean => {
+    const image = images.find((entry) => entry.service === service)?.reference ?? '';
+    const uses = [{ service, image, target, isWritable: true }];
+    return !UNASKED.includes(reason) || !isExpendablePlace({ name: source, uses });
+  };
+  const missed = listUncoveredMounts({ mounts }).filter(isData);
+  const byDetail = new Map(missed.map((mount) => [mount.detail, mount]));
   return [...byDetail.values()].map(({ reason, detail, help }) => ({
     kind: reason === VANISHED ? 'vanished' : 'uncovered',
     detail,
@@ -68,12 +95,18 @@ const isLegacyOmission = (omission: string): boolean =>
     return match !== null && !SYSTEM_PATHS.test(match.groups?.['path'] ?? '');
   });
 
-/** `quiesced` lists the stack's own services, which keep running only if its settings say so. */
+/** `quiesced` has the mode `none` for each writer that the settings let run, in the stack or outside it. */
 function listUnacceptedChanges({ payloads, quiesced }: JudgedArchive): readonly ArchiveGap[] {
-  return payloads.flatMap(({ kind, name, live }) => {
-    const writers = live?.services.filter((writer) => quiesced.every(({ service }) => service !== writer)) ?? [];
-    if (!live?.changedFiles || writers.length === 0) return [];
-    const detail = `${kind} ${name} has files from different moments, because ${writers.join(', ')} wrote there during the backup`;
-    return { kind: 'changed', detail };
+  const isAccepted = (writer: string): boolean =>
+    quiesced.some(({ service, how }) => service === writer && how === 'none');
+  const torn = payloads.flatMap(({ kind, name, live }) => {
+    const writers = live?.changedFiles ? live.services.filter((writer) => !isAccepted(writer)) : [];
+    return writers.length > 0 ? { data: `${kind} ${name}`, writers } : [];
   });
+  const names = new Set(torn.flatMap(({ writers }) => writers.map(toWriterName)));
+  return torn.map(({ data, writers }) => ({
+    kind: 'changed',
+    detail: `${data} changed while it was read, because ${writers.join(', ')} kept running`,
+    help: `to accept files from different moments for good, add \`acceptWriters: [${[...names].join(', ')}]\` to \`backup\` in stack.yaml`,
+  }));
 }

@@ -13,6 +13,7 @@ export const STATUS_STALE_MS = 4 * STATUS_REFRESH_MS;
 interface ArchiveFacts {
   readonly id: string;
   readonly partial?: true;
+  readonly vanished?: true;
   /** When the archive last passed `backups verify`. */
   readonly readAtMs: number | null;
   /** When the archive last passed a drill. */

@@ -14,6 +14,7 @@ const nullable = (schema: TSchema) => Type.Union([Type.Null(), schema]);
 const archiveFacts = {
   id: Digest,
   partial: Type.Optional(Type.Literal(true)),
+  vanished: Type.Optional(Type.Literal(true)),
   readAtMs: nullable(Time),
   verifiedAtMs: nullable(Time),
   damagedAtMs: nullable(Time),

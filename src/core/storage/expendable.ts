@@ -25,14 +25,21 @@ export function describePlace(desired: Desired, { service, target, location }: M
   return { name, uses: [{ service, image, target, isWritable: true }] };
 }
 
+/** Whether the place, which has one use, holds a cache, logs, sockets or a part of the host. */
+export function isExpendablePlace(place: PlaceSigns): boolean {
+  const { image, service, target } = place.uses[0]!;
+  const program = getImageName(image);
+  const kind = classifyPlace(place);
+  const isNamedCache = [basename(place.name), service].some((name) => findNamedKind(name) === 'cache');
+  if (kind === 'cache' || kind === 'system' || (isNamedCache && KEY_VALUE_STORES.test(program))) return true;
+  return REGENERATED.test(target) && !LOG_STORES.test(program);
+}
+
 /** Like `classifyPlace`, but also tells what a service writes anew, or only shows and copies for others. */
 export function classifyMount(desired: Desired, mount: Mount): DataKind | 'expendable' {
   const place = describePlace(desired, mount);
-  const program = getImageName(place.uses[0]!.image);
+  if (isExpendablePlace(place)) return 'expendable';
   const kind = classifyPlace(place);
-  const isNamedCache = [basename(place.name), mount.service].some((name) => findNamedKind(name) === 'cache');
-  if (kind === 'cache' || kind === 'system' || (isNamedCache && KEY_VALUE_STORES.test(program))) return 'expendable';
-  if (REGENERATED.test(mount.target) && !LOG_STORES.test(program)) return 'expendable';
   const isOwn =
     getHostPath(mount.location) === null || kind === 'database' || findNamedKind(basename(mount.target)) === 'data';
   return isOnlyManaged(place) && !isOwn ? 'others' : kind;

@@ -1,6 +1,8 @@
 // Lists the archives of the main store together with those that only a replica has. It contacts no replica, and takes
 // their archives from what the state remembers of them.
+
 import { compareNewestFirst, type Ordered } from '../../core/archive/order.ts';
+import { mergeMarks } from '../../core/archive/wholeness.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { type ArchiveOrigin, createOriginFinder } from '../../state/archive-reasons.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
@@ -51,14 +53,14 @@ function describeCopies({ state }: Dependencies, copies: readonly Copy[]): Omit<
     listed.kind === 'group'
       ? listed.members.map(({ archive }) => replicaEntries.get(toCopyId(replica, archive)))
       : [listed];
-  const isPartial = members.some((member) => member?.kind === 'archive' && member.partial);
+  const marks = mergeMarks(members.filter((member) => member?.kind === 'archive'));
   return {
     listed,
     store: replica,
     ...(removedAtMs.get(listed.id) !== null && { removed: true }),
-    ...(isPartial && { partial: true }),
+    ...marks,
     readAtMs: verifiedAtMs.get(listed.id),
-    verifiedAtMs: isPartial ? null : drilledAtMs.get(listed.id),
+    verifiedAtMs: marks.partial ? null : drilledAtMs.get(listed.id),
     damagedAtMs: findDamage(state, listed.id, replica),
     durationMs: backupDurationMs.get(listed.id),
     replicas: intact.map((copy) => copy.replica),

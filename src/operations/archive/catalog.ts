@@ -9,6 +9,7 @@ import {
 } from '../../core/archive/manifest.ts';
 import type { RetentionDecision } from '../../core/archive/retention.ts';
 import { createNoArchiveFault, type SelectableArchive, selectArchive } from '../../core/archive/select-archive.ts';
+import { mergeMarks, type WholenessMarks } from '../../core/archive/wholeness.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { listRequestArchives } from '../../core/spec/kinds/request.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
@@ -48,10 +49,9 @@ interface PruneFacts {
   readonly isScheduled: boolean;
 }
 
-export interface ListedArchive extends ArchiveOrigin {
+/** A group archive has the marks of its members. */
+export interface ListedArchive extends ArchiveOrigin, WholenessMarks {
   readonly listed: ArchiveStoreEntry;
-  /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
-  readonly partial?: true;
   /** When the archive last passed `backups verify`, or null if it never has. */
   readonly readAtMs: number | null;
   /** When the archive last passed a drill, or null if it never has. */
@@ -105,9 +105,11 @@ export class ArchiveCatalog {
     const replicas = listReplicaStatuses(this.#deps);
     const findStack = entries.some(({ kind }) => kind === 'damaged') ? this.#buildStackLookup(entries) : () => null;
     const findOrigin = createOriginFinder(this.#deps);
-    const partialIds = new Set(entries.flatMap((entry) => (entry.kind === 'archive' && entry.partial ? entry.id : [])));
-    const isPartial = (entry: ArchiveStoreEntry): boolean =>
-      entry.kind === 'group' ? entry.members.some(({ archive }) => partialIds.has(archive)) : partialIds.has(entry.id);
+    const marks = new Map(entries.map((entry) => [entry.id, entry.kind === 'archive' ? entry : {}]));
+    const mark = (entry: ArchiveStoreEntry): WholenessMarks => {
+      const ids = entry.kind === 'group' ? entry.members.map(({ archive }) => archive) : [entry.id];
+      return mergeMarks(ids.map((id) => marks.get(id) ?? {}));
+    };
     return entries
       .filter(
         (entry) =>
@@ -116,9 +118,9 @@ export class ArchiveCatalog {
       .map((listed) => ({
         listed,
         readAtMs: this.#deps.state.archive.verifiedAtMs.get(listed.id),
-        ...(isPartial(listed) ? { partial: true as const } : {}),
+        ...mark(listed),
         // A partial archive never counts as having passed a drill, even if the state records such a drill.
-        verifiedAtMs: isPartial(listed) ? null : this.#deps.state.archive.drilledAtMs.get(listed.id),
+        verifiedAtMs: mark(listed).partial ? null : this.#deps.state.archive.drilledAtMs.get(listed.id),
         damagedAtMs: findDamage(this.#deps.state, listed.id, this.#replica),
         durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),

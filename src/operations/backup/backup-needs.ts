@@ -11,6 +11,7 @@ import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import { findMountRoot } from '../../core/state/relative-bind.ts';
 import { hasField, listFieldPaths } from '../../core/state/service-fields.ts';
 import { listServiceMounts } from '../../core/state/service-mounts.ts';
+import { isExpendablePlace } from '../../core/storage/expendable.ts';
 import { cleanPath } from '../../core/storage/location.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { BackupNeeds } from '../../state/records/backup.ts';
@@ -85,10 +86,14 @@ function isDatabaseClient(service: DesiredService): boolean {
   return !listServiceMounts(service).some(({ target }) => /^\/var\/lib\/(?:postgresql|mysql)/.test(target));
 }
 
-const judgeMount = (deps: Dependencies, stack: LoadedStack, desired: Desired, mount: WritableMount): Verdict =>
-  mount.kind === 'volume'
-    ? judgeVolume(getBackupSettings(stack), desired, mount)
-    : judgePath(deps, stack, desired, mount);
+function judgeMount(deps: Dependencies, stack: LoadedStack, desired: Desired, mount: WritableMount): Verdict {
+  const { service, target, kind, source } = mount;
+  const verdict =
+    kind === 'volume' ? judgeVolume(getBackupSettings(stack), desired, mount) : judgePath(deps, stack, desired, mount);
+  const image = desired.services.find(({ name }) => name === service)?.image ?? '';
+  const place = { name: source, uses: [{ service, image, target, isWritable: true }] };
+  return verdict === 'unlisted' && isExpendablePlace(place) ? 'no-data' : verdict;
+}
 
 /** Prefers the mounts that were observed on the engine, because they include the volumes that an image declares. */
 function listWritableMounts({ state }: Dependencies, stack: string, desired: Desired): readonly WritableMount[] {

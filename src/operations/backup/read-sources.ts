@@ -44,6 +44,8 @@ export interface ReadSourcesInput
   /** The ID of a move. The services then stay stopped. */
   readonly move: string | undefined;
   readonly turn: Pick<BackupTurn, 'keepFromHeals' | 'endRead' | 'resumeRead'>;
+  /** Called when the data has been read, while the services that were stopped for that are still down. */
+  readonly onRead?: () => Promise<void>;
   /** Called when the services are back, just before other work may change the stack. */
   readonly confirmRead: () => Promise<void>;
   readonly signal: AbortSignal;
@@ -162,9 +164,10 @@ class SourceReader {
       await this.#prepare();
       this.#setMode([...(await this.#input.findServersToStop(this.#lacksNames)).keys()], 'stop');
       const changed = await this.#copyUntilStill();
-      if (this.#isRunningWith('auto') && !this.#isRunningWith('stop', 'pause') && changed.length === 0)
+      if (this.#isRunningWith('auto') && !this.#isRunningWith('stop', 'pause') && changed.length === 0) {
         this.#killed = await this.#findKilledServices();
-      else await this.#completeDuringStop(changed);
+        await this.#input.onRead?.();
+      } else await this.#completeDuringStop(changed);
       this.#input.onDowntimeEnd?.();
       for (const copy of this.#deferred) if (!(await copy.confirm())) await copy.complete(false);
       // A container may have started during the read.
@@ -271,6 +274,7 @@ class SourceReader {
         pending = pending.filter((copy) => !isQuiet(copy));
         changed = stale.filter((copy) => !isQuiet(copy));
       } while (changed.length > 0);
+      await this.#input.onRead?.();
     } finally {
       this.#stop?.close();
       // Use a fresh signal: the services must be restarted even if the backup was cancelled.

@@ -4,6 +4,7 @@
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { getOrderMs } from '../../core/archive/order.ts';
 import { holdsData } from '../../core/archive/partial.ts';
+import { isChoosable } from '../../core/archive/wholeness.ts';
 import { changesPassword, logsRefusedLogin } from '../../core/diff/password-changes.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { isCircumstance, isEngineSlip, isOutOfReach, isPassingFailure } from '../../core/status/circumstance.ts';
@@ -240,7 +241,7 @@ async function lacksUsableArchive(gate: Gate, stack: string): Promise<boolean> {
   const { ctx, options } = gate;
   const { archives } = requireArchiveTools(ctx.deps);
   const newest = (await archives.store.list()).find(
-    (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
+    (entry) => entry.kind === 'archive' && entry.stack === stack && isChoosable(entry),
   );
   const archive = newest && (await readArchive(archives, newest.id).catch(ignoreFault));
   if (!archive) return true;

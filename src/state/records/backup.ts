@@ -1,6 +1,8 @@
 // The stored schedules, progress and results of backups and their replication.
+
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { RetentionPolicy } from '../../core/archive/retention.ts';
+import type { ArchiveGap } from '../../core/archive/wholeness.ts';
 import type { Schedule } from '../../core/status/schedule.ts';
 
 export interface BackupResult {
@@ -8,8 +10,10 @@ export interface BackupResult {
   readonly archive: string;
   readonly sizeBytes: number;
   readonly payloads: number;
-  /** Set if the stack has data that the archive neither holds nor excludes on purpose. */
+  /** Set if the archive is not whole. */
   readonly partial?: true;
+  /** The first gaps of a partial archive, with secrets redacted. */
+  readonly gaps?: readonly ArchiveGap[];
 }
 
 /** The latest successful backup of a stack. */

@@ -15,8 +15,12 @@ import type { Actions } from './use-actions.ts';
 
 const succeed = (label: string): Appearance => ({ label, tone: 'good' });
 
-const describeBackup = ({ archive, sizeBytes, partial }: BackupResult): string =>
-  `Backed up to archive ${archive.slice(0, 12)}, ${formatSize(sizeBytes)}${partial ? '; some data is left out' : ''}`;
+function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult): Appearance {
+  const name = `${archive.slice(0, 12)}, ${formatSize(sizeBytes)}`;
+  if (!partial) return succeed(`Backed up to archive ${name}`);
+  const reasons = gaps.map(({ detail, help }) => `${detail}: ${help}`);
+  return { label: [`Archive ${name}, is partial`, ...reasons].join('; '), tone: 'warn' };
+}
 
 /** The API only records a rollback, so its outcome is read from the stack's status. */
 function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance {
@@ -49,7 +53,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
       call: resume,
       done: succeed(resume.data?.lifted.length ? 'Resumed' : 'Resumed; no hold was lifted'),
     },
-    { goal: 'back up the stack', call: backup, done: backup.data && succeed(describeBackup(backup.data)) },
+    { goal: 'back up the stack', call: backup, done: backup.data && describeBackup(backup.data) },
     { goal: 'roll back the stack', call: rollback, done: rollback.data && describeRollback(rollback.data, status) },
     {
       goal: 'restart the service',

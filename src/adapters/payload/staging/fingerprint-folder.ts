@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type DataFiles, findLoggedPath, MAX_DATA_PATHS, mayHoldData } from '../../../core/archive/exit-writes.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { PayloadFingerprint } from '../../../ports/payloads.ts';
+import { MAX_CHANGED_PATHS, type PayloadFingerprint } from '../../../ports/payloads.ts';
 import { cleanEnvironment, type Programs } from '../../process/run.ts';
 import { pruneMatches } from '../matching-paths.ts';
 import { streamWithStallTimeout, waitForKilledProcess } from '../stall-timeout.ts';
@@ -26,7 +26,6 @@ const ENTRY_FORMAT = '%b %y %D %s %C@ %i,%T@,%m,%n %P\\0';
 const ENTRY = /^(\d+) ((.) (\d+) (\d+) (-?[\d.]+) \S+ (.*))$/s;
 /** A container can nest folders without end, and the path of an entry is held in memory. */
 const MAX_ENTRY_LENGTH = 64 * 1024;
-const MAX_CHANGED_PATHS = 10;
 const MAX_SHOWN_PATH_LENGTH = 200;
 /** SQLite extends its `-shm` file in steps of this size. */
 const SQLITE_INDEX_BYTES = 32 * 1024;
@@ -46,6 +45,7 @@ export interface FingerprintOptions extends StagedTarOptions {
   /** An earlier fingerprint. The result names what has changed since. */
   readonly since?: PayloadFingerprint | undefined;
   readonly soughtNames?: readonly string[] | undefined;
+  readonly isBestEffort?: boolean | undefined;
 }
 
 /**
@@ -61,6 +61,7 @@ export async function fingerprintFolder(
   const command = buildFindCommand(file === undefined ? root : `${root}/${file}`, exclude);
   const output = streamInHelper?.(command, signal) ?? streamOnHost(programs, command, signal);
   const scan = new FolderScan(since?.newestChangeMs ?? Number.POSITIVE_INFINITY, options.soughtNames ?? [], file);
+  scan.isBestEffort = options.isBestEffort ?? false;
   const activity = `checking ${options.displayName}`;
   for await (const chunk of streamWithStallTimeout(output, options.stallMs, activity, options.onStall))
     if (!scan.write(chunk)) return null;
@@ -138,6 +139,8 @@ interface Entry {
 
 /** Takes the output of `find`. In its strings each character is one byte, because names need not be UTF-8. */
 class FolderScan {
+  /** Whether to go on although timestamps prove nothing about the folder. */
+  isBestEffort = false;
   tarBytes = 0;
   entryCount = 0;
   newestChangeMs = 0;
@@ -177,7 +180,7 @@ class FolderScan {
     this.#rest = lines.pop()!;
     if (this.#rest.length > MAX_ENTRY_LENGTH) return false;
     if (!this.#hasFileSystem && lines.length > 0) {
-      if (!RELIABLE_FILE_SYSTEMS.has(Number(`0x${lines.shift()}`))) return false;
+      if (!RELIABLE_FILE_SYSTEMS.has(Number(`0x${lines.shift()}`)) && !this.isBestEffort) return false;
       this.#hasFileSystem = true;
     }
     const isReliable = lines.every((line) => this.#parse(line));
@@ -222,7 +225,7 @@ class FolderScan {
   #parse(line: string): boolean {
     const [, blocks, version, type, device, size, ctime, path = ''] = ENTRY.exec(line) ?? [];
     this.#device ??= device;
-    if (version === undefined || device !== this.#device) return false;
+    if (version === undefined || (device !== this.#device && !this.isBestEffort)) return false;
     const entry = { version, path, isDirectory: type === 'd', changedAtMs: Number(ctime) * 1000 };
     this.entryCount++;
     if (type === 'f') this.#noteFile(entry, Number(size));

@@ -14,7 +14,8 @@ import { formatElapsed } from '../../views/status.ts';
 export const backup: Command = {
   path: ['backup'],
   summary: 'back up a deployed stack, a group or all stacks',
-  details: "The archive contains the stack's data and the files it was deployed from.",
+  details:
+    "The archive contains the stack's data and the files it was deployed from. Exits with 1 if it is partial, although it is kept.",
   usage: 'STACK | --group GROUP|--all',
   example: 'windlass backup shop',
   arity: [0, 1],
@@ -51,8 +52,9 @@ export const backup: Command = {
     const size = formatSize(
       ('members' in result ? result.members : [result]).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     );
-    io.log(`backed up ${stack ?? `group ${group}`}: ${size} of data in ${formatElapsed(Date.now() - startedAtMs)}`);
-    return EXIT.done;
+    const summary = `${stack ?? `group ${group}`}: ${size} of data in ${formatElapsed(Date.now() - startedAtMs)}`;
+    io.log(result.partial ? `backed up only a part of ${summary}` : `backed up ${summary}`);
+    return result.partial ? EXIT.failed : EXIT.done;
   },
 };
 
@@ -78,8 +80,10 @@ async function backUpAll(context: CommandContext, full: boolean): Promise<number
     }
   if (json) io.json({ archives, failures, skipped });
   const failed = failures.length > 0 ? `; failed: ${failures.map(({ stack }) => stack).join(', ')}` : '';
-  io.log(`backed up ${archives.length} of ${plural(stacks.length, 'stack')}${failed}`);
-  return failures.length > 0 ? EXIT.failed : EXIT.done;
+  const lacking = archives.filter(({ partial }) => partial).map(({ stack }) => stack);
+  const partial = lacking.length > 0 ? `; partial: ${lacking.join(', ')}` : '';
+  io.log(`backed up ${archives.length} of ${plural(stacks.length, 'stack')}${partial}${failed}`);
+  return failures.length + lacking.length > 0 ? EXIT.failed : EXIT.done;
 }
 
 /** Names the stack in each message, for a command that works on several in turn. */

@@ -223,6 +223,13 @@ export const BackupSettings = Type.Object(
           '`auto`, which stops a service only if its data changes while it is copied or it may save data on exit, or a map of services to how they are quiesced during a backup; an unlisted service is stopped if it can write backed-up data',
       }),
     ),
+    acceptWriters: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[A-Za-z0-9._*-]{1,255}$', description: 'the name of a container' }), {
+        maxItems: 100,
+        description:
+          'the containers outside the stack that may change its data during a backup, by their names without the number or task ID, such as shop-worker; `*` is a wildcard',
+      }),
+    ),
     volumes: Type.Optional(
       Type.Object(
         {

@@ -20,6 +20,8 @@ export interface SourceToRead {
   readonly exclude: readonly string[];
   /** The services that can write to it. */
   readonly services: readonly string[];
+  /** Set if the stack mounts it only for logs, caches or sockets. */
+  readonly isExpendable?: boolean;
   /** The node that has the data. */
   readonly node: string;
   /** Set if the data goes to restic. */

@@ -4,7 +4,7 @@
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
-import type { PayloadFingerprint, ReadPayloadOptions } from '../../../ports/payloads.ts';
+import { MAX_CHANGED_PATHS, type PayloadFingerprint, type ReadPayloadOptions } from '../../../ports/payloads.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { DataWatch } from './data-watch.ts';
 import type { CopyContext, CopyParts, CopyTiming, FormatCopy, Pass, SourceToRead } from './format-copy.ts';
@@ -16,6 +16,8 @@ import { TarCopy } from './tar-copy.ts';
  * shortens the downtime.
  */
 const SLOW_PASS_MS = 60_000;
+/** Logs, caches, locks, sockets and pid files. The numbered logs of LevelDB and Kafka are data. */
+const NO_DATA = /(?<!\d{6})\.log$|\.(?:pid|lock|sock)$|(?:^|\/)\.?cache\//;
 
 export class SourceCopy {
   readonly entry: SourceToRead;
@@ -28,6 +30,8 @@ export class SourceCopy {
   readonly #passesMs: number[] = [];
   /** The files that were seen to change during the last pass. */
   #changedFiles = new Set<string>();
+  /** The paths that changed between the scans around the last read, beside a writer outside the stack. */
+  #changedAround: readonly string[] = [];
   #isScanOutdated = false;
   #extraScan: { readonly since: PayloadFingerprint; readonly scan: PayloadFingerprint | null } | null = null;
 
@@ -138,9 +142,21 @@ export class SourceCopy {
   }
 
   /** Brings the copy up to date, or reads the data if there is none. */
-  complete(isDowntime: boolean): Promise<void> {
+  async complete(isDowntime: boolean): Promise<void> {
     this.#isScanOutdated = true;
-    return this.#format.copy(isDowntime ? 'downtime' : 'final');
+    // The read itself notices only a file that changes while that same file is open.
+    const scan = (since?: PayloadFingerprint): Promise<PayloadFingerprint | null> =>
+      this.#context.payloads.fingerprint(this.entry.source, {
+        ...this.#watch.options,
+        mayUseHelper: true,
+        isBestEffort: true,
+        since,
+      });
+    const before = this.#hasOtherWriters() ? await scan() : null;
+    await this.#format.copy(isDowntime ? 'downtime' : 'final');
+    const after = before && (await scan(before));
+    if (!after || after.digest === before?.digest) this.#changedAround = [];
+    else this.#changedAround = after.changedPaths.length > 0 ? after.changedPaths : ['.'];
   }
 
   /** Stores the copy. It needs nothing more of the live data. */
@@ -148,7 +164,7 @@ export class SourceCopy {
     const record = await this.#format.store();
     await this.close();
     const services = this.#context.listLiveWriters(this.entry);
-    const changedFiles = this.#changedFiles.size;
+    const changedFiles = this.#countChangedFiles();
     if (services.length === 0) return record;
     if (changedFiles > 0)
       this.#context.note(
@@ -182,6 +198,20 @@ export class SourceCopy {
       });
     this.#passesMs.push(await this.#measure(copy));
     return this.#format.hasCopy;
+  }
+
+  #hasOtherWriters(): boolean {
+    return this.#context.listLiveWriters(this.entry).some((writer) => !this.entry.services.includes(writer));
+  }
+
+  /** What a container outside the stack writes to logs and caches does not make the archive partial. */
+  #countChangedFiles(): number {
+    if (!this.#hasOtherWriters()) return this.#changedFiles.size;
+    if (this.entry.isExpendable) return 0;
+    const isData = (path: string): boolean => !NO_DATA.test(path);
+    // A scan names only some of the changes, so a full list may hide one to the data.
+    const around = this.#changedAround.filter((path, index) => isData(path) || index === MAX_CHANGED_PATHS - 1);
+    return Math.max(around.length, [...this.#changedFiles].filter(isData).length);
   }
 
   async #measure(work: () => Promise<void>): Promise<number> {

@@ -2,7 +2,9 @@
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
-import type { Quiesce } from '../../../core/spec/kinds/backup.ts';
+import { toWriterName } from '../../../core/archive/wholeness.ts';
+import { matchesWildcards } from '../../../core/spec/glob.ts';
+import type { BackupConfig, Quiesce } from '../../../core/spec/kinds/backup.ts';
 import { loadBackupSpec } from '../../hooks/backup-spec.ts';
 import { assertDumpWritten, unmarkDumpedServers } from '../backup-sources.ts';
 import { prepareManifest } from '../build-manifest.ts';
@@ -51,7 +53,15 @@ export async function describeArchive(
     if (plan.hasOwnJobs) assertDumpWritten(read, capture);
     const records = [...unmarkDumpedServers(read, capture, dumps), ...dumps.dumped.map(({ payload }) => payload)];
     await waits.waitFor(confirmResticPayloads(ctx.deps, subject.stack.name, records, waits.signal));
-    const manifest = completeManifest(records, await waits.waitFor(store.storeProject(sealed)));
+    const described = completeManifest(records, await waits.waitFor(store.storeProject(sealed)));
+    const accepted = listAcceptedWriters(records, settings).map((service) => ({ service, how: 'none' as const }));
+    const manifest = { ...described, quiesced: [...described.quiesced, ...accepted] };
     return swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit, plan.sources) } : manifest;
   };
+}
+
+function listAcceptedWriters(records: readonly PayloadRecord[], { acceptWriters = [] }: BackupConfig): string[] {
+  const isAccepted = (container: string): boolean =>
+    acceptWriters.some((name) => name === container || matchesWildcards(name, toWriterName(container)));
+  return [...new Set(records.flatMap(({ live }) => live?.services ?? []))].filter(isAccepted);
 }

@@ -1,11 +1,15 @@
 // Reads the volumes, folders and files into the store, and stops services for that as far as needed.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { isExpendablePlace } from '../../../core/storage/expendable.ts';
 import { formatLocation } from '../../../core/storage/location.ts';
 import { listLostFiles } from '../../archive/read-absolute-files.ts';
 import { SERVER_FILE_NAMES } from '../../lifecycle/known-servers.ts';
 import { listLostFolders } from '../../start-check/lost-folders.ts';
 import { awaitsData } from '../../storage/describe-vanished.ts';
+import type { DataLocation } from '../capture/data-location.ts';
 import { listUnreadPaths } from '../capture/rebuilt-folders.ts';
 import type { SourceToRead } from '../copies/format-copy.ts';
 import { findIrreplaceableServices, listGeneratedHostnames, toHostnameGlob } from '../hostname-caveats.ts';
@@ -41,6 +45,10 @@ export async function readData(
       identity: entry.identity,
       exclude: listUnreadPaths(entry),
       services: entry.services,
+      isExpendable: holdsNoData(
+        desired,
+        locations.find(({ capture }) => capture?.source === entry.source),
+      ),
       node: swarm?.findHolder(entry.source) ?? ctx.node.name,
       repository: store.getRepositoryFor(entry.source),
     }),
@@ -90,4 +98,12 @@ export async function readData(
   // A cancellation ends the wait for the services, so their health is unknown.
   if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
   return { manifest: read.result, restartFault: read.restartFault };
+}
+
+function holdsNoData({ services }: Desired, data: DataLocation | undefined): boolean {
+  if (!data?.mounts.length) return false;
+  return data.mounts.every((mount) => {
+    const image = services.find(({ name }) => name === mount.service)?.image ?? '';
+    return isExpendablePlace({ name: data.location.name, uses: [{ ...mount, image }] });
+  });
 }

@@ -4,13 +4,15 @@ import { describeAutoQuiesce } from '../../../core/archive/auto-quiesce.ts';
 import { formatCaveat } from '../../../core/archive/caveats.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData } from '../../../core/archive/partial.ts';
-import { markPartial } from '../../../core/archive/wholeness.ts';
+import { formatGap, listArchiveGaps } from '../../../core/archive/wholeness.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { BackupResult } from '../../../state/records/backup.ts';
 import { findEmptiedData } from '../emptied-data.ts';
 import type { QuiesceChoice } from './choose-quiesce.ts';
 import type { ArchivePlan } from './plan-archive.ts';
 import type { ArchiveContents } from './take-dumps.ts';
+
+const MAX_GAPS_SHOWN = 10;
 
 export interface PublishedArchive {
   readonly archive: string;
@@ -20,16 +22,19 @@ export interface PublishedArchive {
 export async function reportArchive(
   plan: ArchivePlan,
   { databases, dumps, proofs }: ArchiveContents,
-  { modes, servers }: QuiesceChoice,
+  { servers }: QuiesceChoice,
   { archive, manifest }: PublishedArchive,
 ): Promise<BackupResult> {
   const { ctx, subject, purpose, options, waits, note } = plan;
   const { deps } = ctx;
   const stack = subject.stack.name;
   const unproven = options.move === undefined ? proofs.conclude(databases, manifest) : [];
-  const { partial } = markPartial(manifest);
-  const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack}\`` : '';
-  if (partial) note(`warning: the archive${suffix}`);
+  const gaps = listArchiveGaps(manifest)
+    .slice(0, MAX_GAPS_SHOWN)
+    .map(({ kind, detail, help = '' }) => ({ kind, detail: deps.redact(detail), help: deps.redact(help) }));
+  const partial = gaps.length > 0;
+  const suffix = partial ? ` is partial: ${gaps.map(formatGap).join('; ')}` : '';
+  for (const gap of gaps) note(`warning: the archive is partial: ${formatGap(gap)}`);
   const reasons = [...servers.reasons].map(([service, reason]) =>
     manifest.quiesced.some((entry) => entry.service === service && entry.how === 'pause')
       ? `warning: ${service} could only be paused, although ${reason}`
@@ -45,25 +50,15 @@ export async function reportArchive(
   for (const line of [...unstopped, ...killed, ...emptied, ...unproven, ...caveats]) note(`warning: ${line}`);
   for (const message of emptied)
     publishEvent(deps, { stack, level: 'warning', reason: 'DataEmptied', message, revision: '' });
-  // Warn only about writers outside the stack's services. A service with `quiesce: none` keeps running on purpose.
-  const hasOtherWriters = manifest.payloads.some(({ live }) => live?.services.some((name) => !modes.has(name)));
   const ofDumps = [...dumps.skipped.map(({ message }) => message), ...unproven];
   publishEvent(deps, {
     stack,
-    level: partial || hasOtherWriters || ofDumps.length + caveats.length > 0 ? 'warning' : 'info',
+    level: partial || ofDumps.length + caveats.length > 0 ? 'warning' : 'info',
     reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-    message: [
-      `archive ${archive}${suffix}`,
-      ...(hasOtherWriters ? unstopped : []),
-      ...killed,
-      ...reasons,
-      ...stops,
-      ...ofDumps,
-      ...caveats,
-    ].join('; '),
+    message: [`archive ${archive}${suffix}`, ...killed, ...reasons, ...stops, ...ofDumps, ...caveats].join('; '),
     revision: subject.snapshot.revision.commit,
   });
   const blobs = new Map(manifest.payloads.map(({ blob }) => [blob.digest, blob.sizeBytes]));
   const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
-  return { archive, sizeBytes, payloads: manifest.payloads.length, ...(partial ? { partial } : {}) };
+  return { archive, sizeBytes, payloads: manifest.payloads.length, ...(partial && { partial, gaps }) };
 }

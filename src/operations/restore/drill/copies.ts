@@ -1,6 +1,7 @@
 // Restores backups of a stack and its providers as isolated copies, for a drill, a rehearsal or `backups open`.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import { isChoosable } from '../../../core/archive/wholeness.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
 import { listLostBuilds } from '../../../core/images/archived-images.ts';
 import type { Imitation, Variant } from '../../../core/render/variant.ts';
@@ -94,7 +95,7 @@ export async function listMembers(
     seen.add(name);
     const chosen =
       (await choose?.(name)) ??
-      listed.find((entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup') ??
+      listed.find((entry) => entry.kind === 'archive' && entry.stack === name && isChoosable(entry)) ??
       (await findOther?.(name));
     if (!chosen)
       throw new Fault(

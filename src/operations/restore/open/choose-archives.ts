@@ -1,5 +1,7 @@
 // Chooses the archives of an opened backup: the stack's own, and for each stack that it needs, one of the same time.
+
 import { LATEST } from '../../../core/archive/select-archive.ts';
+import { isChoosable } from '../../../core/archive/wholeness.ts';
 import { asFault, Fault, ignoreCodes } from '../../../core/fault.ts';
 import { findBackupBefore, findClosestBackup } from '../../../core/opened-backup/archive-times.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -72,9 +74,7 @@ async function listIntactBackups(deps: Dependencies, note: (line: string) => voi
         return [];
       });
       return entries.flatMap((entry) =>
-        entry.kind === 'archive' && entry.purpose === 'backup' && findDamage(deps.state, entry.id, name) === null
-          ? entry
-          : [],
+        entry.kind === 'archive' && isChoosable(entry) && findDamage(deps.state, entry.id, name) === null ? entry : [],
       );
     }),
   );

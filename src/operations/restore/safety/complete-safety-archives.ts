@@ -312,7 +312,10 @@ function describeFiles(
     })),
     boot: chooseBootMode({ backup: null, hasRestoreHook: false }),
     restoreJobs: [],
-    quiesced: first.quiesced.map(({ service }) => ({ service, how: 'stop' })),
+    quiesced: first.quiesced.map(({ service, how }) => ({
+      service,
+      how: payloads.some(({ live }) => live?.services.includes(service)) ? how : 'stop',
+    })),
     notCaptured: [
       ...new Set([
         ...first.notCaptured.filter((line) => !outdated.includes(line)),
