@@ -19,6 +19,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   COMPOSE_EMPTY: 'Compose selects no service: there is none, or all of them need a profile',
   EXCLUDE_MISLEADING:
     'a glob of `backup.exclude` does not mean what it seems to: only `*`, `?` and brackets are special, and `**` is the same as `*`',
+  EXCLUDE_NEGATED: 'an exclusion of `backup` starts with `!`, which makes no exception as it does in a .gitignore',
   COMPOSE_FILE_UNUSED: 'a folder has several Compose files under default names, and Compose reads only one',
   COMPOSE_INVALID: "Docker Compose rejected the file; the message is Compose's own",
   COMPOSE_KEY_UNSUPPORTED: 'a Compose file uses a feature that Windlass cannot deploy, such as a `provider` service',

@@ -8,6 +8,7 @@ import { plural } from '../../core/plural.ts';
 import { checkRenderedHooks, withUnhookedJobs } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { refuseNegation } from '../../core/spec/negated-exclusions.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
@@ -153,7 +154,7 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
   }
   const tolerateDormant = (diagnostic: Diagnostic): Diagnostic =>
     isDormant(diagnostic.stack) ? { ...diagnostic, severity: 'warning' } : diagnostic;
-  return { snapshot, diagnostics: diagnostics.map(tolerateDormant), faults };
+  return { snapshot, diagnostics: diagnostics.map(refuseNegation).map(tolerateDormant), faults };
 }
 
 function checkUpdateConfigs({ name, place }: LoadedStack, desired: Desired): readonly Diagnostic[] {

@@ -27,6 +27,8 @@ export interface WholenessMarks {
 
 /** The stored reason of an uncovered mount whose data was certainly lost when the backup ran. */
 export const VANISHED = 'vanished';
+/** The stored reason of a database that lies in a container itself. Its `target` is the database's path. */
+export const IN_CONTAINER = 'in-container';
 
 /** The reasons of the uncovered mounts that no setting asks for. A cache or a log among those is no gap. */
 const UNASKED = ['not-included', 'node-unknown', 'replicated', 'ends-with-task'];

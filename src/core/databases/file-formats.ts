@@ -131,3 +131,17 @@ function hasNoRows(bytes: Buffer): boolean {
 function hasNoKeys(bytes: Buffer): boolean {
   return bytes.at(-9) === 0xff && !/\xfe.\xfb/s.test(bytes.toString('latin1'));
 }
+
+/** The start of SQLite's `-shm` file, up to the number of frames that a checkpoint has copied to the database. */
+export const WAL_INDEX_BYTES = 100;
+const WAL_HEADER_BYTES = 32;
+
+/**
+ * Whether a write-ahead log may have rows that its database file lacks. A checkpoint does not shrink the log, so only
+ * its index shows that all frames were copied. The offsets are those of https://sqlite.org/walformat.html.
+ */
+export function hasPendingFrames(logBytes: number, index: Buffer | undefined): boolean {
+  if (logBytes <= WAL_HEADER_BYTES) return false;
+  const isInitialised = index !== undefined && index.length >= WAL_INDEX_BYTES && index[12] === 1;
+  return !isInitialised || index.readUInt32LE(16) !== index.readUInt32LE(96);
+}

@@ -15,11 +15,6 @@ const matching =
 
 const PITFALLS: readonly Pitfall[] = [
   {
-    appliesTo: matching(/^!/),
-    problem: 'keeps nothing in the backup: `!` is an ordinary character here',
-    help: 'remove it, and narrow the other globs to what you want to leave out; for a name that starts with `!`, put `./` before it',
-  },
-  {
     appliesTo: (glob) => parseExcludeGlob(glob) === null,
     problem: 'matches nothing: no path has an empty name or the name `.`',
     help: 'remove the extra `/` or `./`; to leave out the whole volume, list it in `backup.volumes.exclude`',

@@ -137,6 +137,31 @@ function hasServed(
   );
 }
 
+/** Lists the first of the container's databases that are neither disposable nor a cache, as far as the engine answers. */
+export async function listKeptDatabases(
+  stack: Pick<EvaluatedStack, 'resolved'>,
+  target: Replaced,
+  disposable: readonly string[],
+): Promise<readonly LayerDatabase[]> {
+  const found = (await lookInto(target, '', disposable, undefined))?.found ?? [];
+  const isCache = found.some(({ product }) => product === 'Redis') && (await isOnlyCache(stack, target));
+  return found.filter(({ product }) => product !== 'Redis' || !isCache).slice(0, MAX_SHOWN);
+}
+
+export const isDisposable = (patterns: readonly string[], path: string): boolean =>
+  patterns.some((pattern) => matchesWildcards(`${trimSlashes(pattern)}/*`, `${path}/`));
+
+/** Says how to add the paths to the service's disposable ones. */
+export function formatDisposable(
+  service: string,
+  extension: { readonly disposable?: readonly string[] } | undefined,
+  paths: readonly string[],
+): string {
+  const list = `disposable: [${[...(extension?.disposable ?? []), ...paths].map(formatPath).join(', ')}]`;
+  const line = extension ? `set \`${list}\` in \`x-windlass\` of` : `add \`x-windlass: { ${list} }\` to`;
+  return `${line} the service ${service}`;
+}
+
 /** Returns null if the engine refuses to answer. When the time is up, the result is what was found until then. */
 async function lookInto(
   { deps: { engine, clock }, container }: Replaced,
@@ -153,11 +178,10 @@ async function lookInto(
     if (last.found.length > 0 && (await Promise.all(last.found.slice(0, MAX_SHOWN).map(isThere))).every(Boolean))
       return last;
   }
-  const isDisposable = (path: string): boolean =>
-    disposable.some((pattern) => matchesWildcards(`${trimSlashes(pattern)}/*`, `${path}/`));
+  const isIgnored = (path: string): boolean => isDisposable(disposable, path);
   const found: LayerDatabase[] = [];
   try {
-    for await (const database of findLayerDatabases(engine, container, signal, isDisposable)) found.push(database);
+    for await (const database of findLayerDatabases(engine, container, signal, isIgnored)) found.push(database);
   } catch (error) {
     if (!signal.aborted && !(error instanceof Fault)) throw error;
     if (!signal.aborted && found.length === 0) return null;
@@ -167,7 +191,10 @@ async function lookInto(
 }
 
 /** Redis saves snapshots unless it is told not to, so its files do not show that anyone needs them. */
-async function isOnlyCache({ resolved }: EvaluatedStack, { service, container }: Replaced): Promise<boolean> {
+async function isOnlyCache(
+  { resolved }: Pick<EvaluatedStack, 'resolved'>,
+  { service, container }: Replaced,
+): Promise<boolean> {
   const { image = '', command } = (await resolved.project()).services[service] ?? {};
   const line = command?.join(' ') ?? '';
   if (/cache/i.test(service) || /--maxmemory-policy\W+(?:allkeys|volatile)/.test(line)) return true;
@@ -254,14 +281,12 @@ function describeLoss(
   const keep = desired.swarm
     ? steps
     : `run \`windlass stack stop ${name}\`, ${steps}, then \`windlass resume ${name}\``;
-  const paths = [...(extension?.disposable ?? []), ...shown.map(({ path }) => path)];
-  const list = `disposable: [${paths.map(formatPath).join(', ')}]`;
-  const line = extension ? `set \`${list}\` in \`x-windlass\` of` : `add \`x-windlass: { ${list} }\` to`;
+  const paths = shown.map(({ path }) => path);
   return {
     code: 'DATABASE_IN_CONTAINER',
     services: [service],
     message: `${service} would lose ${names}${lost.length > shown.length ? ' and more' : ''}, which only its container ${container.name} has`,
-    cure: `to keep the data, ${keep}; if it is disposable, ${line} the service ${service}`,
+    cure: `to keep the data, ${keep}; if it is disposable, ${formatDisposable(service, extension, paths)}`,
     acceptedBy: 'without-data',
     endsByEdit: true,
   };

@@ -3,6 +3,7 @@
 import { type Static, Type } from 'typebox';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { checkExcludeGlobs } from '../exclude-warnings.ts';
+import { checkNegatedExclusions, dropNegatedLists } from '../negated-exclusions.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
 import { checkSchedule } from '../validate/check-schedule.ts';
 import { documentHeader, strict } from './common.ts';
@@ -60,7 +61,7 @@ export const isOptedOut = (app: Backup | null, stack: BackupConfig | null): bool
 
 /**
  * The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. A schedule of `never`
- * is left out of the result.
+ * is left out of the result, and so is a list of exclusions with a `!`.
  */
 export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | null): BackupConfig {
   const drill = stack?.drill ?? (stack?.schedule === 'never' ? undefined : app?.drill);
@@ -74,9 +75,8 @@ export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | nu
     // The app's choice of volumes wins, because an archive without the app's dump could not be restored.
     ...(hasDumpJobs(app) || app?.databases ? { volumes: app?.volumes } : {}),
   };
-  return Object.fromEntries(
-    Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined),
-  );
+  const known = Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined);
+  return dropNegatedLists<BackupConfig>(Object.fromEntries(known));
 }
 
 /** Reports cron schedules that cannot be parsed or never fire. */
@@ -103,7 +103,11 @@ export function checkBackupReferences(
   const diagnostics: Diagnostic[] = [];
   const { jobs } = known;
   if (jobs !== null)
-    diagnostics.push(...checkBackupSchedules(backup, place), ...checkExcludeGlobs(backup.exclude, place));
+    diagnostics.push(
+      ...checkBackupSchedules(backup, place),
+      ...checkExcludeGlobs(backup.exclude, place),
+      ...checkNegatedExclusions(backup, place),
+    );
   if (jobs !== null && backup.databases && hasDumpJobs(backup))
     diagnostics.push({
       severity: 'error',

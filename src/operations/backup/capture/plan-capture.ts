@@ -23,6 +23,7 @@ import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { listTaskData } from '../../runtime/swarm/data/task-storage.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
+import { inspectContainerData } from '../missed-data.ts';
 import { loadBackupSubject } from '../recorded-subject.ts';
 import { openSwarmBackup } from '../swarm/backup-context.ts';
 import {
@@ -223,7 +224,13 @@ export async function listMountCoverage(
   stack: string,
   signal: AbortSignal,
 ): Promise<readonly MountCoverage[]> {
-  const { capture, payloads } = await planNextBackup(ctx, stack, { purpose: 'backup' }, signal);
+  const { capture, payloads, subject, settings, dataCtx } = await planNextBackup(
+    ctx,
+    stack,
+    { purpose: 'backup' },
+    signal,
+  );
+  const { databases } = await inspectContainerData(dataCtx, { subject, settings, capture, signal });
   const unreadable = new Map<string, Verdict | null>();
   for (const { source, location, capture: read } of capture.locations) {
     const obstacle = read && (await payloads?.findReadObstacle(read.source, { signal, exclude: read.exclude }));
@@ -231,12 +238,13 @@ export async function listMountCoverage(
     if (obstacle)
       unreadable.set(source, leaveUncovered(location, 'unreadable', `backups fail: ${obstacle}`, inclusion).verdict);
   }
-  return capture.locations.flatMap((data) => {
+  const mounted = capture.locations.flatMap((data) => {
     const isRead = data.verdict?.status === 'captured';
     const [, verdict] = [...unreadable].find(([source]) => isRead && isWithin(data.source, source)) ?? [];
     const mounts = data.mounts.map((mount) => ({ ...mount, isWritable: true }));
     return toMountCoverage(verdict ? { ...data, verdict, mounts } : data);
   });
+  return [...mounted, ...databases];
 }
 
 const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly MountCoverage[] =>

@@ -1,5 +1,6 @@
 // Reads the volumes, folders and files into the store, and stops services for that as far as needed.
 
+import type { MountCoverage } from '../../../core/archive/coverage.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
@@ -13,6 +14,7 @@ import type { DataLocation } from '../capture/data-location.ts';
 import { listUnreadPaths } from '../capture/rebuilt-folders.ts';
 import type { SourceToRead } from '../copies/format-copy.ts';
 import { findIrreplaceableServices, listGeneratedHostnames, toHostnameGlob } from '../hostname-caveats.ts';
+import { inspectContainerData, listVanishedMounts } from '../missed-data.ts';
 import { findOtherWriters } from '../other-users.ts';
 import { type ReadSourcesInput, readSources } from '../read-sources.ts';
 import { observeStop } from '../stop-evidence.ts';
@@ -56,6 +58,13 @@ export async function readData(
   const hostnames = sources.length === 0 ? [] : await listGeneratedHostnames(ctx, desired, swarm?.cluster);
   const listCandidates = (services: readonly string[]) => servers.listCandidates(services);
   const observer = { stack: subject.stack.name, project: desired.project, locations, listCandidates, signal, note };
+  const query = { subject, settings: plan.settings, capture: contents.capture, signal };
+  // A safety archive holds what its restore replaces, and that restore may be the cure for vanished data.
+  const isBackup = plan.purpose === 'backup';
+  const vanished = isBackup ? await listVanishedMounts(ctx, query, !plan.options.isNested) : [];
+  const inContainers = isBackup ? await inspectContainerData(ctx, query) : null;
+  const databases = inContainers?.databases ?? [];
+  let logs: readonly MountCoverage[] = [];
   const input: ReadSourcesInput = {
     stack: subject.stack.name,
     project: desired.project,
@@ -75,6 +84,8 @@ export async function readData(
           service,
           `backups pause ${service}, because it would start again without the vanished ${formatLocation(location)}`,
         );
+      for (const { service, detail } of desired.swarm ? databases : [])
+        warnings.set(service, `backups pause ${service}, because a stop on Swarm deletes its container: ${detail}`);
       return warnings;
     },
     findOtherWriters: () => findOtherWriters(ctx, { desired, locations, findSwarmNode: swarm?.findHostname }, signal),
@@ -83,6 +94,9 @@ export async function readData(
     reusable: store.reusable,
     move,
     turn,
+    onRead: async () => {
+      logs = (await inContainers?.listMissedLogs()) ?? [];
+    },
     confirmRead: async () => swarm?.assertUnmoved(plan.sources),
     signal,
     note,
@@ -97,7 +111,8 @@ export async function readData(
   );
   // A cancellation ends the wait for the services, so their health is unknown.
   if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
-  return { manifest: read.result, restartFault: read.restartFault };
+  const mounts = [...(read.result.mounts ?? []), ...vanished, ...databases, ...logs];
+  return { manifest: { ...read.result, mounts }, restartFault: read.restartFault };
 }
 
 function holdsNoData({ services }: Desired, data: DataLocation | undefined): boolean {
