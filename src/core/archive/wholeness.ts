@@ -9,10 +9,10 @@ export type JudgedArchive = Pick<Manifest, 'mounts' | 'notCaptured' | 'payloads'
 
 export interface ArchiveGap {
   /**
-   * `uncovered` data is not in the archive. `changed` data has files from different moments. For `vanished` data, the
-   * archive has only the storage that took its place.
+   * `uncovered` data is not in the archive, and neither is an `unmounted` database. `changed` data has files from
+   * different moments. For `vanished` data, the archive has only the storage that took its place.
    */
-  readonly kind: 'uncovered' | 'changed' | 'vanished';
+  readonly kind: 'uncovered' | 'unmounted' | 'changed' | 'vanished';
   readonly detail: string;
   /** What makes the next archive whole. An archive before version 4 does not say. */
   readonly help?: string;
@@ -29,6 +29,11 @@ export interface WholenessMarks {
 export const VANISHED = 'vanished';
 /** The stored reason of a database that lies in a container itself. Its `target` is the database's path. */
 export const IN_CONTAINER = 'in-container';
+
+const KINDS_BY_REASON = new Map<string, ArchiveGap['kind']>([
+  [VANISHED, 'vanished'],
+  [IN_CONTAINER, 'unmounted'],
+]);
 
 /** The reasons of the uncovered mounts that no setting asks for. A cache or a log among those is no gap. */
 const UNASKED = ['not-included', 'node-unknown', 'replicated', 'ends-with-task'];
@@ -85,7 +90,7 @@ function listOmissions({ mounts, notCaptured, images = [] }: JudgedArchive): rea
   const missed = listUncoveredMounts({ mounts }).filter(isData);
   const byDetail = new Map(missed.map((mount) => [mount.detail, mount]));
   return [...byDetail.values()].map(({ reason, detail, help }) => ({
-    kind: reason === VANISHED ? 'vanished' : 'uncovered',
+    kind: KINDS_BY_REASON.get(reason) ?? 'uncovered',
     detail,
     ...(help !== undefined && { help }),
   }));

@@ -8,7 +8,9 @@ import type { FleetAccess } from '../reconcile/node-handover.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
 const listNegations = (stack: LoadedStack): readonly Diagnostic[] =>
-  [loadBackupSpec(stack), stack.backup].flatMap((settings) => checkNegatedExclusions(settings ?? {}, () => stack.place));
+  [loadBackupSpec(stack), stack.backup].flatMap((settings) =>
+    checkNegatedExclusions(settings ?? {}, () => stack.place),
+  );
 
 export async function listAddedNegations(
   { deps, reader }: FleetAccess,

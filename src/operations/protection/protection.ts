@@ -79,7 +79,9 @@ export function getProtection(deps: Dependencies, stack: string, declared?: Load
   const backup = getBackupStatus({ deps }, stack, schedule ? { schedule, sinceMs: deployed.atMs } : undefined);
   // A first deploy that has not succeeded may have left nothing to back up.
   if (!isApplied && !backup) return null;
-  const isWanted = needs.hasData && !needs.isOptedOut;
+  // Only a backup finds a database that no mount shows.
+  const hasData = needs.hasData || Boolean(backup?.last?.gaps?.some(({ kind }) => kind === 'unmounted'));
+  const isWanted = hasData && !needs.isOptedOut;
   // A schedule that fails is reported even if the stack has no data or has opted out of backups.
   const warnings = [
     ...listScheduleWarnings(stack, backup),
@@ -171,10 +173,19 @@ function* listArchiveWarnings(
   }
   // A host path that seems forbidden may be a symlink to an allowed folder. A complete backup has shown that it is.
   const leftOut = last && !last.partial ? { ...needs, unallowed: [] } : needs;
-  if (last?.partial || leftOut.unlisted.length + leftOut.unallowed.length > 0)
+  const ofSettings = describeLeftOut(leftOut);
+  // The mounts that the settings leave out are named without their host paths, which may come from private variables.
+  const gaps = (last?.gaps ?? []).filter(({ kind }) => kind !== 'uncovered' || ofSettings === '');
+  if (gaps.length > 0)
     yield {
       kind: 'partial',
-      message: describeLeftOut(leftOut) || 'the last backup is partial: it leaves out some of the data',
+      message: `the last backup is partial: ${gaps.map(({ detail }) => detail).join('; ')}`,
+      help: [...new Set(gaps.map(({ help }) => help)), `then ${backUp}`].join('; '),
+    };
+  if (ofSettings !== '' || (last?.partial && gaps.length === 0))
+    yield {
+      kind: 'partial',
+      message: ofSettings || 'the last backup is partial: it leaves out some of the data',
       help: `run \`windlass protect ${stack}\` in a checkout on the controller's host, or see \`windlass backups coverage ${stack}\``,
     };
   if (backup?.state === 'pending')

@@ -23,6 +23,7 @@ import { type Desired, listSources } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
+import { listAddedNegations } from '../backup/added-negations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
@@ -312,6 +313,8 @@ export class StackEvaluator {
       rediscoverRetirement(this.#deps, name, index);
       await recordDeclaredVolumes(this.#deps, this.#resolver, name);
       const keepsValues = imageOptions.keepsValues || 'rollback' in imageOptions;
+      const negations = keepsValues ? [] : await listAddedNegations(this.#fleet, stack, snapshot);
+      if (negations.length > 0) return { kind: 'invalid', name, diagnostics: negations };
       resolved = await this.#resolver.resolve(stack, snapshot, undefined, { keepsValues });
       await assertSameRuntime(this.#deps, stack, resolved.desired, index);
       await recordUnchangedContainers(this.#deps, stack, resolved, index);

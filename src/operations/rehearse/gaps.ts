@@ -1,7 +1,7 @@
 // Lists what a rehearsal does not exercise.
 import { hasFullFirstBoot } from '../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { describeUncoveredData } from '../../core/archive/partial.ts';
+import { listArchiveGaps } from '../../core/archive/wholeness.ts';
 import { describeAction, flattenActions, type HookAction, isHttpAction } from '../../core/hook/action.ts';
 import { findJobEscape } from '../../core/hook/confine-job.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -61,7 +61,9 @@ export function listGaps(update: EvaluatedStack, manifest: Manifest): readonly s
     ...resolved.hostFiles.flatMap(({ repositoryPath }) => repositoryPath ?? []),
   ];
   return [
-    ...describeUncoveredData(manifest).map((detail) => `not in the archive: ${detail}`),
+    ...listArchiveGaps(manifest).map(
+      ({ kind, detail }) => `${kind === 'changed' ? 'in' : 'not in'} the archive: ${detail}`,
+    ),
     ...manifest.volumes
       .filter(({ payload, external }) => payload === null && !external && !hasFullFirstBoot(manifest))
       .map(({ key }) => `volume ${key} is not in the archive, so it starts empty`),

@@ -1,9 +1,11 @@
 // Finds the data that a live stack has, and that a rehearsal's copy would lack because it is not in the archive.
+
 import { join } from 'node:path';
 import { SYSTEM_PATHS } from '../../core/archive/coverage.ts';
 import { hasData, toDataKey } from '../../core/archive/lost-data.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { describeUncoveredData, holdsData } from '../../core/archive/partial.ts';
+import { holdsData } from '../../core/archive/partial.ts';
+import { listArchiveGaps } from '../../core/archive/wholeness.ts';
 import { listMounts } from '../../core/compose/project.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -54,7 +56,8 @@ export async function compareData(
   const help = `run \`windlass backup ${stack}\``;
   // The deployed version may no longer resolve, and its fix must still be rehearsed. Then only the archive's own record
   // can tell what it lacks.
-  const recorded = (next && manifest.mounts ? [] : describeUncoveredData(manifest)).map((detail) => ({
+  const omissions = listArchiveGaps(manifest).filter(({ kind }) => kind === 'uncovered');
+  const recorded = (next && manifest.mounts ? [] : omissions).map(({ detail }) => ({
     source: '',
     description: `${detail}: see \`windlass backups coverage ${stack}\`, and ${help}`,
     isCurable: next !== null,

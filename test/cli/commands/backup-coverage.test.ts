@@ -52,7 +52,7 @@ describe('a stack with data in a host folder', () => {
   it('gets an archive that is partial everywhere, and is not verified by a drill', async () => {
     await deployWithHostFolder();
     const group = await run('backup', '--group', 'all');
-    expect(group).toMatchObject({ code: 0, json: { partial: true, members: [{ partial: true }] } });
+    expect(group).toMatchObject({ code: 1, json: { partial: true, members: [{ partial: true }] } });
     const { archive } = group.json.members[0];
     expect(await run('backups', 'drill', 'shop')).toMatchObject({ code: 1, json: { archive, outcome: 'partial' } });
     expect((await run('backups', 'list')).json).toMatchObject(Array(2).fill({ partial: true, verifiedAtMs: null }));

@@ -9,7 +9,11 @@ it.each([
   ['a service with `quiesce: none` changed files', 'web', 2, []],
   ['a container with the name of a stopped service changed files', 'db', 2, ['changed']],
 ])('judges an archive during which %s', (_name, writer, changedFiles, kinds) => {
-  const payload = { kind: 'volume', name: 'data', live: { services: [writer], changedFiles } } as unknown as PayloadRecord;
+  const payload = {
+    kind: 'volume',
+    name: 'data',
+    live: { services: [writer], changedFiles },
+  } as unknown as PayloadRecord;
   const quiesced = [
     { service: 'web', how: 'none' as const },
     { service: 'db', how: 'stop' as const },

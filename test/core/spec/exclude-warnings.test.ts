@@ -10,7 +10,7 @@ function check(glob: string) {
 }
 
 it.each([
-  ...['!keep', '.', './', 'a//b', 'a/./b', '**/*.log', 'a/**/b', '$CACHE/*', 'a/$' + '{NAME}', '~/.cache'],
+  ...['.', './', 'a//b', 'a/./b', '**/*.log', 'a/**/b', '$CACHE/*', 'a/$' + '{NAME}', '~/.cache'],
   ...['*.{log,tmp}', '# logs', 'logs # old', ' logs', 'logs ', 'b[äa]r'],
 ])('warns of %j, with its position and a next step', (glob) => {
   expect(check(glob)).toMatchObject([

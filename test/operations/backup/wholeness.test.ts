@@ -1,8 +1,9 @@
 // Tests through the CLI that only a whole archive is called good, and that each printed cure works.
+import { type PayloadFingerprint } from '../../../src/ports/payloads.ts';
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { hasPendingFrames } from '../../../src/core/databases/file-formats.ts';
 import { findRecoveryArchive } from '../../../src/operations/restore/drill/drill.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
@@ -62,24 +63,58 @@ it('exits with 1 for one partial archive among all stacks, and keeps that archiv
   expect((await readJson('backups show latest')).id).toBe(archives[0].archive);
 });
 
-describe('a database in a container', () => {
-  it.each([[['data:/data']], [[]]])('is missed until it is called disposable, beside the mounts %j', async (volumes) => {
-    await deploy({ volumes });
-    writeToContainer({ '/app/shop.db': 'SQLite format 3\0 with orders' });
+describe('a writer in another stack', () => {
+  /** Lets each scan find that `changedPaths` have changed. */
+  async function deployWriter(changedPaths: readonly string[]): Promise<void> {
+    await deploy({ volumes: ['data:/data'] });
+    const worker = { ...APP, volumes: ['data:/data'] };
+    const volumes = { data: { name: 'shop_data', external: true } };
+    sim.source.push(declare('mail', '', JSON.stringify({ services: { worker }, volumes })));
+    await run('apply --yes');
+    let scans = 0;
+    vi.spyOn(sim.deps.payloads!, 'fingerprint').mockImplementation(async (_source, { isBestEffort }) =>
+      isBestEffort ? ({ digest: `${changedPaths.length && scans++}`, changedPaths } as PayloadFingerprint) : null,
+    );
+  }
+
+  it('makes the archive partial, until the printed line accepts it', async () => {
+    await deployWriter(['orders']);
     expect((await run('backup shop')).code).toBe(1);
-    expect((await run('backups coverage shop')).code).toBe(1);
-    const { state, warnings } = await readProtection();
-    expect(state).toBe('partial');
-    expect(warnings[0].help).toContain('x-windlass: { disposable: [/app/shop.db] }');
-    await deploy({ volumes, 'x-windlass': { disposable: ['/app/shop.db'] } });
-    expect((await run('backup shop')).code).toBe(0);
-    expect((await readProtection()).warnings).toEqual([]);
+    expect((await run('backups drill shop')).code).toBe(1);
+    const { warnings } = await readProtection();
+    const [line] = /acceptWriters: \[.*?\]/.exec(warnings[0].help)!;
+    await deploy({ volumes: ['data:/data'] }, `backup: { ${line} }`);
+    await expectWhole();
+    expect((await run('backups drill shop')).code).toBe(0);
   });
+
+  it.each([[[]], [['worker.log', 'worker.pid']]])('leaves it whole if it changes only %j', async (changedPaths) => {
+    await deployWriter(changedPaths);
+    await expectWhole();
+  });
+});
+
+describe('a database in a container', () => {
+  it.each([[['data:/data']], [[]]])(
+    'is missed until it is called disposable, beside the mounts %j',
+    async (volumes) => {
+      await deploy({ volumes });
+      writeToContainer({ '/app/shop.db': 'SQLite format 3\0 with orders' });
+      expect((await run('backup shop')).code).toBe(1);
+      expect((await run('backups coverage shop')).code).toBe(1);
+      const { state, warnings } = await readProtection();
+      expect(state).toBe('partial');
+      expect(warnings[0].help).toContain('x-windlass: { disposable: [/app/shop.db] }');
+      await deploy({ volumes, 'x-windlass': { disposable: ['/app/shop.db'] } });
+      expect((await run('backup shop')).code).toBe(0);
+      expect((await readProtection()).warnings).toEqual([]);
+    },
+  );
 });
 
 describe('the log of a SQLite file', () => {
   it('is missed if the file is mounted alone, and the log outlasts the stop', async () => {
-    sim.source.push({ 'shop/shop.db': 'SQLite format 3\0' });
+    sim.source.push({ 'stacks/shop/shop.db': 'SQLite format 3\0' });
     await deploy({ volumes: ['./shop.db:/app/shop.db'] });
     writeToContainer({ '/app/shop.db-wal': 'frame'.repeat(1_000) });
     expect((await run('backup shop')).code).toBe(1);
@@ -112,7 +147,7 @@ describe.each([
   ['that `onDataLeft: warn` lets pass', true, 'onDataLeft: warn'],
 ])('a loss %s', (_name, isReconciled, settings) => {
   it('keeps `latest` and a recovery on the earlier backup, until it is acknowledged', async () => {
-    const folder = join(sim.dir, 'stacks/shop/tree/shop/data');
+    const folder = join(sim.dir, 'stacks/shop/tree/stacks/shop/data');
     await deploy({}, settings);
     mkdirSync(folder, { recursive: true });
     writeFileSync(join(folder, 'orders'), '42');
@@ -134,28 +169,28 @@ describe.each([
   });
 });
 
-describe.each([
-  'backup: { exclude: { data: ["*", "!orders"] } }',
-  'backup: { volumes: { exclude: ["*", "!data"] } }',
-])('the setting %s', (settings) => {
-  const app = { volumes: ['data:/data'] };
+describe.each(['backup: { exclude: { data: ["*", "!orders"] } }', 'backup: { volumes: { exclude: ["*", "!data"] } }'])(
+  'the setting %s',
+  (settings) => {
+    const app = { volumes: ['data:/data'] };
 
-  it('fails `validate`, and refuses the commit that adds it', async () => {
-    await deploy(app);
-    push({ ...app, user: '1' }, settings);
-    const { diagnostics } = await readJson('validate');
-    expect(diagnostics).toMatchObject([{ severity: 'error', code: 'EXCLUDE_NEGATED' }]);
-    expect(await sim.run(sim.evaluate())).toMatchObject([{ kind: 'invalid' }]);
-  });
+    it('fails `validate`, and refuses the commit that adds it', async () => {
+      await deploy(app);
+      push({ ...app, user: '1' }, settings);
+      const { diagnostics } = await readJson('validate');
+      expect(diagnostics).toMatchObject([{ severity: 'error', code: 'EXCLUDE_NEGATED' }]);
+      expect(await sim.run(sim.evaluate())).toMatchObject([{ kind: 'invalid' }]);
+    });
 
-  it('lets a stack that is deployed with it go on, and backs up all of its data', async () => {
-    await deploy(app);
-    const revision = push(app, settings);
-    sim.deps.store.putApplied({ ...sim.deps.store.applied('shop')!, revision });
-    await deploy({ ...app, user: '1' }, settings);
-    await expectWhole();
-    const { payloads } = (await readJson('backups show shop')).manifest;
-    expect(payloads).toMatchObject([{ name: 'data' }]);
-    expect(payloads[0].exclude ?? []).toEqual([]);
-  });
-});
+    it('lets a stack that is deployed with it go on, and backs up all of its data', async () => {
+      await deploy(app);
+      const revision = push(app, settings);
+      sim.deps.store.putApplied({ ...sim.deps.store.applied('shop')!, revision });
+      await deploy({ ...app, user: '1' }, settings);
+      await expectWhole();
+      const { payloads } = (await readJson('backups show shop')).manifest;
+      expect(payloads).toMatchObject([{ name: 'data' }]);
+      expect(payloads[0].exclude ?? []).toEqual([]);
+    });
+  },
+);

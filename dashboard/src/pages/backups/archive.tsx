@@ -83,7 +83,7 @@ function Details({ archive: { id, signedBy, partial, restored, manifest }, summa
       )}
       {partial && (
         <Banner tone="warn" title="This archive is partial">
-          It leaves out some data, which a restore cannot bring back.
+          It lacks some data or has files from different moments, so a restore does not bring back everything.
         </Banner>
       )}
       <div className="backup-columns">

@@ -19,7 +19,7 @@ function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult
   const name = `${archive.slice(0, 12)}, ${formatSize(sizeBytes)}`;
   if (!partial) return succeed(`Backed up to archive ${name}`);
   const reasons = gaps.map(({ detail, help }) => `${detail}: ${help}`);
-  return { label: [`Archive ${name}, is partial`, ...reasons].join('; '), tone: 'warn' };
+  return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
 }
 
 /** The API only records a rollback, so its outcome is read from the stack's status. */

@@ -163,7 +163,7 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
   return [
     archive.id.slice(0, 12),
     formatOwner(archive),
-    `${archive.kind === 'archive' ? archive.purpose : archive.kind}${archive.partial ? ',partial' : ''}`,
+    `${archive.kind === 'archive' ? archive.purpose : archive.kind}${archive.partial ? ',partial' : ''}${archive.vanished ? ',vanished' : ''}`,
     archive.kind === 'damaged' ? '-' : formatSince(archive.madeAtMs),
     archive.kind === 'archive' ? formatSize(archive.sizeBytes) : '-',
     durationMs === null ? '-' : formatElapsed(durationMs),
@@ -206,7 +206,7 @@ export const show: Command = {
           `group      ${group}`,
           `created    ${new Date(madeAtMs).toISOString()} by Windlass ${windlass}`,
           `signed by  ${signedBy}`,
-          ...(result.partial ? ['partial    a member leaves out data; show the members for details'] : []),
+          ...(result.partial ? ['partial    a member is not whole; show the members for details'] : []),
           ...members.map((member) => `member     ${member.stack}: ${member.archive}`),
           ...edges.map(({ consumer, plug, provider }) => `integrates ${consumer}: ${plug} of ${provider}`),
         ].join('\n'),
