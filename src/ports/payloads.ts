@@ -106,9 +106,6 @@ export interface StagedPayload {
   discard(): Promise<void>;
 }
 
-/** How many changed paths a fingerprint names at most. */
-export const MAX_CHANGED_PATHS = 10;
-
 /** Identifies the state of a volume or folder by its metadata. */
 export interface PayloadFingerprint {
   readonly digest: string;

@@ -1,9 +1,11 @@
 // A `!` at the start of an exclusion looks like the exception of a .gitignore, but is none. The other globs of its list,
 // such as `*`, would then leave out the very data that it was meant to keep.
 import type { Diagnostic, Place } from './diagnostic.ts';
-import type { BackupConfig } from './kinds/backup.ts';
 
-type Exclusions = Pick<BackupConfig, 'exclude' | 'volumes'>;
+interface Exclusions {
+  readonly exclude?: Readonly<Record<string, readonly string[]>>;
+  readonly volumes?: { readonly exclude?: readonly string[] };
+}
 type Path = readonly (string | number)[];
 
 export const EXCLUDE_NEGATED = 'EXCLUDE_NEGATED';

@@ -29,14 +29,14 @@ import { examineStorage } from '../storage/examine-storage.ts';
 import { identifyStorage } from '../storage/identify-storage.ts';
 import { readWatchedData } from '../storage/vanished-data.ts';
 import { getNodePaths } from './capture/host-roots.ts';
-import type { CapturePlan } from './capture/plan-capture.ts';
+import type { DataLocation } from './capture/data-location.ts';
 
 const READ_TIMEOUT_MS = 10_000;
 
 export interface MissedDataQuery {
   readonly subject: HookSubject;
   readonly settings: BackupConfig;
-  readonly capture: CapturePlan;
+  readonly capture: { readonly mounts: readonly MountCoverage[]; readonly locations: readonly DataLocation[] };
   readonly signal: AbortSignal;
 }
 

@@ -23,7 +23,7 @@ import { type Desired, listSources } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
-import { listAddedNegations } from '../backup/added-negations.ts';
+import { listAddedNegations } from './added-negations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import { validateHooks } from '../hooks/validate-references.ts';

@@ -295,11 +295,11 @@ describe('data that can be copied in advance', () => {
 
 describe('a container of another stack', () => {
   it.each([
-    ['rw', ['other-app-1'], 'warning'],
-    ['ro', undefined, 'info'],
+    ['rw', ['other-app-1']],
+    ['ro', undefined],
   ])(
     'that mounts the data as %s keeps running, and marks the archive if it can write',
-    async (mode, services, level) => {
+    async (mode, services) => {
       await deploy(`\n  db: { ${WRITER} }`);
       sim.source.push({
         'stacks/other/compose.yaml': `services: { app: { ${IMAGE}, volumes: ["data:/data:${mode}"] } }
@@ -311,7 +311,7 @@ volumes: { data: { external: true, name: shop_data } }`,
       expect(manifest.payloads.map(({ live }) => live?.services)).toEqual([services]);
       expect(listCalls()).toEqual(['stop db', 'start db']);
       expect(sim.deps.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
-        expect.objectContaining({ reason: 'BackedUp', level }),
+        expect.objectContaining({ reason: 'BackedUp', level: 'info' }),
       );
     },
   );

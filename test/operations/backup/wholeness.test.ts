@@ -1,11 +1,12 @@
 // Tests through the CLI that only a whole archive is called good, and that each printed cure works.
-import { type PayloadFingerprint } from '../../../src/ports/payloads.ts';
+
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { hasPendingFrames } from '../../../src/core/databases/file-formats.ts';
 import { findRecoveryArchive } from '../../../src/operations/restore/drill/drill.ts';
+import type { PayloadFingerprint } from '../../../src/ports/payloads.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { declare } from '../../controller/node-fleet.ts';
 import { RestoreWorld } from '../../sim/restore-world.ts';
@@ -64,8 +65,8 @@ it('exits with 1 for one partial archive among all stacks, and keeps that archiv
 });
 
 describe('a writer in another stack', () => {
-  /** Lets each scan find that `changedPaths` have changed. */
-  async function deployWriter(changedPaths: readonly string[]): Promise<void> {
+  /** Lets each scan find that these files with data have changed. */
+  async function deployWriter(changed: readonly string[]): Promise<void> {
     await deploy({ volumes: ['data:/data'] });
     const worker = { ...APP, volumes: ['data:/data'] };
     const volumes = { data: { name: 'shop_data', external: true } };
@@ -73,7 +74,7 @@ describe('a writer in another stack', () => {
     await run('apply --yes');
     let scans = 0;
     vi.spyOn(sim.deps.payloads!, 'fingerprint').mockImplementation(async (_source, { isBestEffort }) =>
-      isBestEffort ? ({ digest: `${changedPaths.length && scans++}`, changedPaths } as PayloadFingerprint) : null,
+      isBestEffort ? ({ dataFiles: { digest: `${changed.length && scans++}`, changed } } as PayloadFingerprint) : null,
     );
   }
 
@@ -88,8 +89,8 @@ describe('a writer in another stack', () => {
     expect((await run('backups drill shop')).code).toBe(0);
   });
 
-  it.each([[[]], [['worker.log', 'worker.pid']]])('leaves it whole if it changes only %j', async (changedPaths) => {
-    await deployWriter(changedPaths);
+  it('leaves it whole if it changes no data', async () => {
+    await deployWriter([]);
     await expectWhole();
   });
 });
@@ -116,6 +117,13 @@ describe('the log of a SQLite file', () => {
   it('is missed if the file is mounted alone, and the log outlasts the stop', async () => {
     sim.source.push({ 'stacks/shop/shop.db': 'SQLite format 3\0' });
     await deploy({ volumes: ['./shop.db:/app/shop.db'] });
+    const payloads = sim.deps.payloads!;
+    const { read } = payloads;
+    // The tar of a single file has an entry for the file beside that of its root.
+    vi.spyOn(payloads, 'read').mockImplementation((...args) => {
+      const { stream, done } = read(...args);
+      return { stream, done: done.then((facts) => ({ ...facts, entries: { ...facts.entries, count: 2 } })) };
+    });
     writeToContainer({ '/app/shop.db-wal': 'frame'.repeat(1_000) });
     expect((await run('backup shop')).code).toBe(1);
     const { mounts } = (await readJson('backups show shop')).manifest;

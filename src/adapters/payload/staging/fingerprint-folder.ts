@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type DataFiles, findLoggedPath, MAX_DATA_PATHS, mayHoldData } from '../../../core/archive/exit-writes.ts';
 import { Fault } from '../../../core/fault.ts';
-import { MAX_CHANGED_PATHS, type PayloadFingerprint } from '../../../ports/payloads.ts';
+import type { PayloadFingerprint } from '../../../ports/payloads.ts';
 import { cleanEnvironment, type Programs } from '../../process/run.ts';
 import { pruneMatches } from '../matching-paths.ts';
 import { streamWithStallTimeout, waitForKilledProcess } from '../stall-timeout.ts';
@@ -26,6 +26,7 @@ const ENTRY_FORMAT = '%b %y %D %s %C@ %i,%T@,%m,%n %P\\0';
 const ENTRY = /^(\d+) ((.) (\d+) (\d+) (-?[\d.]+) \S+ (.*))$/s;
 /** A container can nest folders without end, and the path of an entry is held in memory. */
 const MAX_ENTRY_LENGTH = 64 * 1024;
+const MAX_CHANGED_PATHS = 10;
 const MAX_SHOWN_PATH_LENGTH = 200;
 /** SQLite extends its `-shm` file in steps of this size. */
 const SQLITE_INDEX_BYTES = 32 * 1024;

@@ -1,10 +1,11 @@
 // The copy that a backup makes of one volume, folder or file, and whether that copy still equals the data. The rules here
 // hold for tar and restic alike. read-sources.ts decides when each step runs.
 
+import { mayHoldData } from '../../../core/archive/exit-writes.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
-import { MAX_CHANGED_PATHS, type PayloadFingerprint, type ReadPayloadOptions } from '../../../ports/payloads.ts';
+import type { PayloadFingerprint, ReadPayloadOptions } from '../../../ports/payloads.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { DataWatch } from './data-watch.ts';
 import type { CopyContext, CopyParts, CopyTiming, FormatCopy, Pass, SourceToRead } from './format-copy.ts';
@@ -16,8 +17,6 @@ import { TarCopy } from './tar-copy.ts';
  * shortens the downtime.
  */
 const SLOW_PASS_MS = 60_000;
-/** Logs, caches, locks, sockets and pid files. The numbered logs of LevelDB and Kafka are data. */
-const NO_DATA = /(?<!\d{6})\.log$|\.(?:pid|lock|sock)$|(?:^|\/)\.?cache\//;
 
 export class SourceCopy {
   readonly entry: SourceToRead;
@@ -30,8 +29,8 @@ export class SourceCopy {
   readonly #passesMs: number[] = [];
   /** The files that were seen to change during the last pass. */
   #changedFiles = new Set<string>();
-  /** The paths that changed between the scans around the last read, beside a writer outside the stack. */
-  #changedAround: readonly string[] = [];
+  /** How many files with data changed between the scans around the last read, beside a writer outside the stack. */
+  #changedAround = 0;
   #isScanOutdated = false;
   #extraScan: { readonly since: PayloadFingerprint; readonly scan: PayloadFingerprint | null } | null = null;
 
@@ -155,8 +154,9 @@ export class SourceCopy {
     const before = this.#hasOtherWriters() ? await scan() : null;
     await this.#format.copy(isDowntime ? 'downtime' : 'final');
     const after = before && (await scan(before));
-    if (!after || after.digest === before?.digest) this.#changedAround = [];
-    else this.#changedAround = after.changedPaths.length > 0 ? after.changedPaths : ['.'];
+    const isChanged = after !== null && after.dataFiles.digest !== before?.dataFiles.digest;
+    // No file shows a removal.
+    this.#changedAround = isChanged ? Math.max(after.dataFiles.changed.length, 1) : 0;
   }
 
   /** Stores the copy. It needs nothing more of the live data. */
@@ -208,10 +208,7 @@ export class SourceCopy {
   #countChangedFiles(): number {
     if (!this.#hasOtherWriters()) return this.#changedFiles.size;
     if (this.entry.isExpendable) return 0;
-    const isData = (path: string): boolean => !NO_DATA.test(path);
-    // A scan names only some of the changes, so a full list may hide one to the data.
-    const around = this.#changedAround.filter((path, index) => isData(path) || index === MAX_CHANGED_PATHS - 1);
-    return Math.max(around.length, [...this.#changedFiles].filter(isData).length);
+    return Math.max(this.#changedAround, [...this.#changedFiles].filter((path) => mayHoldData(path, 1)).length);
   }
 
   async #measure(work: () => Promise<void>): Promise<number> {
