@@ -28,8 +28,8 @@ import { awaitsData, formatLoss } from '../storage/describe-vanished.ts';
 import { examineStorage } from '../storage/examine-storage.ts';
 import { identifyStorage } from '../storage/identify-storage.ts';
 import { readWatchedData } from '../storage/vanished-data.ts';
-import { getNodePaths } from './capture/host-roots.ts';
 import type { DataLocation } from './capture/data-location.ts';
+import { getNodePaths } from './capture/host-roots.ts';
 
 const READ_TIMEOUT_MS = 10_000;
 

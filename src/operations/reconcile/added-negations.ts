@@ -4,8 +4,8 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { checkNegatedExclusions, refuseNegation } from '../../core/spec/negated-exclusions.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
-import type { FleetAccess } from './node-handover.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { FleetAccess } from './node-handover.ts';
 
 const listNegations = (stack: LoadedStack): readonly Diagnostic[] =>
   [loadBackupSpec(stack), stack.backup].flatMap((settings) =>

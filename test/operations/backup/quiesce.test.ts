@@ -297,24 +297,21 @@ describe('a container of another stack', () => {
   it.each([
     ['rw', ['other-app-1']],
     ['ro', undefined],
-  ])(
-    'that mounts the data as %s keeps running, and marks the archive if it can write',
-    async (mode, services) => {
-      await deploy(`\n  db: { ${WRITER} }`);
-      sim.source.push({
-        'stacks/other/compose.yaml': `services: { app: { ${IMAGE}, volumes: ["data:/data:${mode}"] } }
+  ])('that mounts the data as %s keeps running, and marks the archive if it can write', async (mode, services) => {
+    await deploy(`\n  db: { ${WRITER} }`);
+    sim.source.push({
+      'stacks/other/compose.yaml': `services: { app: { ${IMAGE}, volumes: ["data:/data:${mode}"] } }
 volumes: { data: { external: true, name: shop_data } }`,
-      });
-      await sim.apply();
-      sim.world.clearCalls();
-      const { manifest } = await readArchive(sim.deps.archives!, (await backUp()).archive);
-      expect(manifest.payloads.map(({ live }) => live?.services)).toEqual([services]);
-      expect(listCalls()).toEqual(['stop db', 'start db']);
-      expect(sim.deps.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
-        expect.objectContaining({ reason: 'BackedUp', level: 'info' }),
-      );
-    },
-  );
+    });
+    await sim.apply();
+    sim.world.clearCalls();
+    const { manifest } = await readArchive(sim.deps.archives!, (await backUp()).archive);
+    expect(manifest.payloads.map(({ live }) => live?.services)).toEqual([services]);
+    expect(listCalls()).toEqual(['stop db', 'start db']);
+    expect(sim.deps.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
+      expect.objectContaining({ reason: 'BackedUp', level: 'info' }),
+    );
+  });
 });
 
 it('records a writer that was killed instead of stopping', async () => {
