@@ -160,8 +160,10 @@ function collectContainer(container: string, put: (field: string, value: unknown
   put(`${container} restart`, HostConfig.RestartPolicy);
   put(`${container} ports`, HostConfig.PortBindings);
   for (const line of Config.Env.sort()) put(`${container} env ${line.split('=')[0]}`, line.replace(/^[^=]*=/, ''));
+  // A copy's container also answers to the name of the original's, on the copy's own networks.
+  const isOwnAlias = (alias: string): boolean => alias === container || !/^[0-9a-f]{12}$|-1$/.test(alias);
   for (const [network, { Aliases }] of Object.entries(NetworkSettings.Networks))
-    put(`${container} network ${network}`, (Aliases ?? []).filter((alias) => !/^[0-9a-f]{12}$/.test(alias)).sort());
+    put(`${container} network ${network}`, (Aliases ?? []).filter(isOwnAlias).sort());
   for (const mount of Mounts)
     put(`${container} mount ${mount.Destination}`, `${mount.Type} ${mount.Name ?? mount.Source} ${mount.RW}`);
   for (const [label, value] of Object.entries(Config.Labels))

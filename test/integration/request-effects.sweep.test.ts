@@ -145,8 +145,8 @@ exec psql -c 'select pg_sleep(86400)'`,
 it.each(sweep(KINDS, ['restore to a new name']))('a %s with a plug names the database that it writes', async (kind) => {
   const { stack, archive } = await prepare('plug');
   const { target, args } = buildRequest(kind, stack, archive);
-  // A clone must be told to use the provider of its original.
-  const { changed } = await runAsReviewed(kind === 'clone' ? [...args, '--integrate', `db=${DATABASE}`] : args);
+  // A copy must be told to use the provider of its original.
+  const { changed } = await runAsReviewed(target !== stack ? [...args, '--integrate', `db=${DATABASE}`] : args);
   expect(read(target, '/uploads/file')).toBe('archived');
   // A partial restore skips the hook, because its database stays.
   expect(changed.includes(ROWS)).toBe(kind !== 'partial restore');

@@ -28,6 +28,7 @@ import type { Observation } from './observation.ts';
 const MAX_SEARCHED_EVENTS = 20;
 const DEPLOY_WARNINGS: Readonly<Record<string, string>> = {
   HoldEnded: 'hold ended',
+  PortExposed: 'a port is open on every address',
   TablesShrank: 'an update removes rows',
   UpdateUnrehearsed: 'an update goes on without a verdict',
 };

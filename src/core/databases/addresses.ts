@@ -23,3 +23,31 @@ export function readAddresses(texts: readonly string[]): Addresses {
     words: new Set(text.match(/\w(?:[\w.-]*\w)?/g)),
   };
 }
+
+const DATABASE_URL =
+  /\b(?:postgres(?:ql)?|pgsql|mysql2?|mariadb|mongodb|rediss?|valkey|amqps?|sqlserver|mssql|clickhouse)(?:\+\w+)?:\/\/([\w.-]+)/gi;
+/** Matches `DB_HOST=db`, `PGHOST=db`, `database__connection__host=db` and `"dbhost" => "db"`. */
+const DATABASE_HOST =
+  /(?<![a-z])(?:db|database|pg|postgres(?:ql)?|mysql|mariadb|mongo(?:db)?|redis|valkey)\w{0,40}?(?:host(?:name)?|server|addr(?:ess)?)["']?[ \t]*(?:=>?|:)[ \t]*["']?([\w.-]+)(?![\w(])/gi;
+/** Mounted files may be code, in which a setting comes from an expression such as `process.env.DB_HOST`. */
+const EXPRESSION = /^(?:process|os|env|config|settings|self|this|import)\.|[A-Z_]/;
+const COMMENT = /^[ \t]*(?:#|;|\/\/).*/gm;
+
+/**
+ * Lists the database hosts that Docker's networks do not resolve: addresses and names with a domain. A host also counts
+ * if it stands before one of the `publishedPorts` of known servers.
+ */
+export function listRoutedDatabaseHosts(
+  texts: readonly string[],
+  publishedPorts: readonly number[],
+): readonly string[] {
+  const text = texts.join('\n').replace(COMMENT, '').replace(URL_LOGIN, '');
+  const named = [...text.matchAll(DATABASE_URL), ...text.matchAll(DATABASE_HOST)];
+  const withPort = text
+    .matchAll(/(?<![\w.-])([\w.-]+)(?::|\s+(?:-p|--port)[\s=]*)(\d+)/gi)
+    .filter(([, , port]) => publishedPorts.includes(Number(port)));
+  const hosts = new Set([...named, ...withPort].map(([, host = '']) => host));
+  return [...hosts].filter(
+    (host) => /\w\.\w/.test(host) && !EXPRESSION.test(host) && !/^(?:127\.|0\.0\.0\.0$|tasks\.)/.test(host),
+  );
+}

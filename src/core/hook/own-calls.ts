@@ -9,7 +9,7 @@ import type { HookAction } from './action.ts';
 const LOOPBACK = /^(?:127(?:\.\d+){3}|0\.0\.0\.0|::1|(?:.+\.)?localhost)$/;
 const EVERY_ADDRESS = ['', '0.0.0.0', '::'];
 
-function readUrl(action: HookAction): URL | null {
+export function readUrl(action: HookAction): URL | null {
   if (action.kind === 'http') return URL.parse(action.call.url);
   return action.kind === 'job' && action.job.context === 'http' ? URL.parse(action.job.call.url) : null;
 }

@@ -1,7 +1,9 @@
 // Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
+
 import { type ComposeResource, parseEscapedProject } from '../compose/project.ts';
 import { cleanPath } from '../storage/location.ts';
+import type { Isolation } from './isolation.ts';
 import type { OnlyServices } from './only-services.ts';
 import type { PrivateData } from './private-data.ts';
 import {
@@ -60,6 +62,8 @@ export interface Variant {
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   /** Drops published ports, container names and fixed addresses, so that the project can run next to the original. */
   readonly isolated?: boolean;
+  /** Set for a lasting copy that runs beside its original, and must neither get its requests nor reach its databases. */
+  readonly isolation?: Isolation;
   /** The container names that the original stack uses, and that its copy must therefore drop. */
   readonly takenNames?: readonly string[];
   /** If set, the project keeps only these services and their dependencies. */

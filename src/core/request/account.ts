@@ -58,6 +58,7 @@ export function buildAccount(request: Request, facts: AccountFacts | null): Requ
   const lines = [
     ...describeOperation(request, stacks),
     ...stacks.flatMap((effects) => describeEffects(request, effects)),
+    ...describeRequestedIsolation(request, stacks),
     ...describeUnknowns(request, facts),
     ...describeAftermath(request),
     ...details,
@@ -193,6 +194,19 @@ function describeProviders(request: Request, stack: string, providers: StackEffe
       : '';
     return `${stack} is plugged into ${provider} (plug ${plug}), so its services and hooks can change the ${data} data there${help}.`;
   });
+}
+
+/** The controller's notes say whether a copy is isolated. Without them, only the request's choice is known. */
+function describeRequestedIsolation(request: Request, stacks: readonly StackEffects[]): readonly string[] {
+  if (!('isolated' in request)) return [];
+  if (!request.isolated)
+    return [
+      "With `isolated: false`, a copy keeps its routing labels and shared networks. It can get the live site's requests and write to the live databases.",
+    ];
+  if (stacks.length > 0) return [];
+  return [
+    'A copy that git does not declare is isolated from its original: it gets no routing labels and no shared network. To run it as its files say, pass `--no-isolation`.',
+  ];
 }
 
 function describeUnknowns(request: Request, facts: AccountFacts | null): readonly string[] {

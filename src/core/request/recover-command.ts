@@ -38,6 +38,7 @@ export function formatRecoverCommand(
     ),
     'skip-integration': request.skipIntegration,
     images: request.images,
+    'no-isolation': request.isolated === false,
     replay: request.replay,
     safety: request.safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format

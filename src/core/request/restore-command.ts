@@ -24,6 +24,7 @@ export function formatRepeatedRestore(request: Restore, { namesNodes }: { readon
     integrate: Object.entries(integrate).map(([plug, provider]) => `${plug}=${provider}`),
     'skip-integration': request.skipIntegration,
     images: request.images,
+    'no-isolation': request.isolated === false,
     replay: request.replay,
     safety: request.safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format

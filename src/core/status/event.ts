@@ -53,6 +53,7 @@ export type EventReason =
   | 'KeptDataRemoved'
   | 'LeaseLost'
   | 'LossAccepted'
+  | 'PortExposed'
   | 'ProjectSkipped'
   | 'FileIgnored'
   | 'Recovered'

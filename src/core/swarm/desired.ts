@@ -22,10 +22,23 @@ export interface DesiredSwarmFile {
 }
 
 /** The desired services, networks, configs and secrets of a stack. It has no secret values, so it can be stored. */
+/** A port that the Compose file binds to one address of the host. */
+export interface AddressedPort {
+  readonly service: string;
+  readonly address: string;
+  /** As `formatPortKey` spells it. */
+  readonly port: string;
+}
+
 export interface DesiredSwarm {
   readonly services: readonly DesiredSwarmService[];
   readonly networks: readonly { readonly spec: NamedSpec; readonly isExternal: boolean }[];
   readonly files: readonly DesiredSwarmFile[];
+  /**
+   * The ports whose host address Swarm ignores. Absent in older records, and not part of the digests.
+   * @hidden
+   */
+  readonly addressedPorts?: readonly AddressedPort[];
 }
 
 /** The specs and file contents that are sent to the cluster. They may contain secrets, so they stay in memory. */

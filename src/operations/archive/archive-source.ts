@@ -176,6 +176,7 @@ export class ArchiveSource implements Source {
     return {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
+      ...(synthetic.isolation ? { isolation: synthetic.isolation } : {}),
       ...(synthetic.takenNames ? { takenNames: synthetic.takenNames } : {}),
       ...(synthetic.only ? { only: synthetic.only } : {}),
       ...(enclosed ? { enclosed } : {}),

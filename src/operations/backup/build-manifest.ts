@@ -28,6 +28,7 @@ import { resolveVarValue } from '../../core/spec/validate/app-vars.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
 import { takeNextOrder } from '../../state/archive-order.ts';
 import { findLastRestore } from '../../state/last-restore.ts';
+import { ISOLATION_KEY } from '../archive/archived-isolation.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
 import { sealContent } from '../archive/sealed-content.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
@@ -176,9 +177,11 @@ export async function describeDeclaration(
 ): Promise<Pick<Manifest, 'group' | 'spec' | 'layout' | 'vars' | 'ports' | 'replicas' | 'integrate'>> {
   const usesHost = deps.hostFiles.overlay !== null || hasHostFiles;
   const minted = findMintExpressions(deps, snapshot, stack);
+  const document = withMintExpressions(await readStackDocument(deps, snapshot, stack), minted);
+  const isolation = deps.source.variant(snapshot.revision.commit)?.isolation;
   return {
     group: stack.group,
-    spec: pinLayout(withMintExpressions(await readStackDocument(deps, snapshot, stack), minted), stack, usesHost),
+    spec: { ...pinLayout(document, stack, usesHost), ...(isolation && { [ISOLATION_KEY]: isolation }) },
     layout:
       stack.layout.kind === 'app'
         ? { kind: 'app' }

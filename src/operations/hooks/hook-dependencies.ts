@@ -133,6 +133,8 @@ export function createHookDeps(
       ctx,
       stack.runtime,
       async (call, signal) => {
+        if (leavesIsolation(deps, resolved.desired, URL.parse(call.url)))
+          throw new Fault('HOOK_FAILED', `${stack.name} is an isolated copy, and may call only its own ports`);
         await assertReachesNode(deps, resolved.desired, call.url);
         return net.http(call, signal);
       },
@@ -214,6 +216,19 @@ export function createHookDeps(
 }
 
 const LOOPBACK = /^(?:localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
+
+/**
+ * Whether the stack is an isolated copy that must not call this address. A copy has the hooks of its original, so only a
+ * port that the copy alone publishes is sure to lead to the copy.
+ */
+export function leavesIsolation({ source, store }: Dependencies, desired: Desired, url: URL | null): boolean {
+  const isolation = source.variant(desired.revision)?.isolation;
+  if (!isolation) return false;
+  const publishes = ({ services }: Desired): boolean =>
+    services.some(({ ports }) => ports.some(({ published }) => String(published) === url?.port));
+  const original = store.applied(isolation.original)?.desired;
+  return !publishes(desired) || (original !== undefined && publishes(original));
+}
 
 /**
  * Refuses a hook's HTTP request to a loopback address that would miss the stack's node, or that a confined stack may

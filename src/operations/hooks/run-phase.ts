@@ -1,6 +1,14 @@
 // Runs one hook phase, or the pre and post phases around an operation.
 
-import { withoutHttpActions } from '../../core/hook/action.ts';
+import {
+  describeAction,
+  flattenActions,
+  type HookAction,
+  isHttpAction,
+  omitActions,
+  withoutHttpActions,
+} from '../../core/hook/action.ts';
+import { readUrl } from '../../core/hook/own-calls.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { DeployServices, HookRun, HookState } from '../../core/hook/run-state.ts';
 import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -12,7 +20,7 @@ import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { getStacksDir } from '../stack-paths.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
-import { type AfterBackup, createHookDeps } from './hook-dependencies.ts';
+import { type AfterBackup, createHookDeps, leavesIsolation } from './hook-dependencies.ts';
 import { forgetOutputs } from './kept-outputs.ts';
 import type { HookSubject } from './load-revision.ts';
 import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
@@ -47,7 +55,12 @@ export async function runPhase(
   const due = options.remainder?.actions ?? declared;
   // A rehearsal skips HTTP actions, which would reach a live address, and lists them as not exercised. A drill does not
   // skip them, but blocks the request and fails.
-  const actions = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(due) : due;
+  const allowed = resolved.desired.sandbox?.rehearsal ? withoutHttpActions(due) : due;
+  const callsOriginal = (action: HookAction): boolean =>
+    isHttpAction(action) && leavesIsolation(ctx.deps, resolved.desired, readUrl(action));
+  for (const action of flattenActions(allowed).filter(callsOriginal))
+    options.note?.(`skipping ${describeAction(action)}, because ${stack.name} is an isolated copy`);
+  const actions = omitActions(allowed, callsOriginal);
   if (actions.length === 0) return null;
   // The kept outputs describe data that the restore has replaced.
   if (identity.phase === 'post_restore') forgetOutputs(ctx.deps, stack.name);

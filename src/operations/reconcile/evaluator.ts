@@ -51,6 +51,7 @@ import { recordLostOverlayFolder } from '../storage/vanished-data.ts';
 import { recordUnchangedContainers } from '../takeover/keep-containers.ts';
 import { TakeoverReviewer } from '../takeover/review-takeover.ts';
 import { listAddedNegations } from './added-negations.ts';
+import { refuseAddressedPorts } from './addressed-ports.ts';
 import { checkAllStorage, type DataRefusal, findDataRefusal } from './data-checks.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import { findHandovers } from './handover.ts';
@@ -321,6 +322,9 @@ export class StackEvaluator {
       await trackOutsideImages(this.#deps, name, index);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
+      const portErrors =
+        'rollback' in imageOptions ? [] : refuseAddressedPorts(this.#deps, stack, resolved.desired, index.observed);
+      if (portErrors.length > 0) return { kind: 'invalid', name, diagnostics: portErrors };
     } catch (error) {
       if (error instanceof InvalidStack) return { kind: 'invalid', name, diagnostics: error.diagnostics };
       const fault = asFault(error, 'COMPOSE_FAILED');

@@ -21,6 +21,7 @@ import { trackHold } from '../start-check/record-hold.ts';
 import { describeCovered, recordCoveredData } from '../storage/covered-data.ts';
 import { storeStorageUpdate } from '../storage/track-storage.ts';
 import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
+import { trackAddressedPorts } from './addressed-ports.ts';
 import { findLastDeploy, recordAppliedInputs } from './deploy-causes.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
 import { withoutStall } from './reset-one-shot-attempts.ts';
@@ -66,6 +67,7 @@ export function updateStackStatus(
   if (evaluated) trackRevert(deps, evaluated, isConverged);
   if (evaluated) recordExternalNetworks(deps, evaluated);
   if (evaluated) trackUnsetVariables(deps, evaluated);
+  if (evaluated) trackAddressedPorts(deps, evaluated);
   // The stack now follows git again, which ends what `stack scale` had set.
   if (isConverged) updateHealthRecord(deps, stack, { replicas: undefined });
   const applied = store.applied(stack);

@@ -10,6 +10,7 @@ import { replaceConstraints } from '../../core/render/constraints.ts';
 import { aliasContainerNames } from '../../core/render/container-aliases.ts';
 import { dropContainerNames } from '../../core/render/dropped-names.ts';
 import { insertLabels } from '../../core/render/insert-labels.ts';
+import { isolateProject } from '../../core/render/isolation.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
 import { keepServices } from '../../core/render/only-services.ts';
@@ -105,11 +106,7 @@ async function runCompose(
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, parseProject(replaceScratch(output, scratch, treeDir)), declaration.unsetMounts);
 
-  const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
-  const aliased =
-    (variant.only || variant.enclosed) && stack.runtime !== 'swarm' ? aliasContainerNames(pinned ?? output) : pinned;
-  const unnamed = (variant.takenNames ? dropContainerNames(aliased ?? output, variant.takenNames) : null) ?? aliased;
-  const reduced = variant.only ? keepServices(unnamed ?? output, variant.only) : unnamed;
+  const reduced = adaptServices(resolution, output);
   const unarchived =
     (variant.isolated ? withoutLogArchiving(reduced ?? output, listDatabases(stack)) : null) ?? reduced;
   const placed = placeAbsoluteFiles(resolution, unarchived ?? output, scratch) ?? unarchived;
@@ -155,6 +152,17 @@ async function runCompose(
 
   const labeled = replaceScratch(output, scratch, treeDir);
   return rewriteModel(resolution, variant.generation ? withGeneration(labeled, variant.generation, treeDir) : labeled);
+}
+
+/** Applies the variant's networks, constraints, names and choice of services. Returns null if it has none of them. */
+function adaptServices({ stack, variant }: Resolution, model: string): string | null {
+  const isSwarm = stack.runtime === 'swarm';
+  const separated = variant.isolation ? isolateProject(model, variant.isolation, isSwarm) : null;
+  const pinned =
+    (variant.constraints ? replaceConstraints(separated ?? model, variant.constraints) : null) ?? separated;
+  const aliased = (variant.only || variant.enclosed) && !isSwarm ? aliasContainerNames(pinned ?? model) : pinned;
+  const unnamed = (variant.takenNames ? dropContainerNames(aliased ?? model, variant.takenNames) : null) ?? aliased;
+  return variant.only ? keepServices(unnamed ?? model, variant.only) : unnamed;
 }
 
 async function rewriteModel(resolution: Resolution, model: string): Promise<string> {

@@ -26,8 +26,14 @@ export function suggestNextSteps({ ctx, plan, record }: RestoreJournal, isDown: 
   if (record.fault?.code === 'ARCHIVE_DAMAGED')
     return [`once \`windlass backups check\` has run, try again, or restore ${anotherArchive}`];
   const isCopy = live === null && stack !== target && ctx.deps.store.applied(stack) !== null;
-  if (isCopy && (hasFailedToStart || record.fault?.code === 'HOOK_FAILED'))
-    return [`push a fix for ${stack} and copy that version, or use ${anotherArchive}`];
+  if (isCopy && (hasFailedToStart || record.fault?.code === 'HOOK_FAILED')) {
+    const fix = `push a fix for ${stack} and copy that version, or use ${anotherArchive}`;
+    if (!plan.made.isolation) return [fix];
+    return [
+      fix,
+      `${target} was isolated, so if it needs another stack, recover both under new names in one request, or let it use the live one with --no-isolation`,
+    ];
+  }
   if (!hasFailedToStart && !isDown) return [];
   const steps = [`${isDown || only ? 'push a fix, or ' : ''}restore ${anotherArchive}`];
   // No commit can fix the version in an archive.

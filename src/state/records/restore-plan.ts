@@ -30,6 +30,10 @@ export interface RestoreOverrides {
    * `copy`, the default, restores the archived secrets. `mint` ignores them and generates new values where possible.
    */
   readonly secrets?: 'copy' | 'mint';
+  /** Whether a copy is kept away from its original. Without it, only a stack that was isolated before stays so. */
+  readonly isolated?: boolean;
+  /** The isolation that a lost copy had, if it is recovered from the archive of its original. */
+  readonly isolation?: Variant['isolation'];
   /** Isolates a drill's stack from everything except these projects, which are isolated too. */
   readonly enclosed?: readonly string[];
   readonly imitation?: Variant['imitation'];
@@ -62,6 +66,8 @@ export interface RestoreRequest extends RestoreOverrides {
   /** The data to restore only in part. It is ignored without `enclosed`, so that no live stack gets incomplete data. */
   readonly parts?: readonly PartialPayload[];
   readonly currentSecrets?: CurrentSecrets;
+  /** Set for one stack of a recovery, whose command has other flags. */
+  readonly isRecovery?: true;
   /** A host file that is named here is read from the host instead of the archive. */
   readonly keepSecrets?: readonly string[];
   readonly stack: string;

@@ -33,6 +33,7 @@ export interface SyntheticCommit {
   readonly ports?: Variant['ports'];
   readonly constraints?: Variant['constraints'];
   readonly isolated?: boolean;
+  readonly isolation?: Variant['isolation'];
   readonly takenNames?: Variant['takenNames'];
   readonly only?: Variant['only'];
   /** Set if the services need not run the images that the archive recorded. */

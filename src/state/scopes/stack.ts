@@ -106,6 +106,8 @@ export function defineStackScope(store: StateStore) {
     unsetVariables: define<{ readonly digest: string; readonly names: readonly string[] }>('unset-variables/', {
       clearOn: 'always',
     }),
+    /** The ports with a host address that a Swarm stack is known to have open, and that have caused their alert. */
+    addressedPorts: define<readonly string[]>('addressed-ports/', { clearOn: 'always' }),
     imageChecks: define<ImageCheck>('image-check/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** The IDs of the images that are known to have come from their registry. */
     pulledImages: define<readonly string[]>('pulled-images/', { clearOn: ['purge', 'drill-end'] }),

@@ -101,6 +101,7 @@ describe('windlass request', () => {
       stack: 'shop',
       target: 'shop2',
       archive: ARCHIVE,
+      isolated: true,
       safety: 'none',
       // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
       then: 'follow-git',
@@ -115,6 +116,7 @@ describe('windlass request', () => {
       kind: 'Recover',
       stacks: ['pg', 'sso'],
       rename: { pg: 'pg2' },
+      isolated: true,
     });
     const ports = ['--port', 'pg.db=5433', '--port', 'pg.db.stats=9187:9187', '--port', 'sso.web=127.0.0.1:8081:80'];
     expect(await createRequest('recover', '--archive', ARCHIVE, '--stacks', 'pg,sso', ...ports)).toMatchObject({
@@ -127,6 +129,10 @@ describe('windlass request', () => {
     expect(await createRequest('clone', 'shop', '--target', 'shop2', '--secrets', 'copy')).toMatchObject({
       kind: 'Clone',
       secrets: 'copy',
+      isolated: true,
+    });
+    expect(await createRequest('clone', 'shop', '--target', 'shop3', '--no-isolation')).toMatchObject({
+      isolated: false,
     });
     expect(await createRequest('move', 'shop', '--node', 'edge-1')).toMatchObject({ kind: 'Move', node: 'edge-1' });
   });

@@ -101,6 +101,12 @@ const readOverrides = (flags: Flags): RequestDocument => ({
   images: textFlag(flags, 'images'),
 });
 
+/** The default is written into the file, because a request without the key was signed for a copy without isolation. */
+function readIsolated(flags: Flags, mayCopy: boolean): boolean | undefined {
+  if (flags['no-isolation']) return false;
+  return mayCopy ? true : undefined;
+}
+
 const readRestoreOptions = (flags: Flags): readonly (readonly [string, unknown])[] => [
   ['replay', textFlag(flags, 'replay')],
   ['safety', textFlag(flags, 'safety')],
@@ -112,7 +118,8 @@ export function buildPurgeDocument([stack]: readonly string[], flags: Flags): Re
   return omitUndefined({ ...buildHeader('Purge'), stack, volumes: volumes === 'all' ? 'all' : splitCommas(volumes) });
 }
 
-export function buildRestoreDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+export function buildRestoreDocument([stack = '']: readonly string[], flags: Flags): RequestDocument {
+  const renames = getProjectName(textFlag(flags, 'target') ?? stack) !== getProjectName(stack);
   return omitUndefined({
     ...buildHeader('Restore'),
     stack,
@@ -124,6 +131,7 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     keepSecrets: readList(flags, 'keep-secret'),
     archivedSecrets: readList(flags, 'archived-secret'),
     ...readOverrides(flags),
+    isolated: readIsolated(flags, renames),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });
 }
@@ -144,6 +152,7 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
     hooks: textFlag(flags, 'hooks'),
     skipIntegration: readList(flags, 'skip-integration'),
     images: textFlag(flags, 'images'),
+    isolated: readIsolated(flags, flags['rename'] !== undefined),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });
 }
@@ -158,6 +167,7 @@ export function buildCloneDocument([stack = '']: readonly string[], flags: Flags
     node: textFlag(flags, 'node'),
     secrets: textFlag(flags, 'secrets'),
     ...readOverrides(flags),
+    isolated: readIsolated(flags, true),
     replay: textFlag(flags, 'replay'),
   });
 }

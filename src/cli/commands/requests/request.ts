@@ -71,7 +71,12 @@ const replay: Flag = {
   value: 'strict|skip-failed',
   help: "fail if a database's index or constraint cannot be built, or go on without it; default strict",
 };
+const noIsolation: Flag = {
+  type: 'boolean',
+  help: "let a copy keep its original's routing labels, shared networks and databases",
+};
 const restoreFlags: Readonly<Record<string, Flag>> = {
+  'no-isolation': noIsolation,
   replay,
   safety,
   // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
@@ -235,6 +240,7 @@ export const clone: Command = {
     node,
     secrets: { type: 'string', value: 'copy|mint', help: 'copy the secrets or generate new ones; default mint' },
     ...overrideFlags,
+    'no-isolation': noIsolation,
     replay,
     wait,
     ...commonFlags,

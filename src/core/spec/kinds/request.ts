@@ -93,6 +93,13 @@ const replay = Type.Optional(
   }),
 );
 
+const isolated = Type.Optional(
+  Type.Boolean({
+    description:
+      '`true`, which the command writes, keeps a copy away from the routing, networks and databases of its original; `false` runs it as its files say. Without the key, only a stack that was isolated before stays so',
+  }),
+);
+
 const safety = Type.Optional(
   oneOf(['archive', 'none'], {
     description: '`archive` backs up the live data first, `none` does not',
@@ -151,6 +158,7 @@ export const Restore = Type.Object(
       'the secrets and files that may get their archived value back; if it is set, the request waits while any other would',
     ),
     ...overrides,
+    isolated,
     replay,
     safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
@@ -170,6 +178,7 @@ export const WHOLE_RESTORE_KEYS = [
   'integrate',
   'skipIntegration',
   'images',
+  'isolated',
   'keepSecrets',
   'archivedSecrets',
   'then',
@@ -232,6 +241,7 @@ export const Recover = Type.Object(
     ),
     skipIntegration,
     images,
+    isolated,
     replay,
     safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
@@ -255,6 +265,7 @@ export const Clone = Type.Object(
     node: Type.Optional(Name),
     secrets,
     ...overrides,
+    isolated,
     replay,
     ...commonFields,
   },

@@ -1,8 +1,10 @@
 // Finds what Swarm would reject or ignore in Compose's output, without asking a cluster.
+
 import type { ComposeProject } from '../../compose/project.ts';
 import { asMap, getAt } from '../../json.ts';
 import { findTokens } from '../../render/secrets/token.ts';
 import type { Path } from '../../spec/yaml.ts';
+import { isEveryAddress } from '../addressed-ports.ts';
 import { checkService, MAX_NAME_LENGTH } from './check-service.ts';
 import { describeKey, type GetWritten, type KeyFinding } from './key-finding.ts';
 import { IgnoredKey, type KeyRule, PROJECT_KEYS, RefusedKey } from './key-table.ts';
@@ -44,11 +46,11 @@ function checkKeys(value: unknown, rule: KeyRule | undefined, path: Path): KeyFi
 
 /**
  * Whether an ignored key needs no warning: a `depends_on` that Compose derived from keys such as `links`, or a port on
- * 0.0.0.0, where Swarm publishes it anyway.
+ * every address, where Swarm publishes it anyway.
  */
 function isImplied(path: Path, project: ComposeProject, getWritten: GetWritten): boolean {
   if (path.at(-1) === 'depends_on') return getWritten(path) === undefined;
-  return getAt(project, path) === '0.0.0.0' && path.at(-1) === 'host_ip';
+  return path.at(-1) === 'host_ip' && isEveryAddress(getAt(project, path));
 }
 
 /**

@@ -1,8 +1,10 @@
 // Turns the desired state that was built for Compose into that of a Swarm stack.
+
 import type { ComposeProject, ComposeService } from '../../compose/project.ts';
 import { digestParts } from '../../render/content-digests.ts';
 import { isInputLabel } from '../../render/unlabelled-hash.ts';
 import type { Desired, DesiredService } from '../../state/desired.ts';
+import { listAddressedPorts } from '../addressed-ports.ts';
 import type { DesiredSwarmFile, SwarmModel } from '../desired.ts';
 import { type Masking, maskSpec } from '../mask-spec.ts';
 import type { Labels, ServiceSpec } from '../objects.ts';
@@ -38,6 +40,7 @@ export function toSwarmDesired(desired: Desired, translated: TranslatedStack, ma
       services: [...services].map(([key, spec]) => ({ key, spec: maskSpec(spec, masking) })),
       networks: translateNetworks(project, namespace),
       files,
+      addressedPorts: listAddressedPorts(project),
     },
   };
 }

@@ -74,7 +74,10 @@ const SERVICE: KeyTable = {
   credential_spec: { ...accept('file registry'), ...refuse('config', 'use `file` or `registry`') },
   ports: {
     ...accept('mode target published protocol'),
-    ...ignore('host_ip', 'Swarm publishes the port on every address: restrict it with a firewall, or remove the port'),
+    ...ignore(
+      'host_ip',
+      'Swarm publishes on every address, so a new port with one is refused: remove the address or the port',
+    ),
     ...ignore('name app_protocol'),
   },
   networks: {

@@ -11,15 +11,16 @@ import { isUndoneData } from '../../../state/data-generations.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
-import { loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { findTakenVolume } from '../free-target.ts';
+import { findRoutedDatabase, findSharedProvider, planIsolation } from '../plan/isolate-copy.ts';
 import { rejectAmbiguousPorts } from '../plan/overrides.ts';
 
 export type CloneRequest = Pick<
   Clone,
-  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration' | 'images' | 'replay'
+  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration' | 'images' | 'replay' | 'isolated'
 > & {
   readonly kind: 'Clone' | 'Move';
   readonly target?: string;
@@ -60,17 +61,14 @@ async function findIntegrationObstacle(
   ctx: OperationContext,
   { stack, revision }: Applied,
   target: string,
-  { kind, integrate, skipIntegration }: CloneRequest,
+  request: CloneRequest,
 ): Promise<string | null> {
-  if (kind === 'Move') {
+  if (request.kind === 'Move') {
     const consumer = await findConsumer(ctx, stack);
     return consumer && `stack ${consumer} integrates ${stack}: remove that integration before the move`;
   }
   // A clone's hooks act on its providers, so they would set the clone's new passwords in the original's database.
-  for (const [plug, provider] of Object.entries((await loadStackAtRevision(ctx, revision, stack)).stack.integrate))
-    if (integrate?.[plug] === undefined && !skipIntegration?.includes(plug))
-      return `${target} would use the data that ${stack} stores in ${provider}: clone ${provider} first and create a new request with --integrate ${plug}=ITS-CLONE, or use ${plug}=${provider} to share the data`;
-  return null;
+  return findSharedProvider({ ...request, target }, (await loadStackAtRevision(ctx, revision, stack)).stack.integrate);
 }
 
 /**
@@ -79,8 +77,10 @@ async function findIntegrationObstacle(
  */
 export async function findSourceConflict(
   ctx: OperationContext,
-  { operation, stack, target, overrides: { ports } }: Transfer,
+  { operation, stack, target, overrides }: Transfer,
+  signal: AbortSignal,
 ): Promise<string | null> {
+  const { ports } = overrides;
   const applied = ctx.deps.store.applied(stack);
   const isSameNode = getNodeName(stack) === getNodeName(target);
   rejectAmbiguousPorts(
@@ -98,12 +98,18 @@ export async function findSourceConflict(
   const fixed = applied && isSameNode ? await listFixedContainerNames(ctx, applied) : [];
   if (operation === 'move' && fixed[0])
     return `service ${fixed[0].name} has the fixed container_name ${fixed[0].containerName}, which ${stack} still uses until ${target} is ready: remove it from ${stack} first`;
-  return (
-    applied &&
-    findMisleadingName(
-      applied.desired,
-      fixed.map(({ name }) => name),
-    )
+  if (!applied) return null;
+  const copy = { ...overrides, stack, target };
+  const isolation = operation === 'clone' ? await planIsolation(ctx, copy, null) : undefined;
+  // Variables may name another server. The restore planner checks that once the archive exists.
+  if (isolation && !overrides.vars) {
+    const why = await findRoutedDatabase(ctx, copy, await loadDeployedSubject(ctx, applied, signal));
+    if (why !== null) return why;
+  }
+  const networks = applied.desired.networks.filter(({ name }) => !isolation || isolation.joined[name] === name);
+  return findMisleadingName(
+    { ...applied.desired, networks },
+    fixed.map(({ name }) => name),
   );
 }
 
@@ -126,7 +132,7 @@ async function findArrivalObstacle(
   ctx: OperationContext,
   { stack, desired, revision }: Applied,
   target: string,
-  { ports = {}, vars, integrate = {}, skipIntegration = [] }: CloneRequest,
+  { ports = {}, vars, integrate = {}, skipIntegration = [], isolated }: CloneRequest,
 ): Promise<string | null> {
   const node = getNodeName(target);
   const volume = await findTakenVolume(ctx, target, desired);
@@ -139,7 +145,9 @@ async function findArrivalObstacle(
   const index = await ctx.forStack(target).observer.observe('known');
   // Only networks are checked here. Missing volumes are left to the storage check.
   const network = listMissingExternals(desired, index, []).find(({ kind }) => kind === 'network');
-  if (network) return `on node ${node}, ${network.message}`;
+  // An isolated copy gets a network of its own in place of a missing one.
+  if (network && !(await planIsolation(ctx, { stack, target, isolated: isolated === true }, null)))
+    return `on node ${node}, ${network.message}`;
   const { containers } = index.observed;
   for (const service of desired.services.filter(({ replicas }) => replicas > 0))
     for (const container of containers) {

@@ -97,7 +97,7 @@ export async function planClone(
   if (obstacle !== null) return wait(obstacle);
   if (archive === null) {
     if (usesVaultSecrets(deps, stack)) await deps.vault?.check();
-    const conflict = await findSourceConflict(ctx, draft);
+    const conflict = await findSourceConflict(ctx, draft, signal);
     return conflict ? wait(conflict) : completeClonePlan(ctx, draft, undefined, signal);
   }
   // The source and target of a move never run at the same time, so the target can reuse the source's ports.
@@ -125,6 +125,7 @@ function draftClonePlan({ deps: { store, state } }: OperationContext, request: C
     ...(integrate ? { integrate } : {}),
     ...(skipIntegration ? { skipIntegration } : {}),
     ...(request.images ? { images: request.images } : {}),
+    ...(request.isolated === undefined ? {} : { isolated: request.isolated }),
     ...(request.replay ? { replay: request.replay } : {}),
   };
   const secrets = operation === 'move' ? 'copy' : (request.secrets ?? 'mint');

@@ -36,7 +36,7 @@ export async function buildDeployedCommit(
     }),
   );
   const app = stack.layout.kind === 'app' ? stack.layout.app : null;
-  const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
+  const { private: privateData, isolation } = deps.state.archive.syntheticCommits.get(snapshot.revision.commit) ?? {};
   const { synthetic } = await buildSyntheticStack({
     ctx,
     archive: id,
@@ -56,7 +56,7 @@ export async function buildDeployedCommit(
     archives: requireArchiveTools(deps).archives.store,
     signal,
   });
-  return synthetic;
+  return { ...synthetic, ...(isolation && { isolation }) };
 }
 
 /**

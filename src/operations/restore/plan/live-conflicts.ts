@@ -5,9 +5,12 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
+import { formatAddressedPort } from '../../../core/swarm/addressed-ports.ts';
+import type { AddressedPort } from '../../../core/swarm/desired.ts';
 import type { RestoreRequest } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
 import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
+import { listNewAddressedPorts } from '../../reconcile/addressed-ports.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { listSharedData } from './private-data.ts';
@@ -71,4 +74,20 @@ export function findUnrecordedStack(
   if (applied || attempt || safety === 'none') return null;
   if (!hasSwarmServices && listProjectContainers(index, getProjectName(target)).length === 0) return null;
   return `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`;
+}
+
+/** A Swarm stack gets back the ports that it had, but neither a request nor a copy may add one with a host address. */
+export function findExposedPort(
+  { deps }: OperationContext,
+  { ports = {}, isolated }: RestoreRequest,
+  { resolved, index }: EvaluatedStack,
+  isIsolated: boolean,
+): string | null {
+  const isAdded = ({ service, address }: AddressedPort): boolean =>
+    Object.hasOwn(ports, service)
+      ? isolated !== undefined || ports[service]!.some((mapping) => mapping.includes(address))
+      : isIsolated && isolated === true;
+  const port = listNewAddressedPorts(deps, resolved.desired, index.observed).find(isAdded);
+  if (!port) return null;
+  return `Swarm would publish ${formatAddressedPort(port)}: to accept that, create a new request whose --port for ${port.service} has the form PORT:CONTAINERPORT`;
 }

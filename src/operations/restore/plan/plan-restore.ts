@@ -43,8 +43,9 @@ import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts'
 import { listReplacedByPlan } from './discards.ts';
 import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from './free-space.ts';
 import { listDataDroppedByGit } from './git-storage.ts';
+import { describeIsolation, findCopyObstacle, planIsolation } from './isolate-copy.ts';
 import { findKeptImages } from './kept-images.ts';
-import { assertQuiescedPortsFree, findSecondWriter, findUnrecordedStack } from './live-conflicts.ts';
+import { assertQuiescedPortsFree, findExposedPort, findSecondWriter, findUnrecordedStack } from './live-conflicts.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { isKeptWhole, type RestoredArchive, reviewSharing, type Sharing } from './other-owners.ts';
 import { describeOverlayData, listOverlayOrigins, type OverlayOrigin, planOverlayPaths } from './overlay-data.ts';
@@ -80,7 +81,8 @@ export async function planRestore(
   /** The archives of the recovery that this restore is a part of. */
   members: readonly RestoredArchive[] = [],
 ): Promise<RestorePlanResult> {
-  const checked = await checkArchive(parent, request, signal);
+  const intact = await checkArchive(parent, request, signal);
+  const checked = { ...intact, isolation: await planIsolation(parent, request, intact.archive.manifest, members) };
   const rendered = await renderStack(checked, plannedProviders, stopped);
   if (typeof rendered === 'string') return { kind: 'wait', why: rendered };
   const why = await findObstacle(rendered, stopped);
@@ -109,6 +111,7 @@ interface CheckedRestore {
   readonly backup: BackupNeeds | null;
   readonly earlyNeeds: readonly SpaceNeed[];
   readonly isVerified: boolean;
+  readonly isolation?: SyntheticCommit['isolation'];
 }
 
 /** Adds the archived stack, as it would run under the target's name on the staged data. */
@@ -211,6 +214,7 @@ async function renderStack(
   const synthetic = {
     ...unpinned,
     ...(Object.keys(constraints).length > 0 && { constraints }),
+    ...(checked.isolation && { isolation: checked.isolation }),
     ...(takenNames.length > 0 && { takenNames }),
     ...(keptImages && { keptImages }),
   };
@@ -242,7 +246,7 @@ async function renderStack(
 
 /** Returns a reason to wait, or null if the rendered stack can run. */
 async function findObstacle(
-  { request, archive, ctx, placement, placed, evaluated, signal }: RenderedRestore,
+  { request, archive, ctx, planCtx, placement, placed, evaluated, isolation, signal }: RenderedRestore,
   stopped: readonly Applied[],
 ): Promise<string | null> {
   const { desired, unminted } = evaluated.resolved;
@@ -251,6 +255,8 @@ async function findObstacle(
   const conflict =
     (await findSecondWriter(ctx, request, archive.manifest, evaluated, stopped, signal)) ??
     findUnrecordedStack(request, evaluated, placement?.hasServices === true) ??
+    findExposedPort(ctx, request, evaluated, isolation !== undefined) ??
+    (isolation ? await findCopyObstacle(planCtx, request, archive.manifest, evaluated) : null) ??
     reviewDroppedNames(ctx.deps, request, desired).obstacle;
   if (conflict !== null) return conflict;
   await assertRestoredPins(ctx, placed, desired, signal);
@@ -364,6 +370,7 @@ async function completePlan(
     ...notes,
     ...switching.lines,
     ...rendered.lines,
+    ...(plan.made.isolation ? [describeIsolation(plan.target, plan.made.isolation)] : []),
     ...reviewDroppedNames(deps, request, desired).lines,
     ...skipped,
   ];

@@ -4,6 +4,7 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type ComposeProject, listMounts } from '../../../core/compose/project.ts';
 import { ignoreFault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/paths.ts';
+import type { Isolation } from '../../../core/render/isolation.ts';
 import type { StackEffects } from '../../../core/request/account.ts';
 import type { ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
@@ -22,6 +23,7 @@ import { getStacksDir } from '../../stack-paths.ts';
 import { formatPort } from '../restore-report.ts';
 import { listHostFiles, listSecretNames } from '../rotated-secrets.ts';
 import { listDistinctData } from './discards.ts';
+import { describeIsolation, findSharedProvider, planIsolation } from './isolate-copy.ts';
 import { isKeptWhole } from './other-owners.ts';
 import { mergePortOverrides } from './overrides.ts';
 
@@ -71,7 +73,11 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
     ports: listPorts(desired),
     secrets: findSecretsOrigin(manifest, request),
     providers: listProviders(evaluated.stack.integrate),
-    notes: [...notes, ...(isCopy ? describeNetworks(plan.target, desired) : [])],
+    notes: [
+      ...notes,
+      ...describeCopy(plan.target, request, plan.made.isolation),
+      ...(isCopy ? describeNetworks(plan.target, desired) : []),
+    ],
   };
 }
 
@@ -85,8 +91,10 @@ export async function readDeployedEffects(
 ): Promise<StackEffects> {
   const { integrate } = (await loadStackAtRevision(ctx, revision, stack)).stack;
   const { ports, vars, secrets } = overrides;
-  const notes = target === stack || isRewired(overrides) ? [] : [...describeNetworks(target, desired)];
-  notes.push(...(await foreseeUsedDatabases(ctx, stack, target, signal)));
+  const isolation = target === stack ? undefined : await planIsolation(ctx, { ...overrides, stack, target }, null);
+  const notes = [...describeCopy(target, overrides, isolation)];
+  if (!isolation && target !== stack && !isRewired(overrides)) notes.push(...describeNetworks(target, desired));
+  if (!isolation) notes.push(...(await foreseeUsedDatabases(ctx, stack, target, signal)));
   if (vars) notes.push("The request's variables can change the ports and networks, which shows only after the backup.");
   return {
     stack: target,
@@ -119,6 +127,15 @@ export async function foreseeRestoreEffects(
   const desired = isSameVersion ? original?.desired : undefined;
   const archived = Object.entries(manifest.integrate).map(([plug, { provider }]) => [plug, provider] as const);
   const secrets = findSecretsOrigin(manifest, request);
+  const isolation = await planIsolation(ctx, request, manifest);
+  const notes = [...describeLeftData(ctx, stack), ...describeCopy(stack, request, isolation)];
+  if (isolation) {
+    const obstacle = request.isolated && findSharedProvider(request, Object.fromEntries(archived));
+    if (obstacle) notes.push(`The request cannot run, because ${obstacle}.`);
+  } else {
+    if (desired && stack !== manifest.stack && !isRewired(request)) notes.push(...describeNetworks(stack, desired));
+    notes.push(...(await foreseeUsedDatabases(ctx, manifest.stack, stack, signal)));
+  }
   return {
     stack,
     isNew: store.applied(stack) === null,
@@ -129,12 +146,13 @@ export async function foreseeRestoreEffects(
     ...(desired === undefined && { hasUnknownPorts: true }),
     secrets: request.currentSecrets && secrets === 'archived' ? 'current' : secrets,
     providers: listProviders(Object.fromEntries(archived), request),
-    notes: [
-      ...describeLeftData(ctx, stack),
-      ...(desired && stack !== manifest.stack && !isRewired(request) ? describeNetworks(stack, desired) : []),
-      ...(await foreseeUsedDatabases(ctx, manifest.stack, stack, signal)),
-    ],
+    notes,
   };
+}
+
+function describeCopy(target: string, { isolated }: RestoreOverrides, isolation: Isolation | undefined): string[] {
+  if (isolation) return [describeIsolation(target, isolation)];
+  return isolated ? [`${target} is not isolated, because git declares it or its original is gone.`] : [];
 }
 
 /** Another provider has another network, whose name is known only once the stack is rendered. */

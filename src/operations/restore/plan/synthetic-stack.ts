@@ -21,6 +21,7 @@ import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
 import type { RestoreOverrides } from '../../../state/records/restore-plan.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../../state/records/synthetic-commit.ts';
+import { ISOLATION_KEY } from '../../archive/archived-isolation.ts';
 import { listPackedFiles } from '../../archive/packed-files.ts';
 import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
 import { readAbsoluteBytes } from '../../archive/read-absolute-files.ts';
@@ -270,6 +271,7 @@ function buildStackDocument(
   // The synthetic commit does not hold the stacks that `dependsOn` names.
   delete spec['dependsOn'];
   delete spec[FOLDER_KEY];
+  delete spec[ISOLATION_KEY];
   // Even if the stack runs on several nodes, a restore brings it back on only one.
   delete spec['nodes'];
   const vars: Doc =

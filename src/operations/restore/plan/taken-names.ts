@@ -43,10 +43,11 @@ export function reviewDroppedNames(
       containerName !== null && copy.services.find((service) => service.name === name)?.containerName === null,
   );
   const names = unnamed.map(({ name }) => name);
+  const shared = original.networks.filter(({ name }) => copy.networks.some((network) => network.name === name));
   return {
     lines: unnamed.map(
       ({ name, containerName }) => `${name} runs without its container_name ${containerName}, until it follows git`,
     ),
-    obstacle: findMisleadingName(original, names),
+    obstacle: findMisleadingName({ ...original, networks: shared }, names),
   };
 }

@@ -93,6 +93,7 @@ export function recallOverrides(
       Object.entries(integrate).filter(([plug, provider]) => manifest.integrate[plug]?.provider !== provider),
     ),
     skipIntegration: Object.keys(manifest.integrate).filter((plug) => !Object.hasOwn(integrate, plug)),
+    ...(made.isolation && { isolation: made.isolation }),
     ...(made.ports && { ports: made.ports }),
     ...(hadSharedData && { isSuccessor: true }),
   };

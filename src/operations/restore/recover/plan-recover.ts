@@ -14,7 +14,7 @@ import {
   listReplacedStacks,
   type Recover,
 } from '../../../core/spec/kinds/request.ts';
-import { getNodeName } from '../../../core/state/stack-id.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { PlannedNetwork, RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
 import type { RestoreOverrides, RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
@@ -250,12 +250,20 @@ function listEdges(
 function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: RestoreOverrides = {}): RestoreRequest {
   const { ports, skipIntegration = [], images, replay, safety, hooks } = request;
   const then = getRecoverAftermath(request, node.stack);
+  const isRenamed = getProjectName(node.target) !== getProjectName(node.stack);
+  const isolated = isRenamed || request.isolated === false ? request.isolated : undefined;
+  // A provider that is recovered in place is the live one, so an isolated copy gets it only if the request names it.
+  const recovered = Object.entries(node.integrate).filter(
+    ([, provider]) => !isolated || !request.stacks.includes(provider),
+  );
   return {
     ...earlier,
     stack: getArchivedName(request, node.stack),
     target: node.target,
     archive: node.archive,
-    integrate: { ...earlier.integrate, ...node.integrate },
+    integrate: { ...earlier.integrate, ...Object.fromEntries(recovered) },
+    isRecovery: true,
+    ...(isolated !== undefined && { isolated }),
     ports: mergePortOverrides(earlier.ports, ports?.[node.stack]),
     skipIntegration: [...(earlier.skipIntegration ?? []), ...skipIntegration],
     ...(images ? { images } : {}),
