@@ -126,11 +126,11 @@ const SYNCHRONOUS_FILE_CALLS = {
   'in a directory store that has just answered': ['adapters/archive/store-lock.ts'],
   'while the program starts': [
     'adapters/docker/api/endpoint.ts',
-    'bootstrap/dependencies.ts',
     'bootstrap/open-app.ts',
     'bootstrap/package-files.ts',
     'bootstrap/settings/',
     'bootstrap/source.ts',
+    'bootstrap/state-dir.ts',
     'code-cache.ts',
     'server/listen.ts',
   ],

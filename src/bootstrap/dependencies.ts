@@ -1,6 +1,5 @@
 // The composition root: creates the adapters and assembles them into the dependencies of all operations.
 
-import { mkdirSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { openSigningKey } from '../adapters/archive/signing.ts';
@@ -16,7 +15,6 @@ import { redactor } from '../adapters/process/redact.ts';
 import { run } from '../adapters/process/run.ts';
 import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
-import { Fault } from '../core/fault.ts';
 import { findCommitUrlPrefix } from '../core/forge/address.ts';
 import type { HeartbeatSettings, ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
@@ -37,6 +35,7 @@ import type { DependencyOptions, TrustOptions } from './options.ts';
 import { readBundledApps, readVersion } from './package-files.ts';
 import { openSecrets } from './secrets.ts';
 import { openConfiguredSource } from './source.ts';
+import { createStateDir } from './state-dir.ts';
 
 export interface OpenDependencies extends Dependencies {
   /** Throws PATH_NOT_SHARED in a container whose state or overlay directory the engine sees differently. */
@@ -146,20 +145,6 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       store.close();
     },
   };
-}
-
-function createStateDir(stateDir: string): void {
-  // A recursive mkdir below /proc never returns.
-  if (/^\/(proc|sys|dev)(\/|$)/.test(stateDir))
-    throw new Fault(
-      'USAGE',
-      `cannot use ${stateDir} as the state directory: choose a path outside /proc, /sys and /dev`,
-    );
-  try {
-    mkdirSync(stateDir, { recursive: true, mode: 0o700 });
-  } catch (cause) {
-    throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
-  }
 }
 
 /** Creates one receiver of notifications. The code that sends messages is loaded with the first message. */

@@ -78,7 +78,7 @@ export class FileSystemProbe {
     // check then throws PATH_NOT_SHARED.
     const isShared = (await this.#probe()) || (await isOwnContainerEngine(client));
     // The file only saves calls, so a read-only state directory is no error.
-    await writeFile(join(stateDir, RESULT_FILE), JSON.stringify({ socket, isShared })).catch(() => {});
+    await writeFile(join(stateDir, RESULT_FILE), JSON.stringify({ socket, isShared }), { mode: 0o600 }).catch(() => {});
     return isShared;
   }
 
