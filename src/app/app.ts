@@ -84,6 +84,7 @@ import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { createStandby } from './trust/standby.ts';
 import { getTrustStatus } from './trust/status.ts';
+import { checkFleetValue } from './vault/fleet-value.ts';
 import { refreshSecrets } from './vault/refresh.ts';
 import { getSecretMetadata, listSecrets, removeSecret, revealSecret, setSecret } from './vault/secrets.ts';
 import { copySecrets, exportSecrets, getRecipient, importSecrets } from './vault/transfer.ts';
@@ -224,6 +225,7 @@ export class App {
       describe: expose(ctx, getSecretMetadata),
       reveal: exposeUnredacted(ctx, revealSecret),
       set: expose(ctx, setSecret),
+      checkFleetValue: expose(ctx, checkFleetValue),
       remove: expose(ctx, removeSecret),
       recipient: expose(ctx, getRecipient),
       export: exposeUnredacted(ctx, exportSecrets),

@@ -10,6 +10,7 @@ import { type EmbeddedVault, openVault } from '../../../src/adapters/vault/embed
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
 import { readHidden } from '../../../src/cli/hidden-input.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import type { Scope } from '../../../src/ports/vault.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { type TerminalOptions, windlass } from '../fake-terminal.ts';
 
@@ -45,6 +46,48 @@ function setUp(): Fixture {
     run: (line, options) => windlass(sim, line.split(' '), { redact: (text) => redactor.redact(text), ...options }),
   };
 }
+
+describe('vault set without a scope', () => {
+  /** Gives shop its own value of `password`, and declares the stacks with these references to it. */
+  async function declare(references: Readonly<Record<string, string>>, scope: Scope = 'stack/shop'): Promise<Fixture> {
+    const fixture = setUp();
+    const files = Object.entries(references).flatMap(([name, password]) => [
+      [`${name}/compose.yaml`, 'services: { web: { image: "windlass-test/web:1" } }'],
+      [
+        `${name}/stack.yaml`,
+        JSON.stringify({ apiVersion: 'windlass/v1', kind: 'Stack', group: name, vars: { password } }),
+      ],
+    ]);
+    fixture.sim.source.push(Object.fromEntries(files));
+    await fixture.sim.source.fetch();
+    await fixture.vault.put('password', scope, 'its-own-value');
+    return fixture;
+  }
+
+  it.each<[string, Scope]>([
+    ['@secret!', 'stack/shop'],
+    ['ref+vault://password', 'stack/shop'],
+    ['ref+vault://password', 'group/shop'],
+  ])('is refused if the only %s finds a value in %s', async (shop, scope) => {
+    const { run, vault } = await declare({ shop }, scope);
+    const { code, err } = await run('vault set password', { input: SECRET });
+    expect(code).not.toBe(0);
+    expect(err).toContain(`--scope ${scope}`);
+    expect(await vault.find('password', ['fleet'])).toBeNull();
+    expect((await run('vault set password --scope fleet', { input: SECRET })).code).toBe(0);
+  });
+
+  it('names the stacks that keep their own value if another waits for that of the fleet', async () => {
+    const { run, vault } = await declare({ shop: '@secret!', blog: 'ref+vault://password' });
+    expect(JSON.parse((await run('vault set password -o json', { input: SECRET })).out).keptBy).toEqual(['shop']);
+    expect(await vault.find('password', ['fleet'])).toBe(SECRET);
+  });
+
+  it('is not refused for the value of a stack that is gone', async () => {
+    const { run } = await declare({ blog: 'plain' });
+    expect((await run('vault set password', { input: SECRET })).code).toBe(0);
+  });
+});
 
 describe('vault set', () => {
   it.each([

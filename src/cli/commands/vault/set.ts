@@ -13,7 +13,7 @@ export const set: Command = {
   path: ['vault', 'set'],
   summary: 'store a secret in the vault',
   details:
-    'Reads the value from stdin, a file or a hidden prompt. For a stack with `nodes`, stack/NAME sets it for every copy.',
+    'Reads the value from stdin, a file or a hidden prompt. For a stack with `nodes`, stack/NAME sets it for every copy. Without --scope, it is refused if a stack has its own value and none uses that of the fleet.',
   usage: 'KEY',
   example: 'windlass vault set smtp-password --scope stack/shop --from-file password.txt',
   // Allow one extra argument, so that the generic arity error does not echo a secret passed by mistake.
@@ -35,6 +35,9 @@ export const set: Command = {
     // `resolveStackArguments` has turned --scope into a list if it names a stack that runs on several nodes.
     const copies = listFlag(flags, 'scope').map((scope) => readScopeFlag({ scope }, null));
     const scopes = copies.length > 0 ? copies : [readScopeFlag(flags, 'fleet')];
+    const app = await openApp('state');
+    // The check comes first, so that nobody types a secret only to be refused.
+    const keptBy = flags['scope'] === undefined ? await app.vault.checkFleetValue({ key }) : [];
     const file = textFlag(flags, 'from-file');
     const bytes =
       file === undefined
@@ -45,16 +48,17 @@ export const set: Command = {
           })
         : await readBounded(file, MAX_VALUE_BYTES + 2, 'a secret');
     const value = decodeSecret(bytes);
-    const app = await openApp('state');
     const stored: SetSecretResult[] = [];
     for (const scope of scopes) stored.push(await app.vault.set({ key, scope, value }));
-    if (json) io.json(copies.length > 0 ? stored : stored[0]);
+    if (json) io.json(copies.length > 0 ? stored : { ...stored[0], ...(keptBy.length > 0 && { keptBy }) });
     for (const { scope, result } of stored)
       io.log(
         result === 'same'
           ? `secret ${key} in ${scope} already has this value`
           : `${result === 'made' ? 'created' : 'updated'} secret ${key} in ${scope}; stacks that use it are redeployed at the next reconcile`,
       );
+    if (keptBy.length > 0)
+      io.log(`these stacks keep their own ${key}, which only --scope replaces: ${keptBy.join(', ')}`);
     return EXIT.done;
   },
 };
