@@ -15,8 +15,8 @@ services:
       KC_BOOTSTRAP_ADMIN_PASSWORD: "{{ vars.adminPassword }}"
       KC_HEALTH_ENABLED: "true"
       KC_HTTP_ENABLED: "true"
-      KC_PROXY_HEADERS: xforwarded
 {%- if vars.hostname %}
+      KC_PROXY_HEADERS: xforwarded
       KC_HOSTNAME: {{ vars.hostname | tojson }}
 {%- else %}
       KC_HOSTNAME_STRICT: "false"

@@ -167,6 +167,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'revert the change, or bring the data along with `windlass request move STACK --node NODE --reason TEXT`. `windlass apply STACK --without-data` starts empty and keeps the old data',
   },
+  APP_OUTDATED: {
+    retry: 'manual',
+    help: "write a current `version` in the stack's file, because the app's default is outdated",
+  },
   STACK_RENAMED: {
     retry: 'manual',
     help: 'to keep the data, set `name` in stack.yaml to the old name, and keep the old folder if data is mounted from it. If this really is a new stack, run `windlass prune OLD_NAME`: the old data is kept, and the new stack starts without it',

@@ -93,6 +93,7 @@ export class State {
       lastDrills,
       lastPassedDrills,
       pastSecrets,
+      proxyTrust,
       ...lost
     } = this.stack;
     for (const repository of Object.values(lost)) repository.deleteAllOf(name);

@@ -83,6 +83,8 @@ export interface LoadedStack {
   /** The folder that was discovered, if the stack has no document and `COMPOSE_FILE` selects a file in another one. */
   readonly folder?: string;
   readonly layout: Layout;
+  /** Set for the stack of an app if it has no `version`. */
+  readonly hasDefaultVersion?: true;
   /** The entries to write to the project folder, with paths relative to the repository root. */
   readonly files: readonly TreeEntry[];
   /** Entries that were left out of `files`. The resolver refuses the stack only if the interpolated model uses one. */

@@ -51,6 +51,7 @@ export const FAULT_REASONS = {
   RUNTIME_CHANGED: 'Conflict',
   NODE_CHANGED: 'Conflict',
   STACK_RENAMED: 'Conflict',
+  APP_OUTDATED: 'InvalidSpec',
   PROJECT_CONFLICT: 'Conflict',
   SERVICE_UNHEALTHY: 'Unhealthy',
   ANSWER_FAILED: 'Unhealthy',

@@ -7,6 +7,7 @@ import type { LoadedApp, LoadedStack } from '../../core/spec/loaded.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
+import { listBundledFiles } from '../resolve/proxy-trust.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { withoutOmittedFiles } from '../stack-paths.ts';
 import { type BlobWriter, readLastManifest } from './blob-writer.ts';
@@ -70,9 +71,8 @@ async function archiveApp(
   const described = { name: app.name, version: app.version, catalog: { origin: app.origin, directory: app.directory } };
   if (app.origin === 'bundled') {
     const source: FileRecord[] = [];
-    for (const [path, text] of Object.entries(deps.settings.bundled))
-      if (isStrictlyWithin(path, app.name))
-        source.push({ path: `apps/${path}`, mode: '100644', blob: await writer.put(Buffer.from(text)) });
+    for (const [path, text] of listBundledFiles(deps, stack, app.name))
+      source.push({ path: `apps/${path}`, mode: '100644', blob: await writer.put(Buffer.from(text)) });
     return { ...described, source };
   }
   const files = listAppFiles(snapshot, app);

@@ -13,6 +13,7 @@ import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
+import { checkDefaultVersion } from '../start-check/outdated-default.ts';
 import { listStakes } from '../start-check/rules.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
 import { reviewStorage } from '../storage/review-storage.ts';
@@ -120,6 +121,7 @@ export async function findDataRefusal(
       listStakes(deps, plansRestore ? { ...stack, watchUpdate: undefined } : stack).catch((error) =>
         asFault(error, 'FILES_FAILED'),
       ),
+    defaultVersion: () => !applied && checkDefaultVersion(deps, stack).catch((error) => asFault(error, 'FILES_FAILED')),
     // Only a deploy writes files, so a stack that is in sync is not inspected.
     fileConflict: () => !isInSync && findConflictFault(deps, stack),
   };

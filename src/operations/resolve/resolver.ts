@@ -22,6 +22,7 @@ import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { keepSecrets } from './kept-secrets.ts';
 import { runPipeline } from './pipeline.ts';
+import { keepProxyTrust } from './proxy-trust.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import type { Resolved } from './resolved.ts';
 
@@ -98,7 +99,7 @@ export class Resolver {
     await this.checkRequirements(stack.name, stack.runtime);
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
     const request: ResolveRequest = {
-      stack,
+      stack: await this.#keepProxyTrust(stack, secretUse),
       snapshot,
       variant: { ...this.#findVariant(stack, snapshot), ...(generation ? { generation } : {}) },
       secretUse,
@@ -176,8 +177,9 @@ export class Resolver {
     secretUse: ResolveRequest['secretUse'] = 'mint',
   ): Promise<{ readonly desired: Desired; readonly model: Model }> {
     const variant = this.#findVariant(stack, snapshot);
+    const kept = await this.#keepProxyTrust(stack, secretUse);
     const resolve = async (deployedFiles?: DeployedFiles) => {
-      const request = { stack, snapshot, variant, secretUse, signal, jobService, deployedFiles };
+      const request = { stack: kept, snapshot, variant, secretUse, signal, jobService, deployedFiles };
       const { result, model } = await this.#slots.run(() => this.#runPipeline(new Resolution(this.#deps, request)));
       const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
       if (errors.length > 0) throw new InvalidStack(errors);
@@ -189,6 +191,10 @@ export class Resolver {
       : keepDeployedValues(this.#deps, stack.name, resolve));
     if (secretUse === 'mint') await keepSecrets(this.#deps, stack.name, model, absoluteFiles);
     return { desired, model: confineModel(desired, model) };
+  }
+
+  #keepProxyTrust(stack: LoadedStack, secretUse: ResolveRequest['secretUse']): Promise<LoadedStack> {
+    return keepProxyTrust(this.#deps, stack, secretUse !== 'closed' && isOnOwnNode(this.#deps, stack.name));
   }
 
   #parse(model: Model): ComposeProject {

@@ -19,6 +19,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { getConnection, recordEngine } from '../nodes/engine-identity.ts';
 import { readPins } from '../overlay/pins.ts';
 import { createLostHold, isMovedHold, isRestoredHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
+import { rememberProxyTrust } from '../resolve/proxy-trust.ts';
 import { getStacksDir, getTreeDir, pathWithin } from '../stack-paths.ts';
 import type { LatestArchive } from './latest-archives.ts';
 
@@ -190,6 +191,7 @@ function forgetStack(deps: Dependencies, stack: string, archive: LatestArchive |
     holdForData(deps, stack, archive);
   }
   if (applied === null) return;
+  rememberProxyTrust(deps, stack);
   // A stack that only reads from the overlay keeps its record of the overlay paths that existed (its pins), so that it
   // waits for the stack whose data it reads.
   if (needsRecovery) state.stack.overlayPins.delete(stack);

@@ -63,19 +63,25 @@ export async function listArchivedData(deps: Dependencies, evaluated: EvaluatedS
 }
 
 /** The record of a stack's storage outlasts its removal, and its history a purge. */
-const isKnown = ({ state, store }: Dependencies, stack: string): boolean =>
+export const isKnown = ({ state, store }: Dependencies, stack: string): boolean =>
   state.stack.storage.get(stack) !== null ||
   state.stack.lastBackups.get(stack) !== null ||
   store.runs({ stack, outcome: 'succeeded', limit: 1 }).length > 0;
 
 /** Such a stack is kept from an empty install already, by a hold whose advice a second cure would contradict. */
-const awaitsRestore = ({ state, store }: Dependencies, stack: string): boolean =>
+export const awaitsRestore = ({ state, store }: Dependencies, stack: string): boolean =>
   store.holds(stack).some(({ because }) => because === 'unrestored') ||
   [...state.request.awaitedStacks.entries().values()].some((names) => names.includes(stack));
 
 /** Call this when an operator has decided to deploy a new stack without its archives. */
 export function allowEmptyInstall({ state, store }: Dependencies, stack: string): void {
   if (!store.applied(stack) && !state.stack.storage.get(stack)) state.stack.storage.put(stack, NO_RECORD);
+}
+
+/** A store whose key is missing may have the archives of any stack. */
+export async function mayHaveArchives(deps: Dependencies, stack: string): Promise<boolean> {
+  const listing = deps.archives && (await listArchives(deps, deps.archives));
+  return listing === 'locked' || (listing ?? []).some((entry) => entry.kind === 'archive' && entry.stack === stack);
 }
 
 /** Returns null if the work has not ended in time. */
@@ -138,7 +144,7 @@ function listArchivedMounts({ resolved }: EvaluatedStack, { payloads, mounts }: 
 }
 
 /** A place that cannot be read counts as filled. On Swarm, the data may be on any node. */
-async function isEmpty(deps: Dependencies, { name, index, resolved }: EvaluatedStack, uses: readonly Use[]) {
+export async function isEmpty(deps: Dependencies, { name, index, resolved }: EvaluatedStack, uses: readonly Use[]) {
   const others = resolved.desired.swarm ? await observeOtherNodes(deps, index, () => true) : [];
   for (const node of [{ deps, index }, ...others])
     for (const { location } of uses) {

@@ -50,6 +50,8 @@ export function defineStackScope(store: StateStore) {
   return {
     /** A first deploy that has started. It lets the stack be pruned even if that deploy never succeeds. */
     installing: define<Applied>('installing/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** Set for a Keycloak that trusts a proxy's headers without `hostname`. */
+    proxyTrust: define<true>('proxy-trust/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** What running work is doing, by `STACK/WORK`. A value is deleted when its run ends or is closed after a crash. */
     currentSteps: define<{
       readonly stack: string;

@@ -83,7 +83,7 @@ it('warns of an outdated version in the first plan, and later only in doctor', a
   sim.deps = { ...sim.deps, settings: { ...sim.deps.settings, bundled } };
   sim.ctx = new OperationContext(sim.deps);
   const plan = async () => (await sim.run(createPlan(sim.ctx))).evaluations;
-  sim.source.push({ 'stacks/forge.yaml': `${STACK}app: gitea` });
+  sim.source.push({ 'stacks/forge.yaml': `${STACK}app: gitea\nversion: "1.25"` });
   expect(await plan()).toMatchObject([{ diff: { warnings: [expect.stringContaining('version: "28"')] } }]);
   await sim.apply();
   expect(await plan()).toMatchObject([{ diff: { changes: [], warnings: [] } }]);

@@ -5,7 +5,8 @@ import { listFormerStacks } from '../../../core/spec/former-apps.ts';
 import { findOutdatedApp } from '../../../core/spec/outdated-apps.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { loadStackAtRevision } from '../../../operations/hooks/load-revision.ts';
-import { type CheckResult, toFailedCheck } from './check-result.ts';
+import { trustsAnyHost } from '../../../operations/resolve/proxy-trust.ts';
+import { type CheckResult, toFailedCheck, toWarning } from './check-result.ts';
 
 const HELP = 'commit a change that recreates the service, such as a more exact `version`, when a restart suits you';
 
@@ -16,6 +17,14 @@ export async function checkApps(ctx: OperationContext, tip: string, signal: Abor
   for (const [name, wanted] of declared?.fleet.stacks ?? []) {
     const outdated = findOutdatedApp(wanted);
     if (outdated) results.push({ check: `version of ${name}`, ok: true, warning: true, ...outdated });
+    if (trustsAnyHost(ctx.deps, wanted))
+      results.push(
+        toWarning(
+          `hostname of ${name}`,
+          'Keycloak takes its address from the X-Forwarded headers of each request, so a forged one can end up in a password reset link',
+          `add \`hostname: https://login.example.org\`, with its public address, to \`vars\` in ${wanted.place.file}`,
+        ),
+      );
     const applied = listFormerStacks(wanted).length > 0 && ctx.deps.store.applied(name);
     if (!applied) continue;
     const check = `app of ${name}`;

@@ -118,6 +118,7 @@ export function buildAppStack(
     name,
     place,
     layout,
+    ...(doc.version === undefined && { hasDefaultVersion: true }),
     files: entry.files,
     sourceDigest,
     vars,

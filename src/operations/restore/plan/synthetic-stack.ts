@@ -29,6 +29,7 @@ import { readArchiveBlob } from '../../archive/read-archive.ts';
 import { openContent } from '../../archive/sealed-content.ts';
 import { computeBlobOid, createSyntheticFile } from '../../archive/synthetic-commit.ts';
 import type { OperationContext } from '../../context.ts';
+import { listBundledFiles } from '../../resolve/proxy-trust.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { mergePortOverrides } from './overrides.ts';
@@ -185,9 +186,7 @@ export async function collectStackFiles(
     );
     if (files.length > 0 || declared.layout.kind !== 'app') return files;
     const { name } = declared.layout.app;
-    return Object.entries(ctx.deps.settings.bundled).flatMap(([path, text]) =>
-      isStrictlyWithin(path, name) ? [createSyntheticFile(`apps/${path}`, text)] : [],
-    );
+    return listBundledFiles(ctx.deps, declared, name).map(([path, text]) => createSyntheticFile(`apps/${path}`, text));
   }
   const name = manifest.app?.name ?? '';
   const placeInApp = <File extends { readonly path: string }>(file: File): File =>

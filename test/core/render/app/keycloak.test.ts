@@ -43,6 +43,7 @@ describe('the bundled app keycloak', () => {
       KC_BOOTSTRAP_ADMIN_PASSWORD: '<ref+vault://stack/sso/adminPassword>',
       KC_HOSTNAME_STRICT: 'false',
     });
+    expect(keycloak.environment).not.toHaveProperty('KC_PROXY_HEADERS');
     expect(load().model.networks.database).toEqual({ name: 'pg_default', external: true });
   });
 
@@ -61,7 +62,10 @@ describe('the bundled app keycloak', () => {
   it('takes another image and a public address', () => {
     const { keycloak } = load('{image: "example.org/kc:1", hostname: "https://login.example.org"}').model.services;
     expect(keycloak.image).toBe('example.org/kc:1');
-    expect(keycloak.environment).toMatchObject({ KC_HOSTNAME: 'https://login.example.org' });
+    expect(keycloak.environment).toMatchObject({
+      KC_HOSTNAME: 'https://login.example.org',
+      KC_PROXY_HEADERS: 'xforwarded',
+    });
     expect(keycloak.environment).not.toHaveProperty('KC_HOSTNAME_STRICT');
   });
 
