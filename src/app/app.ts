@@ -1,6 +1,7 @@
 // The application's services, which the CLI calls. They never print or prompt.
 
 import { createBackupAction } from '../operations/backup/backup.ts';
+import { createCoverageCheck } from '../operations/backup/unarchived-data.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { createRehearseAction } from '../operations/rehearse/gate.ts';
@@ -111,6 +112,7 @@ export class App {
   constructor(deps: Dependencies, parent?: OperationContext) {
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
+    ctx.findUnarchivedData = createCoverageCheck(ctx);
     ctx.rehearseUpdate = createRehearseAction(ctx);
     this.withoutFetching = () => new App({ ...deps, source: useLastFetch(deps.source) }, ctx);
     this.serving = createServingService(ctx, parent ?? ctx);

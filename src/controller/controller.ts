@@ -10,6 +10,7 @@ import type { Log } from '../core/status/log-entry.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
 import { multiplex, type Observer } from '../engine/observer.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';
+import { createCoverageCheck } from '../operations/backup/unarchived-data.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { fenceDependencies } from '../operations/fenced-ports.ts';
@@ -117,6 +118,7 @@ export class Controller {
     const deps = fenceDependencies(options.deps);
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
+    ctx.findUnarchivedData = createCoverageCheck(ctx);
     ctx.rehearseUpdate = createRehearseAction(ctx);
     this.#lease = new ControllerLease(deps);
     const headStart = new HeadStart(deps.clock);

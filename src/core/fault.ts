@@ -100,6 +100,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'a new container would not have the database. Copy it out with `docker cp` and mount the copy, or list its path in `x-windlass.disposable` of the service; `--without-data` accepts the loss once',
   },
+  BACKUP_INCOMPLETE: {
+    retry: 'manual',
+    help: 'the backup before the update lacks data that the update can change. Run `windlass protect` and commit its changes, or add the data to `backup.volumes.exclude`; `--accept-loss` updates without that backup',
+  },
   DATABASE_IN_USE: {
     retry: 'manual',
     help: 'two servers on the same files destroy the database. Give the service a volume or folder of its own, or stop the other server first; if the service is no server, mount the files read-only or use `--accept-loss`',

@@ -97,7 +97,9 @@ export class ActionRunner {
         return this.#finish(action, failed(interrupted.message), log, { attempt, startedAtMs });
       attempt++;
     }
-    const ended = action.kind === 'job' && this.#session.state.services && (await this.#startDependencies(action, log));
+    const ended =
+      (this.#session.deps.beforeAction && (await this.#prepare(action))) ||
+      (action.kind === 'job' && this.#session.state.services && (await this.#startDependencies(action, log)));
     if (ended) return this.#finish(action, ended, log, { attempt: 0, startedAtMs });
     for (;;) {
       const deadlineMs = this.#session.clock.nowMs() + action.timeoutMs;
@@ -123,6 +125,17 @@ export class ActionRunner {
         return this.#finish(action, this.#cancel(this.#waitsEnded.signal), log, { attempt, startedAtMs });
       log.resetSignals();
       attempt++;
+    }
+  }
+
+  /** Returns an outcome if the action must not run. */
+  async #prepare(action: HookAction): Promise<ActionOutcome | null> {
+    const { deps, signal } = this.#session;
+    try {
+      await deps.beforeAction?.(action, signal);
+      return null;
+    } catch (error) {
+      return signal.aborted ? cancelled() : failed(deps.redact(getErrorMessage(error)));
     }
   }
 

@@ -39,6 +39,8 @@ export interface HookDeps {
   readonly redact: (text: string) => string;
   /** Reports one line of progress. */
   readonly note?: (line: string) => void;
+  /** Awaited before an action starts. If it throws, the action has failed. */
+  readonly beforeAction?: (action: HookAction, signal: AbortSignal) => Promise<void>;
   /** Called after an action's result is stored, so that the caller can stop the sequence before the next action. */
   readonly afterAction?: () => void;
   /** Starts the services that a job in a deploy's pre phase depends on. Returns the services that it tried to start. */

@@ -2,6 +2,7 @@
 
 import type { ArchiveReason } from '../core/archive/reason.ts';
 import { Fault } from '../core/fault.ts';
+import type { Stake } from '../core/start-check/stake.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Health } from '../core/status/health.ts';
@@ -35,6 +36,16 @@ export type CreateArchive = (
 ) => Promise<string | undefined>;
 
 /**
+ * Lists the data that an update can change, and that its own `archive` lacks, or that the next backups of `stacks` would
+ * lack. Those may be the updated stack and the stacks of its databases.
+ */
+export type FindUnarchivedData = (
+  update: EvaluatedStack,
+  subject: { readonly archive: string } | { readonly stacks: readonly string[] },
+  signal: AbortSignal,
+) => Promise<readonly Stake[]>;
+
+/**
  * Lets a deploy leave the live stack to jobs and backups while it rehearses its update, and take it back afterwards.
  */
 export interface RehearsalTurn {
@@ -53,6 +64,8 @@ export type RehearseUpdate = (
     readonly timeoutMs: number | null;
     /** Whether an earlier failed rehearsal of this update is reused instead of repeated. A passed one always is. */
     readonly reusesFailure: boolean;
+    /** An archive that has just been taken of the stack, which is copied in place of its newest backup. */
+    readonly archive?: string | undefined;
     /** Whether the rehearsal takes the node's turn from any other. */
     readonly isUrgent: boolean;
   },
@@ -69,6 +82,7 @@ interface SharedServices {
   readonly versions: StackVersions;
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
+  findUnarchivedData?: FindUnarchivedData | undefined;
   rehearseUpdate?: RehearseUpdate | undefined;
   readiness?: Readiness | undefined;
   /** For a context that `withPorts` has made, the original context, whose ports were not replaced. */
@@ -115,6 +129,15 @@ export class OperationContext {
 
   set createArchive(createArchive: CreateArchive | null) {
     this.#shared.createArchive = createArchive;
+  }
+
+  /** The creator of a context whose backups are real sets it together with `createArchive`. */
+  get findUnarchivedData(): FindUnarchivedData | undefined {
+    return this.#shared.findUnarchivedData;
+  }
+
+  set findUnarchivedData(findUnarchivedData: FindUnarchivedData | undefined) {
+    this.#shared.findUnarchivedData = findUnarchivedData;
   }
 
   /** Implements the hook action `rehearse` on every node. The creator of the context sets it. */

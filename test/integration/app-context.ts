@@ -1,4 +1,5 @@
 import { createBackupAction } from '../../src/operations/backup/backup.ts';
+import { createCoverageCheck } from '../../src/operations/backup/unarchived-data.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import { createRehearseAction } from '../../src/operations/rehearse/gate.ts';
@@ -7,6 +8,7 @@ import { createRehearseAction } from '../../src/operations/rehearse/gate.ts';
 export function createAppContext(deps: Dependencies): OperationContext {
   const ctx = new OperationContext(deps);
   ctx.createArchive = createBackupAction(ctx);
+  ctx.findUnarchivedData = createCoverageCheck(ctx);
   ctx.rehearseUpdate = createRehearseAction(ctx);
   return ctx;
 }

@@ -137,7 +137,9 @@ export class SimEnvironment {
   }
 
   /** Deploys every deployable stack that needs work, while advancing the simulated clock. */
-  async apply(options: Pick<DeployOptions, 'controller' | 'progress' | 'stop'> = {}): Promise<DeployOutcome | null> {
+  async apply(
+    options: Pick<DeployOptions, 'controller' | 'progress' | 'rehearsalArchive' | 'stop'> = {},
+  ): Promise<DeployOutcome | null> {
     const stacks = (await this.evaluate())
       .filter((evaluation): evaluation is EvaluatedStack => evaluation.kind === 'evaluated')
       .filter(needsWork);

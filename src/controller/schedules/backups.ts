@@ -10,6 +10,7 @@ import {
   clearBackupFailures,
   findScheduledMs,
   isBackupDue,
+  listUnpruned,
   recordBackupFailure,
   skipDueBackup,
 } from '../../operations/backup/backup-schedule.ts';
@@ -66,7 +67,7 @@ export function scheduleBackups(scope: NodeScope, isAvailable: (stack: string) =
       const { snapshot } = revision;
       if (!snapshot) return [];
       const { fleet } = snapshot;
-      const others = [...fleet.broken.keys(), ...listReplacements(deps).values()];
+      const others = [...fleet.broken.keys(), ...listReplacements(deps).values(), ...listUnpruned(deps, snapshot)];
       const due: DueRun[] = [];
       for (const stack of new Set([...listInDeployOrder(fleet, node), ...others.filter(owns)]))
         if (await isBackupDue(ctx, snapshot, stack)) due.push(toRun(stack));

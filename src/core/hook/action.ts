@@ -89,6 +89,19 @@ export const omitActions = (
         : action,
     );
 
+/** Whether `action` runs a command or makes a request, and comes after a `backup` action among `actions`. */
+export function followsBackup(actions: readonly HookAction[], action: HookAction): boolean {
+  const all = flattenActions(actions);
+  const earlier = all.slice(
+    0,
+    all.findIndex(({ id }) => id === action.id),
+  );
+  return (
+    (action.kind === 'job' || action.kind === 'exec' || action.kind === 'http') &&
+    earlier.some(({ kind }) => kind === 'backup')
+  );
+}
+
 /** Identifies an action within one revision of a stack. */
 export interface ActionAddress {
   readonly phase: string;

@@ -33,6 +33,7 @@ export const FAULT_REASONS = {
   DATABASE_IN_CONTAINER: 'VolumeChanged',
   DATABASE_IN_USE: 'Conflict',
   DATA_IN_ARCHIVE: 'VolumeChanged',
+  BACKUP_INCOMPLETE: 'Failed',
   VALUE_LOST: 'Failed',
   SECRET_INCOMPLETE: 'Failed',
   SECRET_NOT_OPENED: 'Failed',

@@ -12,7 +12,7 @@ import { readCurrentFleet } from '../source/current-fleet.ts';
 
 /**
  * Uses the current `backup:` settings from git even if the stack runs an older or synthetic commit, because they do not
- * affect the containers. Falls back to the deployed settings if the stack is undeclared or invalid.
+ * affect the containers. An undeclared or invalid stack keeps the settings of its last schedule, or else the deployed ones.
  */
 export async function resolveBackupSettings(
   ctx: OperationContext,
@@ -50,6 +50,9 @@ export async function resolveBackupSettings(
   try {
     const declared = (await readCurrentFleet(ctx))?.fleet.stacks.get(deployed.name);
     if (declared) return mergeSettings(declared);
+    const commit = ctx.deps.state.stack.backupSchedules.get(deployed.name)?.settings?.commit;
+    const latest = commit === undefined ? undefined : (await ctx.reader.read(commit)).fleet.stacks.get(deployed.name);
+    if (latest) return mergeSettings(latest);
   } catch (error) {
     if (!(error instanceof Fault || error instanceof InvalidStack)) throw error;
   }

@@ -1,5 +1,6 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
 
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { type Fault, ignoreFault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
@@ -17,6 +18,7 @@ import { isInFuture } from '../../core/status/stored-times.ts';
 import { listActivities } from '../../state/activities.ts';
 import { findInInventory, isInInventory } from '../../state/inventory.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
+import { listUndeclaredApplied } from '../../state/undeclared-stacks.ts';
 import { getBackupSettings } from '../archive/backup-settings.ts';
 import { recordRetention } from '../archive/record-retention.ts';
 import type { OperationContext } from '../context.ts';
@@ -45,6 +47,16 @@ export const getDeclaredSchedule = (deps: Dependencies, stack: LoadedStack): Sch
   ignoresDefaults(deps, stack) ? null : (getBackupSettings(stack).schedule ?? null);
 
 /**
+ * Lists the stacks with a schedule that git no longer declares, and that are still deployed, as after a refused rename.
+ * Their services go on writing, unless another stack has replaced them.
+ */
+export function listUnpruned(deps: Dependencies, { fleet }: FleetSnapshot): readonly string[] {
+  return listUndeclaredApplied(deps.store, fleet)
+    .map(({ stack }) => stack)
+    .filter((stack) => deps.state.stack.backupSchedules.get(stack) !== null && !listReplacements(deps).has(stack));
+}
+
+/**
  * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule, as does a
  * moved one that git still declares on its old node.
  */
@@ -58,7 +70,11 @@ async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, n
     return isRecorded || (await findBackupSubject(ctx, name).catch(ignoreFault)) ? schedule : null;
   }
   const isMoved = [...listReplacements(ctx.deps).values()].includes(name);
-  const applied = snapshot.fleet.broken.has(name) || isMoved ? findInInventory(ctx.deps, name) : null;
+  if (!snapshot.fleet.broken.has(name) && !isMoved)
+    return listUnpruned(ctx.deps, snapshot).includes(name)
+      ? ctx.deps.state.stack.backupSchedules.get(name)!.schedule
+      : null;
+  const applied = findInInventory(ctx.deps, name);
   if (!applied) return null;
   const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
   const deployed = deployedSnapshot?.fleet.stacks.get(name);
@@ -102,6 +118,9 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   if (declared && schedule !== null) recordRetention(deps, name, getBackupSettings(declared), snapshot.revision.commit);
   recordBackupSchedule(deps, name, schedule);
   const stored = deps.state.stack.backupSchedules.get(name);
+  const digest = declared && sha256Hex(JSON.stringify([declared.backup, declared.databases]));
+  if (stored && digest && digest !== stored.settings?.digest)
+    deps.state.stack.backupSchedules.put(name, { ...stored, settings: { commit: snapshot.revision.commit, digest } });
   return stored !== null && judgeBackups(deps, name, stored).isDue;
 }
 

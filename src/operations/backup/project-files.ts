@@ -43,7 +43,10 @@ export async function storeGitFiles(
     return { records: [], packed: previous };
   // Reject paths that a restore would refuse. The manifest's own check does not see the paths inside packs.
   const error = findFileError(files);
-  if (error !== null) throw new Fault('USAGE', `cannot archive the project files: their list ${error}`);
+  if (error !== null)
+    throw new Fault('USAGE', `cannot archive the project files: their list ${error}`, {
+      data: { isOfDeployedFiles: true },
+    });
   return {
     records: [],
     packed: { count: files.length, listingDigest, packs: await writePacks(source, files, writer) },

@@ -41,7 +41,9 @@ export function listProjectFiles({ stack, resolved }: Pick<HookSubject, 'stack' 
   const gitFiles: GitFile[] = [];
   for (const { path, mode, oid } of withoutOmittedFiles(stack, resolved.desired).files) {
     if (path.startsWith(SEALED_PREFIX))
-      throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
+      throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`, {
+        data: { isOfDeployedFiles: true },
+      });
     // A restore regenerates the Stack document, so a copy in stacks/ would declare the stack twice.
     const isDocument =
       path === stack.place.file &&

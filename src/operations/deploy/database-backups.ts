@@ -5,9 +5,7 @@ import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { sharesNetwork } from '../../core/state/service-fields.ts';
 import { isOutOfReach } from '../../core/status/circumstance.ts';
-import { formatAge } from '../../core/status/format-condition.ts';
 import { attempts } from '../../state/attempts.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { runUnlessLocked } from '../databases/client-locks.ts';
@@ -21,6 +19,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack, ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { type BackupOutcome, shareBackup } from './shared-backups.ts';
+import { warnOfSkippedBackup } from './update-backup.ts';
 
 /** The share of a `backup` action's remaining time that the databases may use. A cancelled backup must end in the rest. */
 const ACTION_TIME_SHARE = 0.75;
@@ -91,7 +90,7 @@ export async function backUpProviders(
         backUpProvider(run, update, provider, { ...options, signal }),
       ),
     );
-    if ('obstacle' in outcome) warnOfMissingBackup(run, update, provider.name, outcome.obstacle, options);
+    if ('obstacle' in outcome) warnOfSkippedBackup(run.deps, update, provider.name, outcome.obstacle, options.note);
     const archive = 'archive' in outcome && !hasBegunChanges(update) ? outcome.archive : null;
     attempts(store, stack).recordDatabaseBackup(provider.name, archive);
   }
@@ -185,20 +184,4 @@ async function mayServeOthers(
     );
   if (hasApplication || isExposed || hasNeighbour) return true;
   return (await findDatabaseClients(ctx, name, signal)).some((use) => use.client !== client);
-}
-
-function warnOfMissingBackup(
-  { deps }: DeployRun,
-  { name: stack, snapshot }: EvaluatedStack,
-  provider: string,
-  obstacle: string,
-  { note }: Options,
-): void {
-  const last = deps.state.stack.lastBackups.get(provider);
-  const age = last
-    ? `its last archive is ${formatAge(deps.clock.nowMs() - last.atMs)} old`
-    : 'no archive of it is known';
-  const message = deps.redact(`updating without a new backup of the database in ${provider}: ${obstacle}; ${age}`);
-  note(`warning: ${message}`);
-  publishEvent(deps, { stack, level: 'warning', reason: 'BackupSkipped', message, revision: snapshot.revision.commit });
 }

@@ -25,6 +25,8 @@ export interface DeployOptions {
   readonly isNested?: boolean;
   /** Only a signed upgrade and a rehearsal set this. Any other deploy is held if a database gets a new major version. */
   readonly upgradeDatabases?: UpgradeDatabases | undefined;
+  /** An archive that the caller has just taken of the stack, and on which the update is rehearsed. */
+  readonly rehearsalArchive?: string | undefined;
   readonly clients?: StoppedClients | undefined;
   readonly signal?: AbortSignal;
   /** Requests a graceful stop: running steps finish, and no new ones start. */

@@ -76,6 +76,7 @@ export interface DeployRun {
   readonly startedAtMs: number;
   /** Set if the deploy is a step of a restore or an upgrade, which keeps all other work off the stack until it ends. */
   readonly isNested: boolean;
+  readonly rehearsalArchive?: string | undefined;
   /** Aborts at a graceful stop, which lets running steps finish. */
   readonly stop?: AbortSignal | undefined;
   readonly controller?: DeployController | undefined;

@@ -78,13 +78,21 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   return { digest: plan.digest, ...history.toOutcome(), removed: predecessors.removed };
 }
 
-const createRun = ({ ctx, stacks, isNested = false, stop, controller }: DeployOptions): DeployRun => ({
+const createRun = ({
+  ctx,
+  stacks,
+  isNested = false,
+  rehearsalArchive,
+  stop,
+  controller,
+}: DeployOptions): DeployRun => ({
   deps: ctx.deps,
   ctx,
   stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
   scheduler: new DeployScheduler(ctx.deps.settings.concurrency),
   startedAtMs: ctx.deps.clock.nowMs(),
   isNested,
+  rehearsalArchive,
   stop,
   controller,
 });

@@ -100,15 +100,19 @@ function findReferencedStack(name: string, node: string, stacks: readonly string
   return only !== undefined && others.length === 0 ? only : null;
 }
 
-/** What a `backup` action does once it has the stack's own archive. The action times out at `untilMs`. */
-export type AfterBackup = (signal: AbortSignal, untilMs: number) => Promise<void>;
+/** Takes an update's backup with `take`, and does all else that its `backup` action must. That times out at `untilMs`. */
+export type AroundBackup = (
+  take: () => Promise<string | undefined>,
+  signal: AbortSignal,
+  untilMs: number,
+) => Promise<void>;
 
 export function createHookDeps(
   parent: OperationContext,
   subject: HookSubject,
   secrets: readonly SecretRef[],
   note: ((line: string) => void) | undefined,
-  afterBackup?: AfterBackup,
+  aroundBackup?: AroundBackup,
 ): HookDeps {
   const ctx = parent.forStack(subject.stack);
   const { deps } = ctx;
@@ -147,9 +151,9 @@ export function createHookDeps(
         ...(ctx.createArchive
           ? {
               async backup(_: string, signal: AbortSignal, untilMs: number) {
-                // Only the pre phase of a deploy has `afterBackup`.
-                await ctx.createArchive!(stack.name, signal, untilMs, undefined, afterBackup ? 'update' : 'hook');
-                await afterBackup?.(signal, untilMs);
+                const reason = aroundBackup ? 'update' : 'hook';
+                const take = () => ctx.createArchive!(stack.name, signal, untilMs, undefined, reason);
+                await (aroundBackup ? aroundBackup(take, signal, untilMs) : take());
               },
             }
           : {}),

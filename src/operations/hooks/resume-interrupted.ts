@@ -12,6 +12,7 @@ import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
+import { writeWithheldFiles } from '../mounted-files/write-files.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -21,8 +22,8 @@ import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';
 import { digestPhase } from './hooks-digest.ts';
 import { type HookSubject, loadStackAtRevision } from './load-revision.ts';
 import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
-import type { PhaseOptions } from './run-phase.ts';
-import { describeInterruptedDeploy, startDependencies } from './start-dependencies.ts';
+import { type PhaseOptions, type UpdateBackup, writeFilesAfterBackup } from './run-phase.ts';
+import { describeInterruptedDeploy, type PendingDeploy, startDependencies } from './start-dependencies.ts';
 import { recordKeptStopped } from './stopped-services.ts';
 import {
   canBeSuperseded,
@@ -47,6 +48,20 @@ export const getUnreportedFault = (
   digest: string,
   operation: string,
 ): Fault | null => (isUnreportedFailure && run.digest === digest && run.operation === operation ? fault : null);
+
+const resumeUpdateBackup = (
+  ctx: OperationContext,
+  subject: HookSubject,
+  { evaluate }: PendingDeploy,
+): UpdateBackup => ({
+  async aroundBackup(take, signal) {
+    const archive = await take();
+    const [lack] = (archive && (await ctx.findUnarchivedData?.(await evaluate(), { archive }, signal))) || [];
+    // Only a deploy can tell whether the update may go on all the same, so that is left to the next attempt.
+    if (lack) throw new Fault(lack.code, `${lack.message}; ${lack.cure}`);
+  },
+  writeFiles: (signal) => writeWithheldFiles(ctx, subject, evaluate, signal),
+});
 
 /**
  * Resumes and finishes the interrupted hook runs of `stacks`, or of all stacks if null. Call it with the leases held,
@@ -106,10 +121,13 @@ export async function resumeInterruptedHooks(
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
         const subject: HookSubject = { stack, snapshot, resolved, runningRevision: runs };
         declared.set(runKey(state.run), subject);
+        const deploy = describeInterruptedDeploy(ctx, subject);
+        const isOfUpdate = state.run.phase === 'pre_update' && state.services !== undefined;
+        const update = isOfUpdate ? resumeUpdateBackup(ctx, subject, deploy) : undefined;
         return {
-          ...createHookDeps(ctx, subject, secrets, options.note),
-          startDependencies: (request) =>
-            startDependencies(ctx, subject, describeInterruptedDeploy(ctx, subject), request),
+          ...createHookDeps(ctx, subject, secrets, options.note, update?.aroundBackup),
+          ...(update && { beforeAction: writeFilesAfterBackup(state.actions, update) }),
+          startDependencies: (request) => startDependencies(ctx, subject, deploy, request),
         };
       } catch (error) {
         if (options.signal.aborted || isTransient(error)) throw error;

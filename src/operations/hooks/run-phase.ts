@@ -3,6 +3,7 @@
 import {
   describeAction,
   flattenActions,
+  followsBackup,
   type HookAction,
   isHttpAction,
   omitActions,
@@ -20,7 +21,7 @@ import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { getStacksDir } from '../stack-paths.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
-import { type AfterBackup, createHookDeps, leavesIsolation } from './hook-dependencies.ts';
+import { type AroundBackup, createHookDeps, leavesIsolation } from './hook-dependencies.ts';
 import { forgetOutputs } from './kept-outputs.ts';
 import type { HookSubject } from './load-revision.ts';
 import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
@@ -28,14 +29,26 @@ import { type PendingDeploy, startDependencies } from './start-dependencies.ts';
 import { recordKeptStopped } from './stopped-services.ts';
 import { SUSPENDED_MESSAGE, type Supervision, supervisePhase } from './supersede.ts';
 
+/** How the `backup` actions of `pre_update` take part in their deploy. */
+export interface UpdateBackup {
+  readonly aroundBackup: AroundBackup;
+  /** Writes the files under writable mounts, which have waited for the backup. */
+  writeFiles(signal: AbortSignal): Promise<void>;
+}
+
+export const writeFilesAfterBackup =
+  (actions: readonly HookAction[], update: UpdateBackup): NonNullable<HookDeps['beforeAction']> =>
+  async (action, signal) => {
+    if (followsBackup(actions, action)) await update.writeFiles(signal);
+  };
+
 export interface PhaseOptions {
   readonly signal: AbortSignal;
   /** For a deploy that a newer revision may supersede. */
   readonly supervision?: Omit<Supervision, 'stack' | 'phase'> | undefined;
   /** Set for the pre phase of a deploy, so that the phase can start the services that its jobs depend on. */
-  readonly deploy?:
-    | (PendingDeploy & { readonly services: DeployServices; readonly afterBackup: AfterBackup })
-    | undefined;
+  readonly deploy?: (PendingDeploy & { readonly services: DeployServices }) | undefined;
+  readonly update?: UpdateBackup | undefined;
   /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;
   readonly note?: (line: string) => void;
@@ -70,9 +83,10 @@ export async function runPhase(
   const stopIfSuspended = (): void => {
     if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);
   };
-  const { deploy } = options;
+  const { deploy, update } = options;
   const hookDeps: HookDeps = {
-    ...createHookDeps(ctx, subject, secrets, options.note, deploy?.afterBackup),
+    ...createHookDeps(ctx, subject, secrets, options.note, update?.aroundBackup),
+    ...(update && { beforeAction: writeFilesAfterBackup(actions, update) }),
     afterAction: stopIfSuspended,
     ...(deploy ? { startDependencies: (request) => startDependencies(ctx, subject, deploy, request) } : {}),
   };

@@ -25,7 +25,7 @@ const canWrite = (containers: StackMounts, hostPath: string): boolean =>
   containers.some((mounts) => findWritableTargets(mounts, hostPath).length > 0);
 
 /** Tests whether an earlier revision, deployed or failed, let a container write to a file. */
-function loadWasWritable(
+export function loadWasWritable(
   { store, state }: Pick<Dependencies, 'store' | 'state'>,
   stack: string,
   directory: string,

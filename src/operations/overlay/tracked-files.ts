@@ -12,12 +12,20 @@ import { selectIgnored } from '../mounted-files/ignored-files.ts';
 import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
 import { listStackMounts, type ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { getSavedDir } from '../mounted-files/tracked-files.ts';
+import { withholdWritableFiles } from '../mounted-files/withheld-files.ts';
 import { filesToWrite, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { findLocalData, hasBlob } from './local-data.ts';
 import { createNewFolders } from './new-folders.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { arePinned, pinMounts } from './pins.ts';
 import { rememberOverlay } from './setting.ts';
+
+export interface WriteOptions {
+  readonly signal?: AbortSignal | undefined;
+  readonly onConflict?: (path: string, detail: string) => void;
+  /** Set before the update's backup, until which no file under a writable mount is overwritten or removed. */
+  readonly awaitsBackup?: boolean;
+}
 
 export class OverlayRoot {
   readonly #deps: Dependencies;
@@ -78,25 +86,23 @@ export class OverlayRoot {
     );
   }
 
-  async write(
-    subject: ResolvedStack,
-    signal?: AbortSignal,
-    onConflict?: (path: string, detail: string) => void,
-  ): Promise<void> {
+  async write(subject: ResolvedStack, { signal, onConflict, awaitsBackup }: WriteOptions = {}): Promise<void> {
     const deps = this.#deps;
     await rememberOverlay(deps);
     const paths = listManagedPaths(subject);
     if (paths.length === 0) return;
     const created = await createNewFolders(deps, subject, this.#directory, paths, signal);
     await pinMounts(deps, subject.resolved.desired, created);
-    const input = await this.describe(subject);
+    const { input, withheld } = withholdWritableFiles(deps, this.#stack, await this.describe(subject), awaitsBackup);
     const record = this.#read();
     const preexisting: string[] = [];
     for (const { path, isNew } of input.files) {
       const isFound = isNew && !record.written[path] && (await deps.files.exists(join(this.#directory, path)));
       if (isFound || record.preexisting.includes(path)) preexisting.push(path);
     }
-    deps.state.stack.overlayFiles.put(this.#stack, { written: recordIntent(input.before, input.files), preexisting });
+    preexisting.push(...record.preexisting.filter((path) => Object.hasOwn(withheld, path)));
+    const intent = { ...recordIntent(input.before, input.files), ...withheld };
+    deps.state.stack.overlayFiles.put(this.#stack, { written: intent, preexisting });
     if (input.files.length + Object.keys(input.before).length === 0) return;
     const written = await deps.files.materialize({
       ...input,
@@ -106,11 +112,11 @@ export class OverlayRoot {
         .map((path) => ({ path, user: null, createsFolder: false })),
       saveTo: getSavedDir(deps.settings.stateDir, this.#stack),
       read: (oid) => deps.source.blob(oid, MAX_PROJECT_FILE_BYTES),
-      onPartialWrite: (placed) => this.putWritten(placed),
+      onPartialWrite: (placed) => this.putWritten({ ...placed, ...withheld }),
       ...(onConflict ? { onConflict } : {}),
       ...(signal ? { signal } : {}),
     });
-    this.putWritten(written);
+    this.putWritten({ ...written, ...withheld });
   }
 
   /** Lists the files that the revision has stopped tracking and ignores, and that this or another stack can write to. */

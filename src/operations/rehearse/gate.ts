@@ -19,13 +19,14 @@ import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext, RehearseUpdate } from '../context.ts';
 import { runUnlessLocked } from '../databases/client-locks.ts';
 import { isDownOrHalfDeployed } from '../deploy/database-backups.ts';
+import { mayRepair } from '../deploy/update-backup.ts';
 import { findNeighbours, type Neighbour } from '../links/neighbours.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { backUpForCopy } from '../restore/drill/back-up-for-copy.ts';
 import { listMembers, type Member } from '../restore/drill/copies.ts';
 import { bringsNewPassword } from './deployed-version.ts';
 import { compareData } from './missing-data.ts';
-import type { RehearsalSubject } from './plan-update.ts';
+import { chooseOwnArchive, type RehearsalSubject } from './plan-update.ts';
 import { rehearse } from './rehearse.ts';
 import { computeRehearsalKey } from './stored-results.ts';
 
@@ -79,7 +80,7 @@ async function passGate(gate: Gate): Promise<Rehearsal> {
 async function listUnusableArchives(gate: Gate): Promise<readonly string[]> {
   const stacks: string[] = [];
   // An error in reading the archives is ignored here, because the rehearsal itself reports it.
-  for (const stack of gate.needed)
+  for (const stack of gate.needed.filter((name) => name !== gate.update.name || gate.options.archive === undefined))
     if (hasFailedDump(gate, stack) || (await lacksUsableArchive(gate, stack).catch(ignoreFault))) stacks.push(stack);
   return stacks;
 }
@@ -103,15 +104,21 @@ async function takeBackups(
       else backups.push({ stack, fault: null });
     } catch (error) {
       if (!(error instanceof Fault) || signal.aborted || error.code === 'CANCELLED' || isLeaseLost(error)) throw error;
-      backups.push({ stack, fault: error });
+      // The rehearsal must not wait for a backup that only this update can bring back.
+      if (stack === update.name && mayRepair(ctx.deps, update, error))
+        note(`warning: going on without a new backup of ${stack}: ${error.message}`);
+      else backups.push({ stack, fault: error });
     }
   }
   return backups;
 }
 
 /** Returns the archive of each stack to copy, with the updated stack last, or null if one cannot be read. */
-const chooseArchives = ({ ctx, update, neighbours }: Gate): Promise<readonly Member[] | null> =>
-  listMembers(ctx.deps, update.name, () => {}, update.stack.integrate, neighbours).catch(ignoreFault);
+function chooseArchives({ ctx, update, neighbours, options }: Gate): Promise<readonly Member[] | null> {
+  const { name, stack } = update;
+  const choose = chooseOwnArchive(name, options.archive);
+  return listMembers(ctx.deps, name, () => {}, stack.integrate, neighbours, undefined, choose).catch(ignoreFault);
+}
 
 async function findReusableResult(
   gate: Gate,
@@ -134,12 +141,16 @@ async function findReusableResult(
 function runRehearsal(gate: Gate, backups: readonly Backup[]): Promise<Rehearsal> {
   const { ctx, update } = gate;
   const { signal, note, timeoutMs, turn, isUrgent } = gate.options;
+  const archive = isRenewed(backups, update.name) ? undefined : gate.options.archive;
+  const hasNewArchive = archive !== undefined || isRenewed(backups, update.name);
   const subject: RehearsalSubject = {
     stack: update.name,
     revision: update.snapshot.revision.commit,
     plan: async () => update,
-    isFresh: (stack, manifest) => isRenewed(backups, stack) || isFromThisDeploy(gate, manifest),
-    hasNewArchive: isRenewed(backups, update.name),
+    isFresh: (stack, manifest) =>
+      (stack === update.name ? hasNewArchive : isRenewed(backups, stack)) || isFromThisDeploy(gate, manifest),
+    archive,
+    hasNewArchive,
   };
   const options = { signal, note, timeoutMs, trigger: 'deploy', turn: isUrgent ? 'first' : 'wait' } as const;
   return turn.leave(() => rehearse(ctx, subject, options));

@@ -13,7 +13,7 @@ import { type BackupDataSource, formatSourceGlob, matchesAnyGlob } from '../../c
 import { getBackupSettings } from '../archive/backup-settings.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { DataLocation } from '../backup/capture/data-location.ts';
-import { getNodePaths } from '../backup/capture/host-roots.ts';
+import { isFilled } from '../backup/capture/is-filled.ts';
 import { cleanPath } from '../backup/capture/live-mounts.ts';
 import { planNextBackup } from '../backup/capture/plan-capture.ts';
 import { listDataMounts } from '../backup/data-locations.ts';
@@ -116,22 +116,6 @@ function isArchived({ mounts, payloads }: Manifest, { source, capture, verdict }
 function wasEmpty({ payloads }: Manifest, { capture }: DataLocation): boolean {
   const payload = capture && payloads.find((one) => toDataKey(one) === toDataKey(capture.identity));
   return payload !== undefined && !hasData(payload) && payload.file === undefined && !payload.exclude?.length;
-}
-
-/** Whether the volume or path has content. One that cannot be read counts as filled. */
-async function isFilled(deps: Dependencies, source: string, isMounted: boolean, signal: AbortSignal): Promise<boolean> {
-  const look = async (): Promise<boolean> => {
-    if (source.startsWith('/')) {
-      const info = await (await getNodePaths(deps)).inspect(source);
-      // A path that is mounted exists, even if a controller in a container does not see it.
-      return info ? info.kind !== 'other' && !info.isEmpty : isMounted;
-    }
-    const { payloads } = requireArchiveTools(deps);
-    const volume = { kind: 'volume', name: source } as const;
-    const contents = await payloads.findContents(volume, signal);
-    return contents === 'unknown' ? payloads.findMatch(volume, '*', signal) : contents === 'filled';
-  };
-  return (await look().catch(ignoreFault)) ?? true;
 }
 
 /** Lists what the update can write to outside the stack's own storage, where there may be data before it runs. */

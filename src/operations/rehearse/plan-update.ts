@@ -18,6 +18,8 @@ export interface RehearsalSubject {
   plan(signal: AbortSignal): Promise<EvaluatedStack>;
   /** Reads the update's files. By default, the context's source does. */
   readonly source?: Pick<Source, 'blob'>;
+  /** The stack's archive to copy. By default, that is its newest backup. */
+  readonly archive?: string | undefined;
   /** Set if the archive was taken for this update, so that it shows what data the stack has. */
   readonly hasNewArchive?: boolean;
   /**
@@ -28,6 +30,12 @@ export interface RehearsalSubject {
   /** Identifies the versions and archives that a pull request's rehearsal is based on. It is stored with the result. */
   readonly basis?: string;
 }
+
+/** Chooses `archive` for the rehearsed stack, and leaves the choice open for every other. */
+export const chooseOwnArchive =
+  (stack: string, archive: string | undefined) =>
+  async (name: string): Promise<{ readonly id: string } | undefined> =>
+    name === stack && archive !== undefined ? { id: archive } : undefined;
 
 export const hasPendingChange = ({ applied, diff }: EvaluatedStack): boolean =>
   applied !== null && diff.situation !== 'same' && diff.situation !== 'drift';

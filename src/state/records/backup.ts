@@ -67,6 +67,11 @@ export interface StoredBackupSchedule {
   readonly sinceMs: number;
   /** When an operator cancelled a backup. Scheduled backups that were due before this time are skipped. */
   readonly skipsUntilMs?: number;
+  /**
+   * A commit that has the stack's latest backup settings, and their digest. A change of settings causes no deploy, so the
+   * deployed commit may lack them when git stops declaring the stack.
+   */
+  readonly settings?: { readonly commit: string; readonly digest: string };
 }
 
 /** What the backup settings in git mean for the deployed version of a stack. Mounts are named as "/data of web". */

@@ -265,6 +265,20 @@ describe('the views', () => {
 });
 
 describe('the gate', () => {
+  it('rehearses on the safety archive that an upgrade has just taken, and not on the last backup', async () => {
+    const world = await deployFirst({ settings: GATE });
+    const rehearsalArchive = await world.archive('shop', {
+      volumes: { data: 'repaired' },
+      change: { purpose: 'safety' },
+    });
+    world.sim.source.push(declare({ version: 2, settings: GATE }));
+    expect((await world.sim.apply({ rehearsalArchive })).failures.size).toBe(0);
+    expect(listRuns(world, 'rehearsal')).toMatchObject([
+      { rehearsal: { outcome: 'passed', archive: rehearsalArchive } },
+    ]);
+    expect(listRuns(world, 'backup')).toEqual([]);
+  });
+
   it('keeps a failing update from the live stack, its files and its hooks', async () => {
     const mounted = (text) => ({
       settings: GATE,

@@ -2,28 +2,33 @@
 
 import { join } from 'node:path';
 import { findEditedMounts } from '../../../core/diff/mounts.ts';
-import { parseLine, recordIntent } from '../../../core/state/file-record.ts';
-import type { Step } from '../../../engine/step.ts';
+import { parseLine } from '../../../core/state/file-record.ts';
+import { planKey } from '../../../engine/cache.ts';
+import type { Step, StepContext } from '../../../engine/step.ts';
 import { addGenerationCopies } from '../../../state/data-generations.ts';
 import type { State } from '../../../state/state.ts';
 import type { OperationContext } from '../../context.ts';
 import { assertUnblocked } from '../../guards/find-blocker.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
-import { listReplacedMountPoints } from '../../mounted-files/mount-points.ts';
-import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
+import { areWritableFilesRecorded } from '../../mounted-files/ownership.ts';
 import { planRetention } from '../../mounted-files/retention.ts';
-import { areFilesWritten, describeFiles, getSavedDir, releaseIgnoredFiles } from '../../mounted-files/tracked-files.ts';
-import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
-import { areMountRootsRecorded, listLentFolders, recordMountRoots } from '../../overlay/mount-roots.ts';
+import { areFilesWritten } from '../../mounted-files/tracked-files.ts';
+import { writeFiles } from '../../mounted-files/write-files.ts';
+import { areMountRootsRecorded } from '../../overlay/mount-roots.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { listMissingStandIns, writeStandIns } from '../../resolve/host-stand-ins.ts';
-import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
-import { withBlobReader } from '../../source/blob-reader.ts';
+import { isPlaintextCurrent } from '../../sops/plaintext.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
-export function materialize(run: DeployRun): Step<DeployTarget> {
+const withheldKey = planKey<true>('files-withheld');
+
+/** `isBackupAhead` tells whether a later step backs the stack up. That step then calls `writeWithheldFiles`. */
+export function materialize(
+  run: DeployRun,
+  isBackupAhead: (ctx: StepContext, stack: string) => Promise<boolean>,
+): Step<DeployTarget> {
   return {
     name: 'materialize',
     title: 'write project files',
@@ -36,6 +41,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       // Every later step may start a container.
       assertUnblocked(deps, 'deploy-step', { stack: evaluated.name, desired: evaluated.resolved.desired });
       if (!run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return { satisfied: true };
+      if (ctx.cache.get(withheldKey.at(payload.stack))) return { satisfied: true };
       if ((await listMissingStandIns(deps, evaluated.resolved.desired)).length > 0) return { satisfied: false };
       // A container that is missing has no change of its own for its edited files.
       const edited = evaluated.diff.changes.some(
@@ -64,8 +70,10 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       // Record the secret values for redaction before the decrypted files are written, because a running container
       // reads a changed file without being created again.
       if (deps.envelope && evaluated.resolved.desired.decrypted) await evaluated.resolved.keepSecrets(ctx.signal);
-      await writeFiles(stackCtx, evaluated, { signal: ctx.signal, hasOldContainers: true });
+      const awaitsBackup = await isBackupAhead(ctx, payload.stack);
+      await writeFiles(stackCtx, evaluated, { signal: ctx.signal, hasOldContainers: true, awaitsBackup });
       await writeStandIns(deps, evaluated.resolved.desired, ctx.signal);
+      if (awaitsBackup) ctx.cache.set(withheldKey.at(payload.stack), true);
     },
   };
 }
@@ -133,58 +141,4 @@ export async function removeRetainedFiles(
 ): Promise<void> {
   // The revision's own files are written already, so whatever is in their way now came later and fails no deploy.
   if (!areFilesWritten(ctx.deps, evaluated.stack)) await writeFiles(ctx, evaluated, { signal, onConflict: () => {} });
-}
-
-interface WriteOptions {
-  readonly signal?: AbortSignal;
-  readonly onConflict?: (path: string, detail: string) => void;
-  /** Whether containers of another revision run until the deploy replaces them. */
-  readonly hasOldContainers?: boolean;
-}
-
-async function writeFiles(
-  { deps, evaluator }: OperationContext,
-  evaluated: EvaluatedStack,
-  { signal, onConflict, hasOldContainers = false }: WriteOptions,
-): Promise<void> {
-  const { files, store, state, settings, source } = deps;
-  const { name } = evaluated;
-  await recordMountRoots(deps, evaluated, signal);
-  await releaseIgnoredFiles(deps, evaluated);
-  const { kept, emptied, folders, lost } = planRetention(deps, evaluated, hasOldContainers);
-  const input = await describeFiles(deps, evaluated);
-  // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
-  const edits = [
-    ...(await evaluator.listEditedFiles(evaluated)),
-    ...lost.map((path) => join(input.directory, path)),
-    ...(await listReplacedMountPoints(deps, evaluated, input)),
-  ];
-  if (edits.length > 0) state.stack.editedFiles.put(name, edits);
-  const before = Object.fromEntries(Object.entries(input.before).filter(([path]) => !Object.hasOwn(kept, path)));
-  const lent = listLentFolders(deps, name);
-  const writable = [
-    ...(await listWritablePaths(evaluated, input.directory, signal)).map((mount) =>
-      lent.some(({ path }) => path === mount.path) ? { ...mount, isShared: true } : mount,
-    ),
-    ...lent,
-    ...folders.map((path) => ({ path, user: null, createsFolder: false })),
-  ];
-  store.putWritten(name, { ...recordIntent(before, input.files), ...kept });
-  const written = await withBlobReader(source, (reader) =>
-    files.materialize({
-      ...input,
-      ...reader,
-      before,
-      writable,
-      saveTo: getSavedDir(settings.stateDir, name),
-      onPartialWrite: (placed) => store.putWritten(name, { ...placed, ...kept }),
-      ...(onConflict ? { onConflict } : {}),
-      ...(signal ? { signal } : {}),
-    }),
-  );
-  store.putWritten(name, { ...written, ...kept, ...emptied });
-  await recordWritableFiles(deps, evaluated);
-  await writePlaintext(deps, evaluated.resolved.desired);
-  await openOverlayRoot(deps, name)?.write(evaluated, signal, onConflict);
-  await files.ensureFolder(evaluated.resolved.desired.projectDir);
 }

@@ -20,7 +20,7 @@ import { materialize } from './materialize.ts';
 import { mintSecrets } from './mint-secrets.ts';
 import { record } from './record.ts';
 import { createFinishHooksStep, createHooksStep, type RecordHook } from './run-hooks.ts';
-import { backUpBeforeUpdate, rehearseUpdate } from './safeguards.ts';
+import { backUpBeforeUpdate, isBackupAhead, rehearseUpdate, requireWholeBackup } from './safeguards.ts';
 import { settle } from './settle.ts';
 
 /** What only some of the steps need. */
@@ -53,13 +53,22 @@ export function deploySteps(run: DeployRun, inputs: StepInputs): readonly Step<D
     mintSecrets(run),
     prepare(pullImages(run, acquireWorker)),
     prepare(rehearseUpdate(run, policy)),
-    afterMigrations(run, materialize(run)),
+    afterMigrations(
+      run,
+      requireWholeBackup(
+        run,
+        materialize(run, (ctx, stack) => isBackupAhead(run, ctx, stack)),
+      ),
+    ),
     prepare(buildImages(run, acquireWorker)),
-    prepare(backUpBeforeUpdate(run)),
+    prepare(requireWholeBackup(run, backUpBeforeUpdate(run))),
     afterMigrations(run, checkDatabases(run, upgradeDatabases)),
     watchMigrations(
       run,
-      afterMigrations(run, outlast(createHooksStep(run, 'before', recordHook, uninstallPredecessors))),
+      afterMigrations(
+        run,
+        outlast(requireWholeBackup(run, createHooksStep(run, 'before', recordHook, uninstallPredecessors))),
+      ),
       findUnreportedCommand,
     ),
     ...withStoppedClients(

@@ -1,10 +1,12 @@
 // The deploy steps that run pre and post hooks and finish interrupted hook runs.
 
 import { isOneShot } from '../../../core/diff/one-shots.ts';
+import { Fault } from '../../../core/fault.ts';
 import { describeAction, omitAddressed } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
 import type { HookState } from '../../../core/hook/run-state.ts';
+import { readHoldFacts } from '../../../core/start-check/stake.ts';
 import type { Attempt } from '../../../core/state/applied.ts';
 import type { HookRecord } from '../../../core/status/event.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
@@ -15,11 +17,12 @@ import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
-import { type PhaseOptions, runPhase } from '../../hooks/run-phase.ts';
+import { type PhaseOptions, runPhase, type UpdateBackup } from '../../hooks/run-phase.ts';
 import { restoreStoppedServices, stopFailedDependencies } from '../../hooks/stopped-services.ts';
 import { isSuspended, type Supervision } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { writeWithheldFiles } from '../../mounted-files/write-files.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { awaitMigrations } from '../await-migrations.ts';
 import { backUpProviders, listDueProviders } from '../database-backups.ts';
@@ -28,6 +31,7 @@ import { findPossibleFix } from '../newer-commit.ts';
 import type { UninstallPredecessors } from '../predecessors.ts';
 import { createJobReporter } from '../report-waiting.ts';
 import { settleAfterBackup } from '../starting-databases.ts';
+import { guardUpdateBackup } from '../update-backup.ts';
 import { applyChanges, beginChanges } from './converge.ts';
 
 const POLL_MS = 500;
@@ -106,6 +110,8 @@ async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack,
   const deploy = isBeforeDeploy ? await preparePrePhase(execution, evaluated, phase) : undefined;
   const early = (phase === 'pre_update' && attempt.migration?.earlyServices) || [];
   if (early.length > 0) await startEarlyServices(execution, name, early);
+  const holds: Fault[] = [];
+  const update = deploy && phase === 'pre_update' ? describeUpdateBackup(execution, evaluated, holds) : undefined;
   const result = await runPhase(
     run.ctx,
     { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
@@ -113,6 +119,7 @@ async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack,
     {
       signal: ctx.signal,
       deploy,
+      update,
       ...narrowPhase(evaluated, phase, attempt),
       supervision: describeSupervision(run, evaluated, ctx.note),
       // Suspension does not stop a restore, because the operator requested it explicitly.
@@ -125,7 +132,9 @@ async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack,
   if (result?.fault) attempts(store, name).keepFailedCommand(result.fault, digestPhase(evaluated, phase));
   else attempts(store, name).completePhase(phase, digestPhase(evaluated, phase), attempt);
   if (result) clearHookRun(run.ctx, result);
-  if (result?.fault) throw result.fault;
+  const isHeld = result?.fault?.code === 'HOOK_FAILED' && result.state.records.at(-1)?.kind === 'backup';
+  if (result?.fault) throw (isHeld && holds.at(-1)) || result.fault;
+  await update?.writeFiles(ctx.signal);
   const started = result?.state.services?.started ?? early;
   if (started.length > 0)
     await stopFailedDependencies(
@@ -134,6 +143,23 @@ async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack,
       started.filter((service) => !isOneShot(evaluated.applied, service)),
       ctx.signal,
     );
+}
+
+/** A failed action keeps only the message of its error, so `holds` receives the errors that hold the update. */
+function describeUpdateBackup({ run, ctx }: HooksExecution, evaluated: EvaluatedStack, holds: Fault[]): UpdateBackup {
+  const { note } = ctx;
+  return {
+    async aroundBackup(take, signal, untilMs) {
+      await guardUpdateBackup(run.ctx, evaluated, take, { signal, note }).catch((error: unknown) => {
+        if (error instanceof Fault && readHoldFacts(error)) holds.push(error);
+        throw error;
+      });
+      const providers = await listDueProviders(run, evaluated, signal);
+      await backUpProviders(run, evaluated.name, providers, { signal, untilMs, note });
+      await settleAfterBackup(run, ctx, evaluated, signal);
+    },
+    writeFiles: (signal) => writeWithheldFiles(run.ctx, evaluated, async () => evaluated, signal),
+  };
 }
 
 /** A partial restore runs only some of a phase's actions. */
@@ -197,15 +223,6 @@ async function preparePrePhase(
     services: { replaced: runtime.listReplacedServices(evaluated), working, started: [] },
     evaluate: () => getEvaluation(run, { cache: ctx.cache, fresh: true }, name),
     awaitMigrations: () => awaitMigrations(run, ctx, name),
-    async afterBackup(signal, untilMs) {
-      if (phase !== 'pre_update') return;
-      await backUpProviders(run, name, await listDueProviders(run, evaluated, signal), {
-        signal,
-        untilMs,
-        note: ctx.note,
-      });
-      await settleAfterBackup(run, ctx, evaluated, signal);
-    },
     beginChange(current, service) {
       const changes = current.diff.changes.filter((change) => change.service === service);
       return beginChanges(run, ctx, current, changes, uninstallPredecessors);

@@ -4,6 +4,7 @@ import type { ComparedAnswer } from '../../../core/ask/evidence.ts';
 import { summarizeEvidence } from '../../../core/ask/summary.ts';
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
+import { flattenActions, type HookAction } from '../../../core/hook/action.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
 import { lacksSubnets } from '../../../core/status/circumstance.ts';
 import { isGateCode } from '../../../core/status/limited-attempts.ts';
@@ -21,7 +22,15 @@ import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { RehearsalTurn } from '../../context.ts';
 import { isCancelledBy } from '../../guards/with-activity.ts';
-import { areSafeguardsDue, findDueSafeguards, guardsOnlyDatabases } from '../../hooks/due-phases.ts';
+import {
+  areSafeguardsDue,
+  findDuePhases,
+  findDueSafeguards,
+  guardsOnlyDatabases,
+  renderPhaseActions,
+} from '../../hooks/due-phases.ts';
+import { optsOut } from '../../hooks/stack-safeguards.ts';
+import { writeWithheldFiles } from '../../mounted-files/write-files.ts';
 import { isFixOfOutage } from '../../reconcile/outages.ts';
 import type { Policy } from '../../reconcile/policy.ts';
 import { isAutomaticRetry } from '../../reconcile/remedies.ts';
@@ -39,6 +48,7 @@ import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.
 import { withRehearsalTurn } from '../rehearsal-turn.ts';
 import { describeSkip } from '../skipped-rehearsal.ts';
 import { settleAfterBackup } from '../starting-databases.ts';
+import { assertAccepted, guardUpdateBackup, isFix } from '../update-backup.ts';
 import { askBeforeUpdate } from './ask.ts';
 
 const MAX_SEARCHED_EVENTS = 50;
@@ -69,6 +79,8 @@ export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step
       const due = await loadDue(run, ctx, payload.stack);
       const { evaluated } = due;
       const { note } = ctx;
+      // A rehearsal that would let the update pass without the data is not worth the wait.
+      if (due.acceptsInconclusive) await checkCoverage(run, ctx, payload.stack);
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
@@ -108,6 +120,7 @@ async function runRehearsal(
     ...options,
     timeoutMs: rehearsal?.timeoutMs ?? null,
     reusesFailure,
+    archive: run.rehearsalArchive,
     isUrgent: isFixOfOutage(run.deps, evaluated) && !isAutomaticRetry(run.deps, evaluated),
   }).catch((error: unknown) => {
     const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
@@ -199,10 +212,51 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
         attempts(store, stack).dropBackup();
         await backUpOwnData(run, ctx, evaluated);
       }
+      if (takesBackup) await writeWithheldFiles(run.ctx, evaluated, async () => evaluated, ctx.signal);
       await settleAfterBackup(run, ctx, evaluated, ctx.signal);
       ctx.cache.set(backedUpKey.at(stack), true);
     },
   };
+}
+
+/** Lists the actions of `pre_update`, if this deploy has yet to run them for an update of a live stack. */
+function listDueActions({ deps }: DeployRun, evaluated: EvaluatedStack): readonly HookAction[] {
+  const attempt = deps.store.attempt(evaluated.name);
+  if (deps.isCopy || attempt?.migration || !findDuePhases(evaluated, attempt).before.includes('pre_update')) return [];
+  return renderPhaseActions(evaluated.stack, evaluated.snapshot, 'pre_update').actions;
+}
+
+/** Whether the step `back-up` or an action of `pre_update` is still to back up the stack's own data. */
+export async function isBackupAhead(run: DeployRun, ctx: StepContext, stack: string): Promise<boolean> {
+  const { evaluated, takesBackup } = await loadDue(run, ctx, stack);
+  if (takesBackup)
+    return run.deps.store.attempt(stack)?.backup === undefined || (await loadProviders(run, ctx, stack)).length > 0;
+  // An upgrade has its safety archive, and starts the new server before the hooks.
+  return !run.isNested && flattenActions(listDueActions(run, evaluated)).some(({ kind }) => kind === 'backup');
+}
+
+/** Holds the update before `step` if a backup that it asks for would lack data that it can change. */
+export const requireWholeBackup = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
+  ...step,
+  async execute(ctx, target) {
+    await checkCoverage(run, ctx, target.id);
+    await step.execute(ctx, target);
+  },
+});
+
+async function checkCoverage(run: DeployRun, ctx: StepContext, stack: string): Promise<void> {
+  const { deps } = run;
+  const { signal } = ctx;
+  const { evaluated, takesBackup } = await loadDue(run, ctx, stack);
+  if (deps.isCopy || isFix(deps, evaluated) || !areSafeguardsDue(evaluated, deps.store.attempt(stack))) return;
+  // An action in a branch may not run, and is judged by its archive.
+  const hasAction = listDueActions(run, evaluated).some(
+    ({ kind, onFailure }) => kind === 'backup' && onFailure === 'abort',
+  );
+  const providers = await (hasAction ? listDueProviders(run, evaluated, signal) : loadProviders(run, ctx, stack));
+  const backedUp = providers.flatMap(({ name, declared }) => (declared && optsOut(declared) ? [] : name));
+  const stacks = takesBackup || hasAction ? [stack, ...backedUp] : backedUp;
+  assertAccepted(deps, evaluated, (await run.ctx.findUnarchivedData?.(evaluated, { stacks }, signal)) ?? []);
 }
 
 async function loadProviders(run: DeployRun, ctx: StepContext, stack: string): Promise<readonly Provider[]> {
@@ -213,16 +267,16 @@ async function loadProviders(run: DeployRun, ctx: StepContext, stack: string): P
 }
 
 async function backUpOwnData(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<void> {
-  if (!run.ctx.createArchive) throw new Error('this context cannot take a backup');
+  const { createArchive } = run.ctx;
+  if (!createArchive) throw new Error('this context cannot take a backup');
   ctx.note('backing up before the update');
-  try {
-    await run.ctx.createArchive(evaluated.name, ctx.signal);
-  } catch (error) {
-    const message = getErrorMessage(error);
-    if (isBackupImpossible(run, evaluated, evaluated.name, error))
-      return ctx.note(`warning: updating without a backup, because the stack cannot be backed up: ${message}`);
-    endUpdate(error);
-  }
+  const take = (): Promise<string | undefined> =>
+    createArchive(evaluated.name, ctx.signal).catch((error: unknown) => {
+      if (!isBackupImpossible(run, evaluated, evaluated.name, error)) throw error;
+      const message = getErrorMessage(error);
+      return void ctx.note(`warning: updating without a backup, because the stack cannot be backed up: ${message}`);
+    });
+  await guardUpdateBackup(run.ctx, evaluated, take, ctx).catch(endUpdate);
 }
 
 /** Without its backup, the update must not go on. After an operator's cancellation, it is retried as after a failure. */

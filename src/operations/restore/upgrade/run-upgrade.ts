@@ -100,6 +100,7 @@ async function deployCommit(journal: UpgradeJournal, { signal, takeSafetyArchive
     layers: [[target]],
     trigger: formatRequestTrigger(journal.record.id),
     isNested: true,
+    rehearsalArchive: journal.record.safetyArchive ?? undefined,
     signal,
     async upgradeDatabases(changes, evaluate, signal) {
       try {

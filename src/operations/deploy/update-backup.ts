@@ -1,0 +1,133 @@
+// Decides what becomes of an update whose backup lacks data or fails. The update is held, unless it is the repair.
+
+import { Fault, type FaultCode, getErrorMessage } from '../../core/fault.ts';
+import { createHoldFault, type Stake } from '../../core/start-check/stake.ts';
+import { isOutOfReach, isPassingFailure } from '../../core/status/circumstance.ts';
+import { formatAge } from '../../core/status/format-condition.ts';
+import { attempts } from '../../state/attempts.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { isLeaseLost } from '../../state/lease-scope.ts';
+import { dropAccepted } from '../accepted-stakes.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { areSafeguardsDue } from '../hooks/due-phases.ts';
+import { hasImageUpdates } from '../images/stack-images.ts';
+import { isFixOfOutage } from '../reconcile/outages.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+
+type Note = (line: string) => void;
+
+/** The deployed version can no longer be loaded. An update that can be is the repair of that. */
+const UNRESOLVED: readonly FaultCode[] = [
+  'COMPOSE_INVALID',
+  'GIT_OBJECT_MISSING',
+  'HOST_ACCESS_REFUSED',
+  'HOST_FILE_REFUSED',
+  'HOST_FILE_UNREADABLE',
+  'NOT_FOUND',
+  'OVERLAY_UNAVAILABLE',
+  'SECRET_MISSING',
+];
+
+/** Such a failure may pass, but it lasts if the data is on a share that is gone for good. */
+const UNREADABLE = /^(?:PAYLOAD_|DISK_TIMEOUT$|ENGINE_REFUSED$)/;
+
+/** No update repairs the trouble of a store or of the controller. */
+const NOT_OF_THE_STACK = /^(?:(?:ARCHIVE|REPOSITORY|RESTIC|SIGNING|STATE|VAULT)_|CANCELLED$|USAGE$)/;
+
+/** Whether the stack is down, or runs a mix of versions that only a deploy ends. */
+export const isFix = (deps: Dependencies, update: EvaluatedStack): boolean =>
+  isFixOfOutage(deps, update) || update.attempt?.touched === true;
+
+/** Throws the hold for those of the `stakes` that no operator has accepted. */
+export function assertAccepted(deps: Dependencies, update: EvaluatedStack, stakes: readonly Stake[]): void {
+  const hold = createHoldFault(update.name, dropAccepted(deps, update, stakes));
+  if (hold) throw hold;
+}
+
+/** Runs `take`, which backs up the stack and returns the archive's ID. Throws if the update must not go on. */
+export async function guardUpdateBackup(
+  ctx: OperationContext,
+  update: EvaluatedStack,
+  take: () => Promise<string | undefined>,
+  { signal, note }: { readonly signal: AbortSignal; readonly note: Note },
+): Promise<void> {
+  const { deps } = ctx;
+  const { name } = update;
+  const archive = await take().catch((error: unknown) => {
+    if (signal.aborted || !mayRepair(deps, update, error)) throw error;
+    const obstacle = getErrorMessage(error);
+    // A new image may migrate the data that is still in place, and the repair does not need that image.
+    if (!isFix(deps, update) && bringsNewImage(update)) assertAccepted(deps, update, [toRepairStake(name, obstacle)]);
+    return void warnOfSkippedBackup(deps, update, name, obstacle, note);
+  });
+  if (archive === undefined || !areSafeguardsDue(update, deps.store.attempt(name))) return;
+  const stakes = (await ctx.findUnarchivedData?.(update, { archive }, signal)) ?? [];
+  if (stakes.length === 0) return;
+  try {
+    if (!isFix(deps, update)) assertAccepted(deps, update, stakes);
+  } catch (error) {
+    // The next attempt must take a backup that has the data.
+    if (deps.store.attempt(name)?.backup === archive) attempts(deps.store, name).dropBackup();
+    throw error;
+  }
+  warn(deps, update, `updating although ${stakes.map(({ message }) => message).join('; ')}`, note);
+}
+
+/** Whether the update may be what repairs the cause of its backup's `error`. */
+export function mayRepair(deps: Dependencies, update: EvaluatedStack, error: unknown): boolean {
+  if (error instanceof InvalidStack || (error instanceof Fault && error.cause instanceof InvalidStack)) return true;
+  if (!(error instanceof Fault) || isLeaseLost(error)) return false;
+  const { code } = error;
+  if (error.data['isOfDeployedFiles'] === true || UNRESOLVED.includes(code)) return true;
+  if (NOT_OF_THE_STACK.test(code)) return false;
+  // A Swarm can do without the node that holds the data.
+  const isNodeDown = code === 'ENGINE_UNREACHABLE' && update.resolved.desired.swarm !== undefined;
+  if (isFix(deps, update)) return isNodeDown || UNREADABLE.test(code) || !isPassingFailure(error);
+  if (code === 'DATA_DELETED' && update.stack.onDataLeft === 'allow') return true;
+  return (code === 'PAYLOAD_MISSING' || code === 'DATA_DELETED' || isOutOfReach(code)) && relocatesData(update);
+}
+
+const relocatesData = ({ diff }: EvaluatedStack): boolean =>
+  diff.changes.some(
+    ({ cause, fields }) =>
+      cause === 'service-removed' || fields.some(({ path }) => /volumes|mounts|placement/i.test(path)),
+  );
+
+const bringsNewImage = ({ applied, resolved, images }: EvaluatedStack): boolean =>
+  hasImageUpdates(images) ||
+  resolved.desired.services.some(
+    ({ image, build }) =>
+      !applied?.desired.services.some((before) => before.image === image && before.build?.digest === build?.digest),
+  );
+
+const toRepairStake = (stack: string, obstacle: string): Stake => ({
+  code: 'BACKUP_INCOMPLETE',
+  services: [],
+  message: `the update brings a new image, and ${stack} cannot be backed up before it: ${obstacle}`,
+  cure: 'commit the repair with the deployed images first, and the new image afterwards',
+  acceptedBy: 'accept-loss',
+});
+
+/** `owner` is the updated stack, or the stack of a database that it uses. */
+export function warnOfSkippedBackup(
+  deps: Dependencies,
+  update: EvaluatedStack,
+  owner: string,
+  obstacle: string,
+  note: Note,
+): void {
+  const last = deps.state.stack.lastBackups.get(owner);
+  const age = last
+    ? `its last archive is ${formatAge(deps.clock.nowMs() - last.atMs)} old`
+    : 'no archive of it is known';
+  const subject = owner === update.name ? owner : `the database in ${owner}`;
+  warn(deps, update, `updating without a new backup of ${subject}: ${obstacle}; ${age}`, note);
+}
+
+function warn(deps: Dependencies, { name: stack, snapshot }: EvaluatedStack, text: string, note: Note): void {
+  const message = deps.redact(text);
+  note(`warning: ${message}`);
+  publishEvent(deps, { stack, level: 'warning', reason: 'BackupSkipped', message, revision: snapshot.revision.commit });
+}
