@@ -242,7 +242,7 @@ it("keeps each node's backups in a repository of its own, and restic's prune awa
   expect(() => execFileSync('restic', args, { stdio: 'pipe' })).toThrow(/already locked/);
 });
 
-it('backs up to an encrypted bucket, replicates to SFTP, and restores from that on a new host', TIMEOUT, async () => {
+async function setUpServers() {
   const { dir, addFile } = setUp();
   const [s3, sftp] = [await S3Double.start(), await SftpDouble.start()];
   onTestFinished(() => s3.stop());
@@ -260,11 +260,32 @@ it('backs up to an encrypted bucket, replicates to SFTP, and restores from that 
     onTestFinished(() => store.close());
     return store;
   };
+  return { dir, addFile, s3, sftp, open };
+}
+
+it('goes on with the plaintext repository of a bucket without `encrypt`', TIMEOUT, async () => {
+  const { dir, addFile, s3, open } = await setUpServers();
   const { endpoint: url, bucket, region } = s3;
-  const main = open(
-    { kind: 's3', url, bucket, region, accessKey: ACCESS_KEY, secretKey: SECRET_KEY, encrypt: true },
-    'a',
-  );
+  const config = { kind: 's3', url, bucket, region, accessKey: ACCESS_KEY, secretKey: SECRET_KEY } as const;
+  const listKeys = (part: string): string[] => [...s3.objects.keys()].filter((key) => key.includes(part));
+  const photo = addFile('photo', MIB);
+  const first = await backUpFolder(open({ ...config, encrypt: false }, 'a'), dir);
+  const store = open(config, 'a');
+  addFile('other', MIB);
+  const second = await backUpFolder(store, dir);
+  await store.remove(first.id);
+  await store.collect();
+  expect(listKeys('age-v1/')).toEqual([]);
+  expect(listKeys('/snapshots/')).toHaveLength(1);
+  const recovered = open(config, 'b');
+  expect((await recovered.verify(second.id)).wrong).toEqual([]);
+  expect((await readArchivedFile(recovered, second, 'photo')).equals(photo)).toBe(true);
+});
+
+it('backs up to an encrypted bucket, replicates to SFTP, and restores from that on a new host', TIMEOUT, async () => {
+  const { dir, addFile, s3, sftp, open } = await setUpServers();
+  const { endpoint: url, bucket, region } = s3;
+  const main = open({ kind: 's3', url, bucket, region, accessKey: ACCESS_KEY, secretKey: SECRET_KEY }, 'a');
   const server = {
     kind: 'sftp',
     url: `sftp://${USER}@127.0.0.1:${sftp.port}/archives`,
