@@ -135,7 +135,7 @@ export class RestoreWorld {
     const { process } = this;
     const { deps } = this.sim;
     const reads =
-      /^(find|mark|list|read|inspectVolume|measureData|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
+      /^(find|fingerprint|mark|list|read|inspectVolume|measureData|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
     const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
     const guardNode = (node: string, ports: NodePorts): NodePorts => ({
       ...ports,

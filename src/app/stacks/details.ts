@@ -26,6 +26,7 @@ import { findInInventory } from '../../state/inventory.ts';
 import { findKeptLog, listChangingRuns, listOutermostRuns } from '../../state/live-runs.ts';
 import { getRequester } from '../../state/records/rollback.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
+import { listUndoneWrites } from '../../state/undone-writes.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 import { describeProblem } from './problem.ts';
@@ -115,7 +116,8 @@ export async function getStack(
   { stack: name, removed }: StackInput & Pick<StackFilter, 'removed'>,
 ): Promise<StackStatus> {
   const { store } = ctx.deps;
-  const [summary] = listStackIds(ctx, { removed }).includes(name) ? summarizeStacks(ctx, [name]) : [];
+  const isListed = listStackIds(ctx, { removed }).includes(name) || listUndoneWrites(ctx.deps.state, name).length > 0;
+  const [summary] = isListed ? summarizeStacks(ctx, [name]) : [];
   const lastRun = listOutermostRuns(store, name)[0] ?? null;
   const live = findInInventory(ctx.deps, name)?.runtime === 'swarm' ? { swarm: await readSwarmStatus(ctx, name) } : {};
   if (!summary) {

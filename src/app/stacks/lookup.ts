@@ -1,16 +1,19 @@
 // Checks the stack names that a caller gives.
+
 import { Fault } from '../../core/fault.ts';
 import { unknownStackFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findRemovedData } from '../../operations/storage/removed-data.ts';
+import { listUndoneWrites } from '../../state/undone-writes.ts';
 import { fetchFleet } from '../source.ts';
 import { listManagedStackIds } from './status.ts';
 
 /** Like `requireStack`, but also accepts a removed stack whose data is kept. */
 export async function requireStackOrData(ctx: OperationContext, name: string): Promise<void> {
-  if (!findRemovedData(ctx.deps, name)) await requireStack(ctx, name);
+  if (!findRemovedData(ctx.deps, name) && listUndoneWrites(ctx.deps.state, name).length === 0)
+    await requireStack(ctx, name);
 }
 
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */

@@ -34,6 +34,7 @@ import { listCurrentSteps } from '../../state/current-steps.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
+import { listUndoneWrites } from '../../state/undone-writes.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { listStackRequests } from '../requests/activity.ts';
 import { withRequest } from './request-wait.ts';
@@ -124,7 +125,10 @@ export function listManagedStackIds(ctx: OperationContext): readonly string[] {
 
 /** Returns the sorted IDs of the stacks that have a status. Throws if `node` is unknown. */
 export function listStackIds(ctx: OperationContext, { node, removed }: StackFilter): readonly string[] {
-  const withKeptData = removed ? ctx.deps.state.stack.removedData.entries().keys() : [];
+  const { state } = ctx.deps;
+  const withKeptData = removed
+    ? [...state.stack.removedData.entries().keys(), ...listUndoneWrites(state).map(({ stack }) => stack)]
+    : [];
   const withDroppedIncludes = removed ? groupDroppedIncludes(ctx).keys() : [];
   const names = new Set([...listManagedStackIds(ctx), ...withKeptData, ...withDroppedIncludes]);
   const selected = [...names].filter(
@@ -219,6 +223,11 @@ function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary
   };
 }
 
+/** The rollback of a restore removes a stack that the restore had created. */
+const findKeptData = ({ deps }: OperationContext, stack: string): { readonly sinceMs: number } | undefined =>
+  findRemovedData(deps, stack)?.at(-1) ??
+  (isInInventory(deps, stack) ? undefined : listUndoneWrites(deps.state, stack)[0]);
+
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not
  * restore its replica counts, a backup has quiesced its services, a deploy is under way, or the state directory's disk
@@ -230,7 +239,7 @@ export function withLiveState(
   previous: readonly Condition[],
   unrestored: ReturnType<typeof findUnrestoredReplicas>,
 ): readonly Condition[] {
-  const removed = previous.length === 0 ? findRemovedData(ctx.deps, stack)?.at(-1) : undefined;
+  const removed = previous.length === 0 ? findKeptData(ctx, stack) : undefined;
   if (removed) {
     const message = 'the stack was removed, and its data is kept';
     return [{ type: 'Ready', status: 'Unknown', reason: 'Removed', message, revision: '', sinceMs: removed.sinceMs }];

@@ -10,7 +10,8 @@ export interface RecordedUse extends Use {
 
 /** Data that a service no longer gets. It is shown until it is acknowledged, gone or mounted again. */
 export interface LeftBehind extends Pick<Use, 'service' | 'target' | 'location'> {
-  readonly kind: Finding['kind'] | 'vanished';
+  /** `undone` data was written during a restore that failed. It names no service or target. */
+  readonly kind: Finding['kind'] | 'vanished' | 'undone';
   /** For data that has vanished, the last archive that holds it, or null if none was found. */
   readonly archive?: string | null;
   readonly replacement: Finding['replacement'];

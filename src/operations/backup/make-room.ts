@@ -3,13 +3,16 @@
 // backup of a deploy also waits after other failures, so that the deploy's retries do not keep stopping services.
 import { raceAbort } from '../../core/async/race.ts';
 import { Fault, getErrorMessage, ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF, isBackingOff } from '../../core/status/backoff.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
+import { describeUndoneSpace } from '../../state/undone-writes.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
 import { freeSpace, hasUnfreedSpace } from '../archive/free-space.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { getMainStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
+import { withRemarks } from '../hooks/end-open-phases.ts';
 import { checkRevision } from '../source/check-revision.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { BackupOptions } from './backup-options.ts';
@@ -101,7 +104,7 @@ export async function avoidFutileStops<T>(
     // The state may be on the full disk too.
     if (hadDowntime && (isFull || options.trigger === 'hook'))
       await recordFutileStop(ctx, stack, error, options.signal).catch(ignoreCodes('FILES_FAILED'));
-    throw error;
+    throw withRemarks(error, isFull && archives?.directory ? describeUndoneSpace(state, LOCAL_NODE) : []);
   }
 }
 

@@ -47,7 +47,7 @@ import { removeStagedData, stageData } from './stage-data.ts';
 import { createPrivateFolders } from './swarm/folder-nodes.ts';
 import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
 import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
-import { hasNothingStarted } from './switch/undone-data.ts';
+import { hasNothingStarted, recordUnwrittenData } from './switch/undone-data.ts';
 import { isUpgrade, runUpgrade } from './upgrade/run-upgrade.ts';
 import { advanceRestoredLogs, removeLogTool } from './write-ahead-logs.ts';
 
@@ -242,7 +242,10 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       await takeSafetyArchive(journal, options, 'booted');
     }
     await recordLiveUses(journal);
+    // During an interruption of the switch, someone may have started a container by hand.
+    const isInterrupted = journal.record.switch !== undefined;
     const { generation } = await switchData(journal, signal);
+    if (!isInterrupted) await recordUnwrittenData(journal, signal);
     await pinOverlayPaths(journal.ctx.deps, journal.plan);
     putGeneration(state, target, generation);
     if (only) await prepareRestart(journal, only, signal);

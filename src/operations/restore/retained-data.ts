@@ -1,5 +1,7 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
 
+import { dirname } from 'node:path';
+import { ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { mayMountPath } from '../../core/state/service-mounts.ts';
@@ -11,6 +13,7 @@ import { listRestoresWithoutBackup } from '../../state/last-restore.ts';
 import type { RetainedData } from '../../state/records/volume.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { State } from '../../state/state.ts';
+import { awaitsAcknowledgement, getHolderNode, listUndoneWrites } from '../../state/undone-writes.ts';
 import { findUnfinishedRestore, listDueSafetyArchives } from '../../state/unfinished-restores.ts';
 import { readEarliestNowMs } from '../../state/watched-clock.ts';
 import type { OperationContext } from '../context.ts';
@@ -102,6 +105,21 @@ export async function removeDataFolder(
   }
 }
 
+/** Stops naming the writes of a failed restore once someone has deleted them by hand. */
+async function forgetDeletedWrites(ctx: OperationContext, signal: AbortSignal): Promise<void> {
+  const { state } = ctx.deps;
+  const isDeleted = async (data: RetainedData): Promise<boolean> => {
+    const { payloads } = ctx.forNode(getHolderNode(data)).deps;
+    if (data.kind === 'volume') return (await payloads?.inspectVolume(data.name, signal)) === null;
+    const isMissing = async (path: string): Promise<boolean> =>
+      (await payloads?.findContents({ kind: 'folder', path, within: '/' }, signal)) === 'missing';
+    // If the parent is missing too, the disk may only be unmounted.
+    return (await isMissing(data.name)) && !(await isMissing(dirname(data.name)));
+  };
+  for (const data of listUndoneWrites(state).filter(({ stack }) => getNodeName(stack) === ctx.node.name))
+    if (await isDeleted(data).catch(ignoreFault)) state.volume.retained.delete(toVolumeKey(data.stack, data.name));
+}
+
 /**
  * Removes the unused data on the context's node whose grace period has ended. Data that cannot be removed stays listed
  * for a retry.
@@ -111,9 +129,11 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
   const nowMs = readEarliestNowMs(ctx.deps);
   releaseSafetyArchives(state, nowMs);
   deleteExpiredRecords(state, nowMs);
+  await forgetDeletedWrites(ctx, signal);
   const expired = state.volume.retained
     .list()
-    .filter(({ stack, untilMs }) => getNodeName(stack) === ctx.node.name && untilMs <= nowMs);
+    .filter(({ stack, untilMs }) => getNodeName(stack) === ctx.node.name && untilMs <= nowMs)
+    .filter((retained) => !awaitsAcknowledgement(retained));
   if (expired.length === 0 || payloads === null) return [];
   const { containers } = (await ctx.observer.observe('known')).observed;
   const removed: string[] = [];

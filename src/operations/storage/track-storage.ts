@@ -22,6 +22,7 @@ import { isSameMount, listObservedUses, listOtherUses, mergeUses } from '../../c
 import type { Use } from '../../core/storage/uses.ts';
 import { classifyVolume, listVolumeMounts } from '../../core/swarm/volume-placement.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { listUndoneWrites, releaseUndoneWrites, toUndoneNotice } from '../../state/undone-writes.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -234,7 +235,7 @@ export function handOverLeftBehind({ state }: Dependencies, stack: string, targe
   storage.put(target, { ...record, leftBehind: [...record.leftBehind, ...added] });
 }
 
-/** Stops showing the stack's data that was left behind or has vanished, and returns it. It deletes no data. */
+/** Stops showing the stack's data that was left behind or has vanished, and returns it. Undone data then expires. */
 export function acknowledgeLeftBehind(
   deps: Dependencies,
   stack: string,
@@ -243,6 +244,8 @@ export function acknowledgeLeftBehind(
   const { storage, watchedData, coveredData } = deps.state.stack;
   const selected = listDataNotices(deps, stack).filter(isSelected);
   forgetRemovedData(deps, stack, isSelected);
+  for (const data of listUndoneWrites(deps.state, stack))
+    if (isSelected(toUndoneNotice(data))) releaseUndoneWrites(deps.state, data);
   const record = storage.get(stack);
   if (record) storage.put(stack, { ...record, leftBehind: record.leftBehind.filter((data) => !isSelected(data)) });
   const covered = coveredData.get(stack);

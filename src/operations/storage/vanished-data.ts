@@ -26,6 +26,7 @@ import {
 } from '../../core/storage/watched-data.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import { listUndoneWrites, toUndoneNotice } from '../../state/undone-writes.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { isAccepted } from '../accepted-stakes.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -77,6 +78,7 @@ export const listDataNotices = (deps: Dependencies, stack: string): readonly Lef
   ...(deps.state.stack.watchedData.get(stack)?.vanished.map(({ notice }) => notice) ?? []),
   ...(deps.state.stack.coveredData.get(stack) ?? []),
   ...(findRemovedData(deps, stack) ?? deps.state.stack.storage.get(stack)?.leftBehind ?? []),
+  ...listUndoneWrites(deps.state, stack).map(toUndoneNotice),
 ];
 
 /** Returns the record that the stack should have, or undefined if there is nothing to store or refuse. It only reads. */

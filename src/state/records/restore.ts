@@ -88,6 +88,11 @@ export interface RestoreRecord {
    * restore that fails in that phase has started unless it is certain that it has not.
    */
   readonly hasStarted?: boolean;
+  /**
+   * The fingerprints of the restored volumes and folders before anything started on them, by name or path. A rollback
+   * drops the fingerprints that no longer match.
+   */
+  readonly unwritten?: Readonly<Record<string, string>>;
   /** The rollback's moves that set aside the data on which the stack had started. */
   readonly undone?: readonly DataMove[];
   /** The target takes over from a stopped stack. An outage does not roll it back, and a failure keeps what it wrote. */

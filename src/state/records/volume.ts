@@ -21,4 +21,6 @@ export interface RetainedData {
   readonly untilMs: number;
   /** Set if this is the restored data of a failed restore, on which the stack had already started. */
   readonly isUndone?: true;
+  /** Undone data expires only if this is set: it has no writes of its own, or someone has acknowledged them. */
+  readonly isReleased?: true;
 }

@@ -1,9 +1,15 @@
 // A restore that fails after the stack has started keeps the data on which the stack ran.
-import { existsSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { existsSync, rmSync } from 'node:fs';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { getStack } from '../../../src/app/stacks/details.ts';
+import { acknowledgeData } from '../../../src/app/stacks/left-behind.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { findNameConflict } from '../../../src/operations/restore/clone/clone-obstacles.ts';
+import { assertSpace, createSpaceNeed } from '../../../src/operations/restore/plan/free-space.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import { listDataNotices } from '../../../src/operations/storage/vanished-data.ts';
+import type { PayloadFingerprint, PayloadSource } from '../../../src/ports/payloads.ts';
+import { PLAIN_PAYLOADS } from '../../sim/plain-payloads.ts';
 import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import {
   deployShop,
@@ -33,7 +39,7 @@ function failWith(world: RestoreWorld, writes: Record<string, string>, id = 'r1'
 }
 
 describe.each(['rename', 'copy', 'refused'] as const)('on a host whose method is %s', (method) => {
-  it('keeps the volume and the folder for a week, and says where', async () => {
+  it('keeps the volume and the folder until they are acknowledged, and says where', async () => {
     const { world, archive } = await deployShop(method);
     const planned = await plan(world, { archive });
     failAfterWrites(world);
@@ -45,12 +51,59 @@ describe.each(['rename', 'copy', 'refused'] as const)('on a host whose method is
       expect(message).toContain(place);
       expect(getRecord(world)?.fault?.message).toContain(place);
     }
-    expect(await removeExpiredData(world.ctx, never)).toEqual([]);
     await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+    expect(await removeExpiredData(world.ctx, never)).toEqual([]);
+    const { conditions, leftBehind } = await getStack(world.ctx, { stack: 'shop' });
+    expect(leftBehind?.map(({ location }) => location)).toEqual([
+      { kind: 'path', node: 'local', path: folder },
+      { kind: 'volume', node: 'local', name: 'shop_data_undone_g1' },
+    ]);
+    expect(conditions.map(({ reason }) => reason)).not.toContain('Removed');
+    expect((await acknowledgeData(world.ctx, { stack: 'shop' })).acknowledged).toEqual(leftBehind);
+    expect(listDataNotices(world.ctx.deps, 'shop')).toEqual([]);
     expect([...(await removeExpiredData(world.ctx, never))].sort()).toEqual([folder, 'shop_data_undone_g1']);
     expect(existsSync(folder)).toBe(false);
     expectEnd(world, 'failed');
   });
+});
+
+it('lets the data expire that the stack has not written to, and names only the rest', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+
+  const fingerprint = async (source: PayloadSource) => {
+    const digest = source.kind === 'volume' ? world.data.get(source.name) : readFile(`${source.path}/content`);
+    return { digest } as PayloadFingerprint;
+  };
+  const scan = vi.spyOn(PLAIN_PAYLOADS, 'fingerprint').mockImplementation(fingerprint);
+  onTestFinished(() => scan.mockRestore());
+  world.restart();
+  failWith(world, { shop_data: 'late order' });
+  await faultOf(run(world, planned));
+  expect(listDataNotices(world.ctx.deps, 'shop')).toMatchObject([{ location: { name: 'shop_data_undone_g1' } }]);
+  await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+  expect(await removeExpiredData(world.ctx, never)).toEqual([undoneFolder(world)]);
+});
+
+it('keeps acknowledged data for the rest of its week, and stops naming data that was deleted by hand', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+  failAfterWrites(world);
+  await faultOf(run(world, planned));
+  rmSync(undoneFolder(world), { recursive: true });
+  await removeExpiredData(world.ctx, never);
+  const { acknowledged } = await acknowledgeData(world.ctx, { stack: 'shop' });
+  expect(acknowledged).toMatchObject([{ kind: 'undone', location: { name: 'shop_data_undone_g1' } }]);
+  expect(await removeExpiredData(world.ctx, never)).toEqual([]);
+});
+
+it('names the data in a refusal for lack of space', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+  failAfterWrites(world);
+  await faultOf(run(world, planned));
+  const needs = await createSpaceNeed(world.ctx, { id: 'disk', path: '/', freeBytes: 1 }, 2, 'the restored data');
+  expect(() => assertSpace(needs)).toThrow('shop_data_undone_g1');
 });
 
 it('keeps the data if the deploy fails after a crash, because the stack may have run meanwhile', async () => {
@@ -92,6 +145,8 @@ describe('a new stack', () => {
     ]);
     expect(readFile(`${undoneFolder(world, 'copy')}/content`)).toBe('archived conf');
     expect(await findNameConflict(world.ctx, 'copy')).toBeNull();
+    expect((await getStack(world.ctx, { stack: 'copy' })).leftBehind).toHaveLength(3);
+    expect((await acknowledgeData(world.ctx, { stack: 'copy' })).acknowledged).toHaveLength(3);
     await run(world, await plan(world, { archive, target: 'copy' }), 'r2');
     expect(world.readMount('copy-web-1', '/data')).toBe('archived data');
     expect(world.data.get('copy_data_undone_g1')).toBe('late order');

@@ -175,7 +175,7 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
     case 'acknowledge':
       return (
         <Dialog {...describe('Acknowledge', `the data of ${name}`)}>
-          <Text size="sm">Nothing is deleted, but only the events will still name this data:</Text>
+          <Text size="sm">Only the events will still name this data. It stays, unless its line says otherwise:</Text>
           <ul className="plain-list">
             {proposal.shown.map((message) => (
               <li key={message}>{message}</li>

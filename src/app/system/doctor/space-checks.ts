@@ -1,4 +1,5 @@
 // Reports how full the disks are, what takes their space, and how to free it.
+
 import { raceAbort } from '../../../core/async/race.ts';
 import { describeSpace, judgeDisk } from '../../../core/disk-space.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
@@ -14,6 +15,12 @@ import { listOldImages } from '../../../operations/deploy/collect-images.ts';
 import { type DiskReading, describeDiskUse, mergeReadings } from '../../../operations/nodes/disk-readings.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { EngineDisk, WatchedDisk } from '../../../ports/disks.ts';
+import {
+  awaitsAcknowledgement,
+  describeUndoneWrites,
+  formatUndoneCure,
+  listUndoneWrites,
+} from '../../../state/undone-writes.ts';
 import { listDueSafetyArchives } from '../../../state/unfinished-restores.ts';
 import { type CheckResult, toWarning } from './check-result.ts';
 
@@ -64,6 +71,9 @@ export async function checkSpace(
       ),
     hasStore ? attempt('retention', 'the archives', checkRetention(ctx)) : [],
     attempt('old data', 'the data from before restores', checkRetainedData(ctx, signal)),
+    listUndoneWrites(ctx.deps.state).map((data) =>
+      toWarning('old data', describeUndoneWrites(data), formatUndoneCure(data.stack)),
+    ),
   ]);
   return results.flat();
 }
@@ -158,7 +168,8 @@ async function checkRetention(ctx: OperationContext): Promise<readonly CheckResu
 async function checkRetainedData(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
   const { state, clock } = ctx.deps;
   const results: CheckResult[] = [];
-  for (const { kind, name, stack, node = getNodeName(stack), untilMs, isUndone } of state.volume.retained.list()) {
+  for (const data of state.volume.retained.list().filter((data) => !awaitsAcknowledgement(data))) {
+    const { kind, name, stack, node = getNodeName(stack), untilMs, isUndone } = data;
     const location = kind === 'volume' ? { kind, name } : { kind, path: name, within: '/' };
     const bytes = (await ctx.forNode(node).deps.payloads?.measureData(location, signal)) ?? null;
     if (bytes === 0) continue;

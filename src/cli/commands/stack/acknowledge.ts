@@ -6,7 +6,8 @@ import type { Command } from '../../command.ts';
 export const command: Command = {
   path: ['stack', 'acknowledge'],
   summary: 'stop showing the data that a stack has left behind',
-  details: 'The data stays where it is.',
+  details:
+    'The data stays where it is. Only what the stack wrote during a failed restore is then deleted, once it is seven days old.',
   usage: 'STACK',
   example: 'windlass stack acknowledge shop',
   arity: [1, 1],
@@ -20,7 +21,7 @@ export const command: Command = {
     io.log(
       acknowledged.length === 0
         ? `${stack} has left no data behind`
-        : `acknowledged ${plural(acknowledged.length, 'location')}; nothing was deleted`,
+        : `acknowledged ${plural(acknowledged.length, 'location')}; nothing was deleted${acknowledged.some(({ kind }) => kind === 'undone') ? ' yet' : ''}`,
     );
     return 0;
   },

@@ -3,6 +3,7 @@ import { chooseManifestVersion, dateManifest, encodeManifest } from '../../../co
 import { asFault, Fault } from '../../../core/fault.ts';
 import { takeNextOrder } from '../../../state/archive-order.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
+import { listUndoneWrites, releaseUndoneWrites } from '../../../state/undone-writes.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
@@ -22,17 +23,25 @@ export async function returnWrites(ctx: OperationContext, plan: ClonePlan, move:
   const kept = `restarted on its own data; what ${target} wrote before it failed is only in archive ${rescue.archive}`;
   // The target started from an older archive, so its data must not replace the source's.
   if (plan.archive !== null) return kept;
+  const releaseTargetData = (): void => {
+    for (const data of listUndoneWrites(deps.state, target))
+      if (data.restore === `${id}-${target}`) releaseUndoneWrites(deps.state, data);
+  };
   try {
     let restorePlan = record().returnRestore;
     if (restorePlan === undefined) {
       const archive = await composeReturnArchive(ctx, record().archive ?? '', rescue.archive);
-      if (archive === null) return null;
+      if (archive === null) {
+        releaseTargetData();
+        return null;
+      }
       const result = await planRestore(ctx, { stack, archive, safety: 'none', ...FOLLOW_GIT }, signal);
       if (result.kind === 'wait') return `${kept} (${result.why})`;
       restorePlan = result.plan;
       save({ returnRestore: restorePlan });
     }
     await runOrResumeRestore(ctx, restorePlan, { ...move, id: `${id}-${stack}`, isHandover: true });
+    releaseTargetData();
     return `restarted with the data that ${target} wrote before it failed`;
   } catch (error) {
     const fault = asFault(error, 'RESTORE_FAILED');

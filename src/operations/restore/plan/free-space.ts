@@ -3,9 +3,11 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { getRestoredBytes } from '../../../core/archive/payload.ts';
 import { Fault } from '../../../core/fault.ts';
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import { toFolderKey } from '../../../core/swarm/volume-placement.ts';
 import type { Disk } from '../../../ports/payloads.ts';
 import type { VolumeNode } from '../../../state/records/restore-plan.ts';
+import { describeUndoneSpace } from '../../../state/undone-writes.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { getTreeDir } from '../../stack-paths.ts';
@@ -20,6 +22,8 @@ export interface SpaceNeed {
   readonly purpose: string;
   /** The disk is that of the archive store. */
   readonly isStore?: true;
+  /** What a refusal says about the data of failed restores on that host. */
+  readonly remarks?: readonly string[];
 }
 
 /** A volume or folder that a restore writes next to the live data. */
@@ -50,7 +54,8 @@ export async function createSpaceNeed(
   purpose: string,
 ): Promise<readonly SpaceNeed[]> {
   if (disk === null || bytes <= 0) return [];
-  return [{ host: (await ctx.deps.sharesFileSystem()) ? '' : ctx.node.name, disk, bytes, purpose }];
+  const remarks = describeUndoneSpace(ctx.deps.state, ctx.node.name);
+  return [{ host: (await ctx.deps.sharesFileSystem()) ? '' : ctx.node.name, disk, bytes, purpose, remarks }];
 }
 
 /** Like `createSpaceNeed`, for the main archive store. S3 reports no free space. */
@@ -68,7 +73,8 @@ export async function createStoreNeed(
     const freeBytes = await archives.store.freeBytes();
     disk = freeBytes === null ? null : { id: 'store', path: directory ?? 'the archive store', freeBytes };
   }
-  return disk === null ? [] : [{ host: '', disk, bytes, purpose, isStore: true }];
+  const remarks = directory === undefined ? [] : describeUndoneSpace(ctx.deps.state, LOCAL_NODE);
+  return disk === null ? [] : [{ host: '', disk, bytes, purpose, isStore: true, remarks }];
 }
 
 export async function listStagingNeeds(
@@ -109,9 +115,10 @@ export function assertSpace(needs: readonly SpaceNeed[]): void {
     const parts = [...Map.groupBy(onDisk, ({ purpose }) => purpose)].map(
       ([purpose, some]) => `${formatMebibytes(sumBytes(some))} for ${purpose}`,
     );
+    const refusal = `only ${formatMebibytes(freeBytes)} are free at ${disk.path}${host === '' ? '' : ` on node ${host}`}, but the restore needs ${parts.join(', plus ')}`;
     throw new Fault(
       onDisk.every(({ isStore }) => isStore) ? 'ARCHIVE_NO_SPACE' : 'PAYLOAD_NO_SPACE',
-      `only ${formatMebibytes(freeBytes)} are free at ${disk.path}${host === '' ? '' : ` on node ${host}`}, but the restore needs ${parts.join(', plus ')}`,
+      [refusal, ...new Set(onDisk.flatMap(({ remarks = [] }) => remarks))].join('; '),
       { data: { neededBytes, freeBytes } },
     );
   }

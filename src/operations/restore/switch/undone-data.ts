@@ -1,7 +1,9 @@
 // A stack that has started on restored data may have accepted writes, even if the restore then fails. The rollback
-// therefore sets that data aside instead of deleting it, and it is kept like the data that a restore replaces.
+// therefore sets that data aside instead of deleting it, and it stays until someone acknowledges it.
+// Data that has not changed since the switch expires like the data that a restore replaces.
 
-import type { Fault } from '../../../core/fault.ts';
+import { forEachConcurrently } from '../../../core/async/concurrency.ts';
+import { type Fault, ignoreFault } from '../../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
@@ -9,6 +11,8 @@ import { getProjectName } from '../../../core/state/stack-id.ts';
 import { type DataLocation, describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import { putRetainedData, toUndoneVolumeName } from '../../../state/data-generations.ts';
 import type { DataMove } from '../../../state/records/data-switch.ts';
+import { toVolumeKey } from '../../../state/scopes/volume.ts';
+import { formatUndoneCure } from '../../../state/undone-writes.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
@@ -16,6 +20,9 @@ import { RESTORE_GRACE_MS } from '../retained-data.ts';
 import { findVolumeNode } from '../swarm/restore-context.ts';
 import { isMoveComplete, runMove } from './data-moves.ts';
 import { findDataReach, isHelper, listDataUsers } from './data-users.ts';
+
+/** How many volumes and folders are scanned at once. The stack is down meanwhile. */
+const SCANS = 4;
 
 /** Whether the rollback must keep the restored data. The data of a drill is a throwaway copy in any case. */
 export function keepsRestoredData({ plan, record }: RestoreJournal): boolean {
@@ -75,6 +82,37 @@ export function listStagedCopies(journal: RestoreJournal): readonly UsedData[] {
   ];
 }
 
+/** Returns null if a write might not show in the data's metadata, or if the data cannot be scanned. */
+async function fingerprintData(journal: RestoreJournal, data: DataLocation, signal: AbortSignal) {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  const found = await payloads.fingerprint(data, { signal, mayUseHelper: true }).catch(ignoreFault);
+  return found?.digest ?? null;
+}
+
+/** Records the state of the restored data, so that a rollback can tell whether anything has written to it. */
+export async function recordUnwrittenData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { targets = [], spared = [] } = journal.record.switch ?? {};
+  if (journal.plan.made.enclosed) return;
+  const unmounted = [...targets, ...spared].map(({ staged }) => getLocationName(staged));
+  const mounted = listStagedCopies(journal).filter(({ from }) => !unmounted.includes(getLocationName(from)));
+  const unwritten: Record<string, string> = {};
+  await forEachConcurrently(
+    [...targets.map(({ live }) => live), ...mounted.map(({ from }) => from)],
+    SCANS,
+    async (data) => {
+      const digest = await fingerprintData(journal, data, signal);
+      if (digest !== null) unwritten[getLocationName(data)] = digest;
+    },
+  );
+  if (Object.keys(unwritten).length > 0) journal.save({ unwritten });
+}
+
+/** Forgets the fingerprint of data that has changed. Call it before the move, which changes the fingerprint too. */
+async function detectWrites(journal: RestoreJournal, data: DataLocation, signal: AbortSignal): Promise<void> {
+  const { [getLocationName(data)]: digest, ...others } = journal.record.unwritten ?? {};
+  if (digest && digest !== (await fingerprintData(journal, data, signal))) journal.save({ unwritten: others });
+}
+
 const findMove = ({ record }: RestoreJournal, from: DataLocation): DataMove | undefined =>
   record.undone?.find((move) => getLocationName(move.from) === getLocationName(from));
 
@@ -92,6 +130,7 @@ export async function keepUsedData(journal: RestoreJournal, data: UsedData, sign
   const move = findMove(journal, data.from) ?? (await planMove(journal, data, signal));
   if (!move) return;
   const { from, to } = move;
+  if (!isMoveComplete(move) || !findMove(journal, from)) await detectWrites(journal, from, signal);
   const save = (state: DataMove['state']): void => {
     const others = (journal.record.undone ?? []).filter((other) => other !== findMove(journal, from));
     journal.save({ undone: [...others, { ...move, state }] });
@@ -143,12 +182,13 @@ function toUndoneLocation({ ctx, plan }: RestoreJournal, staged: DataLocation, n
   return { kind: staged.kind, path: `${within}/${word}/${generationPath}`, within };
 }
 
-/** Starts the grace period of the kept data, and returns a remark that says where it is. It can be repeated. */
+/** Records the kept data, and returns the remarks that say where it is. It can be repeated. */
 export function retainUndoneData(journal: RestoreJournal): readonly string[] {
   const { ctx, plan, record } = journal;
   const sinceMs = ctx.deps.clock.nowMs();
   const untilMs = sinceMs + RESTORE_GRACE_MS;
   const places: string[] = [];
+  let hasWrites = false;
   for (const { from, to, state } of (record.undone ?? []).filter(isMoveComplete)) {
     const name = getLocationName(to);
     if (state === 'skipped' && name !== getLocationName(from)) continue;
@@ -158,11 +198,24 @@ export function retainUndoneData(journal: RestoreJournal): readonly string[] {
     const expires = state !== 'skipped' || to.kind !== 'volume' || plan.volumes.some((volume) => volume.name === name);
     const kind = to.kind === 'volume' ? 'volume' : 'folder';
     const retained = { kind, name, stack: plan.target, ...(node && { node }), restore: record.id } as const;
-    if (expires) putRetainedData(ctx.deps.state, { ...retained, sinceMs, untilMs, isUndone: true });
-    const end = expires ? `until at least ${new Date(untilMs).toISOString()}` : 'until you remove it';
+    const isReleased =
+      record.unwritten?.[getLocationName(from)] !== undefined ||
+      ctx.deps.state.volume.retained.get(toVolumeKey(plan.target, name))?.isReleased;
+    if (expires)
+      putRetainedData(ctx.deps.state, {
+        ...retained,
+        sinceMs,
+        untilMs,
+        isUndone: true,
+        ...(isReleased && { isReleased }),
+      });
+    hasWrites ||= expires && !isReleased;
+    const expiry = isReleased ? `until at least ${new Date(untilMs).toISOString()}` : 'until you acknowledge it';
+    const end = expires ? expiry : 'until you remove it';
     journal.report(describeLocation(from), `the stack had started on the new data, which is kept in ${place} ${end}`);
     places.push(place);
   }
   if (places.length === 0) return [];
-  return [`${plan.target} had started on the new data, so that data and its writes are kept in ${places.join(', ')}`];
+  const kept = `${plan.target} had started on the new data, so that data and its writes are kept in ${places.join(', ')}`;
+  return hasWrites ? [kept, formatUndoneCure(plan.target)] : [kept];
 }
