@@ -378,6 +378,7 @@ describe('source layout', () => {
         'core/diff/job-fixes.ts',
         'core/preview/rebase-desired.ts',
         'core/render/carry-digests.ts',
+        'core/render/secrets/mask-stored.ts',
         'core/render/secrets/private-values.ts',
         'core/state/service-fields.ts',
         'core/takeover/compare-container.ts',

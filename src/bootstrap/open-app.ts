@@ -75,6 +75,8 @@ export async function openApp(
   }
   if (detached && options.settingsFile === undefined)
     deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
+  if (!isScratch && !deps.state.controller.scrub.get()?.isDone)
+    await (await import('./scrub-state.ts')).scrubState(deps, warn);
   if (checksPaths) await checkNodes(deps, warn);
   const app = new App(deps);
   // A bootstrap backs the controller up itself, once its state is complete.

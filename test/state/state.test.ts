@@ -186,6 +186,7 @@ const KEYS = {
   controller: {
     heartbeat: 'controller',
     salt: 'salt',
+    scrub: 'scrub',
     watchedClock: 'watched-clock',
     overlay: 'overlay',
     storeSecrets: 'store-secret/',
@@ -317,6 +318,7 @@ describe('clearStack', () => {
         'running-inputs/',
         'external-networks/',
         'kept-secrets/',
+        'past-secrets/',
         'resolved-from-git/',
       ],
     ],
@@ -327,6 +329,7 @@ describe('clearStack', () => {
         'fresh-extensions/',
         'stop-evidence/',
         'kept-secrets/',
+        'past-secrets/',
         'installing/',
         'compose-outputs/',
         'created/',

@@ -22,6 +22,11 @@ export function defineControllerScope(store: StateStore) {
     watchedClock: new SingleValue<WatchedClock>(store, 'watched-clock'),
     /** The random salt of the digests that cover secret values. */
     salt: new SingleValue<string>(store, 'salt'),
+    /** Whether the secrets that earlier releases stored in clear are removed, and which controller ran at the first try. */
+    scrub: new SingleValue<{ readonly isDone: boolean; readonly formerController?: string | undefined }>(
+      store,
+      'scrub',
+    ),
     /** The overlay in use, so that a later command without `--overlay` sees the same files. */
     overlay: new SingleValue<Pin>(store, 'overlay'),
     /** The values of external secret stores, encrypted with the controller's age key, by reference. */
