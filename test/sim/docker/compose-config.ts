@@ -173,7 +173,9 @@ export function readEnvFile(text: string): Record<string, string> {
   const variables: Record<string, string> = {};
   for (const line of text.split('\n')) {
     const match = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.]*)\s*=\s*(.*?)\s*$/.exec(line);
-    if (match) variables[match[1]!] = match[2]!.replace(/^(["'])(.*)\1$/, '$2');
+    if (!match) continue;
+    const value = match[2]!.replace(/^(["'])(.*)\1$/, '$2');
+    variables[match[1]!] = match[2]!.startsWith('"') ? value.replace(/\\(["\\$])/g, '$1') : value;
   }
   return variables;
 }
