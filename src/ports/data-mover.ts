@@ -66,10 +66,10 @@ export interface DataMover {
    */
   findNames(location: DataLocation, parts: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
   /**
-   * Lists the files in the top five levels that are named like a SQLite database or its log. Their `tables` are empty
-   * without `readsTables`, which reads each file to its end.
+   * Lists the files in the top five levels that are named like a SQLite database or its log. With `reads`, each file is
+   * read to its end: `true` gives its `tables`, and `rows` gives its `rows`.
    */
-  findSqliteFiles(location: DataLocation, readsTables: boolean, signal: AbortSignal): Promise<readonly SqliteFile[]>;
+  findSqliteFiles(location: DataLocation, reads: boolean | 'rows', signal: AbortSignal): Promise<readonly SqliteFile[]>;
   /**
    * Copies the paths of `from` that a backup's `exclude` globs match into `to`, replacing files of the same names. It
    * makes hard links where it can, and leaves `from` as it is, so it can be repeated.

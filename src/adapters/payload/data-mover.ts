@@ -23,6 +23,7 @@ import {
   findSqliteFiles,
   hasMatchingData,
 } from './matching-paths.ts';
+import { countSqliteRows } from './sqlite-files.ts';
 import { fingerprintTar, isSameTree, readBack, TarFingerprinter } from './tar-comparison.ts';
 import { type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
 import type { Volumes } from './volumes.ts';
@@ -40,6 +41,15 @@ export interface HelperCommands {
   /** Returns the reason why the commands cannot run, or null if they can. */
   findCommandObstacle(signal: AbortSignal): Promise<string | null>;
   clear(location: PayloadLocation, signal: AbortSignal): Promise<void>;
+  /**
+   * Streams what a command prints in the location, which it cannot change. Call `findCommandObstacle` first. Throws
+   * PAYLOAD_FAILED, with `exitCode` and `stderr` as data, if the command fails.
+   */
+  stream(
+    location: PayloadLocation,
+    command: readonly [string, ...string[]],
+    signal: AbortSignal,
+  ): AsyncIterable<Buffer>;
   /** With `keepsAttributes`, the commands may read and set every extended attribute. */
   openPair(
     source: PayloadLocation,
@@ -204,10 +214,13 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     findFile: async (location, names, depth, signal) =>
       findNamedFile(await openForSearch(location, signal), names, depth),
     findNames: async (location, parts, signal) => findNames(await openForSearch(location, signal), parts),
-    async findSqliteFiles(location, readsTables, signal) {
+    async findSqliteFiles(location, reads, signal) {
       // A mounted path may be a file or a link, which `locateFolder` refuses.
       if (location.kind === 'folder') await locateFolder(host, location.path, location.within);
-      return findSqliteFiles(await openForSearch(location, signal), readsTables);
+      const files = await findSqliteFiles(await openForSearch(location, signal), reads === true);
+      if (reads !== 'rows' || files.length === 0 || !helper || (await findHelperObstacle(signal))) return files;
+      const found = await locate(location, signal);
+      return countSqliteRows(files, (command) => helper.stream(found, command, signal));
     },
     async measureData(location, signal) {
       if (location.kind === 'volume' && (await volumes.find(location.name, signal)) === null) return 0;

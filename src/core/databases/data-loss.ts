@@ -24,6 +24,8 @@ export interface SqliteFile {
   readonly sizeBytes: number;
   readonly modifiedAtMs: number;
   readonly tables: readonly string[];
+  /** Set if the rows of the database were asked for, and could be counted. */
+  readonly rows?: readonly TableRows[] | undefined;
 }
 
 export interface DataLoss {
@@ -159,6 +161,10 @@ export function isFilling(
   });
 }
 
+/** Whether a SQLite file is a cache or the like, or a backup that the application has made, as before a migration. */
+export const isSideFile = (path: string): boolean =>
+  /backup|snapshot|\bbak\b|cache/i.test(path) || DISPOSABLE_TABLE.test(path.replace(/.*\/|\.\w+$/g, ''));
+
 /** Joins each database with its write-ahead log, which may hold all of its content. */
 export const joinSqliteLogs = (files: readonly SqliteFile[]): readonly SqliteFile[] =>
   [...Map.groupBy(files, ({ path }) => path.replace(/-wal$/, ''))].map(([path, parts]) => ({
@@ -166,6 +172,7 @@ export const joinSqliteLogs = (files: readonly SqliteFile[]): readonly SqliteFil
     sizeBytes: Math.max(...parts.map(({ sizeBytes }) => sizeBytes)),
     modifiedAtMs: Math.max(...parts.map(({ modifiedAtMs }) => modifiedAtMs)),
     tables: [...new Set(parts.flatMap(({ tables }) => tables))],
+    rows: parts.find(({ rows }) => rows)?.rows,
   }));
 
 /**

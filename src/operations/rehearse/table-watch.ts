@@ -18,7 +18,7 @@ import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { findServer } from '../databases/find-server.ts';
 import type { DatabaseServer } from '../databases/server.ts';
-import { watchSqliteFiles } from '../databases/sqlite-watch.ts';
+import { type SqliteChanges, type SqliteWatch, watchSqliteFiles } from '../databases/sqlite-watch.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { type CopyOptions, type Member, toCopyName } from '../restore/drill/copies.ts';
 
@@ -66,7 +66,8 @@ export class TableWatch {
   #obstacle: string | null = null;
   /** From when a second count is worth its time. Null until the first comparison. */
   #recountFromMs: number | null = null;
-  #compareFiles: (after: Desired) => Promise<readonly DataLoss[]> = async () => [];
+  #sqlite: SqliteWatch | undefined;
+  #files: SqliteChanges = { freshStarts: [], before: [], after: [], uncounted: [] };
 
   /** Whether the latest count shows a loss that holds the update. */
   get hasLoss(): boolean {
@@ -86,7 +87,7 @@ export class TableWatch {
   }
 
   #listFirstCounts(): readonly ServerTable[] {
-    return this.#watched.flatMap(({ before }) => before ?? []);
+    return [...this.#watched.flatMap(({ before }) => before ?? []), ...(this.#sqlite?.before ?? [])];
   }
 
   #findLosses(excused: readonly ServerTable[] = []): readonly DataLoss[] {
@@ -95,7 +96,11 @@ export class TableWatch {
       this.#compared,
       this.#latest.map((table) => ({ ...table, rows: counts.get(toId(table)) ?? table.rows })),
     ];
-    return [...findDeletions(before, after), ...this.#otherLosses, ...findShrunkenTables(before, after, this.#lowest)];
+    // The rule for whole databases also holds dropped tables, and applies only to the servers that the stack declares.
+    const files = new Set([...this.#files.before, ...this.#files.after].map(toId));
+    const isOfServer = (table: ServerTable): boolean => !files.has(toId(table));
+    const deletions = findDeletions(before.filter(isOfServer), after.filter(isOfServer));
+    return [...deletions, ...this.#otherLosses, ...findShrunkenTables(before, after, this.#lowest)];
   }
 
   async countBefore(ctx: OperationContext, planned: EvaluatedStack, members: readonly Member[], signal: AbortSignal) {
@@ -118,7 +123,7 @@ export class TableWatch {
     this.#services = findCopy(planned.name)!.services;
     const servers = listDatabases(planned.stack).map(({ service }) => service);
     const files = watchSqliteFiles(ctx, findCopy(planned.name)!, servers, signal);
-    [this.#compareFiles] = await Promise.all([files, ...counts]);
+    [this.#sqlite] = await Promise.all([files, ...counts]);
     this.#countedAtMs = ctx.deps.clock.nowMs();
   }
 
@@ -138,12 +143,20 @@ export class TableWatch {
       const hasSameFiles = trustsFiles || provider !== null || (isMarked ? await mark(server) : null);
       return { label, before, after, ...judgeUpdate(before, after, hasSameFiles) };
     });
-    const [files, ...servers] = await Promise.all([this.#compareFiles(desired), ...counts]);
-    if (this.#obstacle && this.#recountFromMs !== null) return;
+    const [files, ...servers] = await Promise.all([this.#sqlite!.compare(desired), ...counts]);
+    // A count that has missed a file must not clear the loss that an earlier one has seen.
+    const missesFile = this.hasLoss && files.uncounted.length > this.#files.uncounted.length;
+    if (missesFile || (this.#obstacle && this.#recountFromMs !== null)) return;
     const [before, after] = [servers.flatMap(({ before }) => before), servers.flatMap(({ after }) => after)];
-    this.lost = servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`));
+    this.lost = [
+      ...servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`)),
+      ...judgeUpdate(files.before, files.after, true).lost,
+    ];
     const freshStarts = findFreshStarts(before, after, addsInstance(this.#services, desired.services));
-    this.#otherLosses = [...freshStarts, ...files];
+    this.#otherLosses = [...freshStarts, ...files.freshStarts];
+    this.#files = files;
+    before.push(...files.before);
+    after.push(...files.after);
     if (isFilling(before, this.#latest, after)) this.#grewAtMs = ctx.deps.clock.nowMs();
     [this.#compared, this.#latest] = [before, after];
     for (const [id, rows] of indexRows(after)) this.#lowest.set(id, Math.min(rows, this.#lowest.get(id) ?? rows));
@@ -184,6 +197,9 @@ export class TableWatch {
       await this.awaitRefill(ctx, copy, options);
     }
     this.freshStarts = this.#losses.flatMap(({ holdsUpdate, detail }) => (holdsUpdate ? [] : detail));
+    this.gaps.push(
+      ...this.#files.uncounted.map((path) => `the rows of ${path} are not compared, because it cannot be counted`),
+    );
     const fault = this.#findFault();
     if (fault) throw fault;
   }

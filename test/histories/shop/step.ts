@@ -49,6 +49,9 @@ export const isServing = (model: Model): boolean => isReady(model) || isDiverted
 export const isDeployable = (world: ShopWorld): boolean =>
   !world.head.release.defect && !(refusesNewerSchema(world.head.release) && world.hasDroppedMigration());
 
+/** The gate holds an update that deletes more. */
+const MAX_PURGED_ORDERS = 49;
+
 const release = (world: ShopWorld) => ({ version: world.findHighest('version') + 1 });
 const migrate = (world: ShopWorld) => ({ ...release(world), schema: world.findHighest('schema') + 1 });
 const tune = ({ head }: ShopWorld) => ({ connections: head.release.connections + 1 });
@@ -58,7 +61,10 @@ export const CHANGES = {
   'release with a migration': migrate,
   'purge old orders': (world) => ({
     ...migrate(world),
-    purge: world.head.release.purge ?? { schema: migrate(world).schema, lastOrder: Math.ceil(world.client.lastId / 2) },
+    purge: world.head.release.purge ?? {
+      schema: migrate(world).schema,
+      lastOrder: Math.min(MAX_PURGED_ORDERS, Math.ceil(world.client.lastId / 2)),
+    },
   }),
   'tune the database': tune,
   'change the app and the database': (world) => ({ ...migrate(world), ...tune(world) }),

@@ -141,9 +141,69 @@ it('reads the tables of SQLite files only once a new file has appeared', async (
   const old = { path: 'app.db', sizeBytes: 1e6, modifiedAtMs: 1, tables: ['notes'] };
   const search = vi.spyOn(world.ctx.deps.payloads!, 'findSqliteFiles').mockResolvedValue([old]);
   const { desired } = world.sim.deps.store.applied('db')!;
-  const compare = await world.sim.run(watchSqliteFiles(world.ctx, desired, [], never));
-  expect(await world.sim.run(compare(desired))).toEqual([]);
+  const { compare } = await world.sim.run(watchSqliteFiles(world.ctx, desired, [], never));
+  expect((await world.sim.run(compare(desired))).freshStarts).toEqual([]);
   expect(search).not.toHaveBeenCalledWith(expect.anything(), true, never);
   search.mockResolvedValue([old, { ...old, path: 'new.db', sizeBytes: 8192, modifiedAtMs: 2 }]);
-  expect(await world.sim.run(compare(desired))).toMatchObject([{ holdsUpdate: true }]);
+  expect((await world.sim.run(compare(desired))).freshStarts).toMatchObject([{ holdsUpdate: true }]);
+});
+
+/** Deploys a stack with a volume, and returns the function that updates it. */
+async function deployNotes(world: RestoreWorld) {
+  const { sim } = world;
+  const app = new App(world.ctx.deps);
+  const release = async (version: string) => {
+    const services = { app: { image: `windlass-test/web:${version}`, volumes: ['rows:/rows'] } };
+    sim.source.push({
+      'notes/stack.yaml': `${HEAD}safeUpdates: when-possible\n`,
+      'notes/compose.yaml': JSON.stringify({ services, volumes: { rows: {} } }),
+    });
+    await sim.run(app.deployments.apply({ stacks: [], prune: false }, CALL));
+    return sim.run(app.stacks.get({ stack: 'notes' }));
+  };
+  await release('1');
+  world.data.set('notes_rows', 'rows');
+  await world.archive('notes', { volumes: { rows: 'rows' } });
+  return release;
+}
+
+it.each([
+  ['failed', 'deletes a fifth of', [{ name: 'notes', rows: 568 }]],
+  ['succeeded', 'drops', []],
+])('has %s with an update that %s a table of a SQLite file', async (outcome, _, left) => {
+  const openPayloads = RestoreWorld.prototype.payloads;
+  const payloads = vi.spyOn(RestoreWorld.prototype, 'payloads').mockImplementation(function (this: RestoreWorld, node) {
+    return { ...openPayloads.call(this, node), findSqliteFiles };
+  });
+  const world = new RestoreWorld();
+  onTestFinished(() => {
+    payloads.mockRestore();
+    return world.dispose();
+  });
+  async function findSqliteFiles() {
+    const isUpdated = world.sim.world.containersOf('notes-drill').some(({ spec }) => spec.image.endsWith('web:2'));
+    const rows = isUpdated ? left : [{ name: 'notes', rows: 699 }];
+    return [{ path: 'app.db', sizeBytes: 1e6, modifiedAtMs: 1, tables: [], rows }];
+  }
+  const release = await deployNotes(world);
+  const status = await release('2');
+  expect(status.lastRun?.outcome).toBe(outcome);
+  expect(status.lastRehearsal?.lostTables).toEqual([expect.stringContaining('699')]);
+});
+
+it.each([
+  ['failed', 'works', false],
+  ['succeeded', 'is down', true],
+])('has %s without a subnet for the copy of a stack that %s', async (outcome, _, isDown) => {
+  const world = new RestoreWorld();
+  onTestFinished(() => world.dispose());
+  const release = await deployNotes(world);
+  const { engine } = world.ctx.deps;
+  const up = engine.up.bind(engine);
+  const refusal = new Fault('ENGINE_REFUSED', 'all predefined address pools have been fully subnetted');
+  vi.spyOn(engine, 'up').mockImplementation((input) =>
+    input.project === 'notes' ? up(input) : Promise.reject(refusal),
+  );
+  if (isDown) world.sim.world.setHealth('notes-app-1', 'unhealthy');
+  expect((await release('2')).lastRun?.outcome).toBe(outcome);
 });

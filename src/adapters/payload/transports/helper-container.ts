@@ -37,13 +37,7 @@ export const WRITE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 
 
 type Command = readonly [string, ...string[]];
 
-export interface HelperTransport extends PayloadTransport, HelperCommands {
-  /**
-   * Streams what a command prints in the location, which it cannot change. Call `findCommandObstacle` first. Throws
-   * PAYLOAD_FAILED, with `exitCode` and `stderr` as data, if the command fails.
-   */
-  stream(location: PayloadLocation, command: Command, signal: AbortSignal): AsyncIterable<Buffer>;
-}
+export type HelperTransport = PayloadTransport & HelperCommands;
 
 export const toBind = (location: PayloadLocation, target: string, access: 'read' | 'write'): HelperBind => ({
   ...(location.kind === 'volume' ? { source: location.name, isVolume: true } : { source: location.path }),
