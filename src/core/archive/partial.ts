@@ -2,7 +2,7 @@
 import type { Attempt } from '../state/applied.ts';
 import { hasFullFirstBoot } from './archived-volumes.ts';
 import type { Manifest } from './manifest.ts';
-import { type JudgedArchive, listArchiveGaps } from './wholeness.ts';
+import { type JudgedArchive, listArchiveGaps, listMissedMounts } from './wholeness.ts';
 
 /** Returns one description for each gap of the archive. */
 export const describeUncoveredData = (manifest: JudgedArchive): readonly string[] =>
@@ -24,7 +24,7 @@ export function findBackupGaps(manifest: Manifest): Attempt['backupGaps'] {
     );
   // An app's restore jobs rebuild its excluded volumes from their dumps.
   const gaps = {
-    uncovered: list('uncovered'),
+    uncovered: listMissedMounts(manifest).map(({ service, target }) => `${target} of ${service}`),
     excluded: hasFullFirstBoot(manifest) ? [] : list('excluded'),
     isEmpty: !holdsData(manifest),
   };

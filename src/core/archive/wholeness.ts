@@ -80,14 +80,20 @@ export const formatGap = ({ detail, help }: ArchiveGap): string => (help ? `${de
 export const toWriterName = (container: string): string =>
   container.replace(/^[0-9a-f]{12}_/, '').replace(/[-_](?:\d+|run[-_][0-9a-f]+)$|\.(?:\d+|\w{25})\.\w{25}$/, '');
 
-function listOmissions({ mounts, notCaptured, images = [] }: JudgedArchive): readonly ArchiveGap[] {
-  if (!mounts) return notCaptured.filter(isLegacyOmission).map((detail) => ({ kind: 'uncovered', detail }));
+/** Lists the uncovered mounts that hold data. */
+export function listMissedMounts({ mounts = [], images = [] }: JudgedArchive): readonly MountCoverage[] {
   const isData = ({ service, source, target, reason }: MountCoverage): boolean => {
     const image = images.find((entry) => entry.service === service)?.reference ?? '';
     const uses = [{ service, image, target, isWritable: true }];
     return !UNASKED.includes(reason) || !isExpendablePlace({ name: source, uses });
   };
-  const missed = listUncoveredMounts({ mounts }).filter(isData);
+  return listUncoveredMounts({ mounts }).filter(isData);
+}
+
+function listOmissions(manifest: JudgedArchive): readonly ArchiveGap[] {
+  const { mounts, notCaptured } = manifest;
+  if (!mounts) return notCaptured.filter(isLegacyOmission).map((detail) => ({ kind: 'uncovered', detail }));
+  const missed = listMissedMounts(manifest);
   const byDetail = new Map(missed.map((mount) => [mount.detail, mount]));
   return [...byDetail.values()].map(({ reason, detail, help }) => ({
     kind: KINDS_BY_REASON.get(reason) ?? 'uncovered',

@@ -446,7 +446,7 @@ it.each(['damaged', 'unlisted'])('keeps an archive that is %s for a while, and t
   list.mockRestore();
   deps.state.archive.damagedAtMs.delete(archive);
   await shop.sim.run(clock.sleep(300_000));
-  expect((await shop.run('backup shop')).code).toBe(0);
+  expect(JSON.parse((await shop.run('backup shop -o json')).out).gaps).toMatchObject([{ kind: 'vanished' }]);
   await shop.startController();
   await shop.until(() => shop.countAlerts() === 2);
   expect(shop.listNotices()).toMatchObject([{ archive }]);
@@ -491,7 +491,7 @@ it('prunes the last archive from the store and a replica only after the acknowle
   const backUp = async (text: string): Promise<string> => {
     await sim.run(sim.clock.sleep(60_000));
     disk.volumes.set('shop_one', { a: text, b: text });
-    const id = await run('backup shop');
+    const { archive: id } = JSON.parse((await shop.run('backup shop -o json')).out);
     await run('backups replicate');
     return id;
   };
@@ -508,7 +508,9 @@ it('prunes the last archive from the store and a replica only after the acknowle
   const newest = await backUp('newer');
   await expectKept([newest, archive]);
   await run('stack acknowledge shop');
-  await expectKept([newest]);
+  await expectKept([newest, archive]);
+  const whole = await backUp('accepted');
+  await expectKept([whole]);
 });
 
 it('keeps the last archive, and restores only what is gone', async () => {

@@ -74,8 +74,11 @@ export async function runCommand(fleet: RemoteFleet, ...args: readonly string[])
   return report;
 }
 
+/** The table has mounts that no setting lists, so its archive is partial. */
 export async function backUp(fleet: RemoteFleet, stack: string) {
-  const report = await runCommand(fleet, 'backup', stack);
+  const { isDone, report } = await tryCommand(fleet, 'backup', stack);
+  expect(isDone, report).toBe(false);
+  expect(report).toMatch(/^[0-9a-f]{64}/);
   return { report, archive: /^[0-9a-f]{64}/.exec(report)?.[0] ?? '' };
 }
 
