@@ -51,7 +51,7 @@ const [controller, attacker] = [createWriter(), createWriter()];
 const archive = {
   ...({ kind: 'archive', id: ARCHIVE, stack: 'shop', group: null, purpose: 'backup' } as const),
   ...{ madeAtMs: NOW, sizeBytes: 10, blobs: 1, readAtMs: null, verifiedAtMs: null, damagedAtMs: null },
-  ...{ durationMs: 5, replicas: [], wasOf: null },
+  ...{ durationMs: 5, replicas: [], wasOf: null, commit: 'c'.repeat(40), reason: 'update' as const },
 };
 
 function encode(changes: Partial<Record<keyof StatusDocument, unknown>> = {}): Uint8Array {

@@ -152,6 +152,11 @@ describe('a folder that restic has walked', () => {
     expect(() => encodeManifest({ ...sampleManifest(), version: 8, caveats })).toThrow('caveats');
   });
 
+  it('needs version 12 for the reason of a backup before an update', () => {
+    expect(chooseManifestVersion([payload], false, { hasHostnames: true, hasReason: true })).toBe(12);
+    expect(() => encodeManifest({ ...sampleManifest(), version: 11, reason: 'update' })).toThrow('reason');
+  });
+
   it('needs version 11 for host names', () => {
     const hostnames = { mq: '0123456789ab' };
     expect(chooseManifestVersion([payload], false, { hasHostnames: true })).toBe(11);

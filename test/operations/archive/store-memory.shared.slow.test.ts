@@ -104,7 +104,7 @@ describe('an archive that only a replica has', () => {
     expect(listed).toMatchObject(expected);
     expect(listed[0]).not.toHaveProperty('store');
     expect((await run('backups', 'list', '--all-stores')).out).toMatch(
-      new RegExp(`^${older.slice(0, 12)} .* only offsite$`, 'm'),
+      new RegExp(`^${older.slice(0, 12)} .* only offsite +\\w{7} +manual$`, 'm'),
     );
     expect((await listTimelines(sim.ctx, {})).stacks).toMatchObject([{ archives: expected }]);
     const published = await collectStatus(sim.ctx, sim.deps.store.applied('shop')!.revision, signal);

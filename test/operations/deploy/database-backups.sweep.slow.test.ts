@@ -14,6 +14,7 @@ import { runHooksOfClients } from '../../../src/operations/lifecycle/client-hook
 import { findDatabaseClients } from '../../../src/operations/links/database-uses.ts';
 import { readCurrentFleet } from '../../../src/operations/source/current-fleet.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
+import { createReasonFinder } from '../../../src/state/archive-reasons.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 
@@ -135,6 +136,11 @@ it('reads a server once for each commit that updates five clients, and keeps its
     { reason: 'update' },
     { reason: 'update' },
   ]);
+  // An earlier release left only the runs.
+  for (const { listed } of await catalog.list(names[0])) {
+    deps.state.archive.reasons.delete(listed.id);
+    expect(createReasonFinder(deps)({ ...listed, ...{ reason: null } })).toBe('update');
+  }
   const fleetSnapshot = (await readCurrentFleet(sim.ctx))!;
   const prune = async () => (await sim.run(catalog.prune(fleetSnapshot, 'db', true))).filter(({ isKept }) => !isKept);
   expect(await prune()).toEqual([]);
