@@ -1,6 +1,7 @@
 // Reads the logs of the services that were asked, because their pages are never shown.
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { hideKeptSecrets } from '../resolve/kept-secrets.ts';
 import { listRunningContainers } from '../runtime/running-containers.ts';
 import type { AskedStack } from './service-client.ts';
 
@@ -14,6 +15,8 @@ async function readServiceLog(
 ): Promise<readonly string[]> {
   const [container] = (await listRunningContainers(ctx, desired, service, signal).catch(ignoreFault)) ?? [];
   if (!container) return [];
+  const name = typeof stack === 'string' ? stack : stack.name;
+  await hideKeptSecrets(ctx.forStack(name).deps, name);
   const { id: containerId, taskId } = container;
   const problem = { service, containerId, ...(taskId && { taskId }), code: 'SERVICE_UNHEALTHY', message: '' } as const;
   return ctx.runtimeFor(stack).readLogTail(problem);

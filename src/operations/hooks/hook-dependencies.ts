@@ -23,6 +23,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { loadPinnedModel } from '../images/pin-model.ts';
 import { getNodeFacts } from '../nodes/node-facts.ts';
 import { listNodesInUse } from '../nodes/nodes-in-use.ts';
+import { recordPastSecrets } from '../resolve/past-secrets.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets, wasInVault } from '../resolve/secrets.ts';
 import { readDrain } from '../runtime/compose/stop-service.ts';
@@ -168,6 +169,8 @@ export function createHookDeps(
             wasInVault(deps, stack.name, secret) ? { ...secret, policy: null } : secret,
           );
           const secretValues = (await openSecrets(deps, snapshot.listing, mintable, { mint: true })).values;
+          const bySource = new Map(secretValues.entries().map(([ref, value]) => [`secret ${ref}`, new Set([value])]));
+          await recordPastSecrets(deps, stack.name, bySource);
           const getSecret = (ref: string): string => {
             const value = secretValues.get(ref);
             if (value === undefined) throw new Fault('VAULT_SECRET_MISSING', `cannot read secret ${ref}`);

@@ -258,3 +258,24 @@ it('redacts a password in git as the container gets it', async () => {
   await readLogs();
   expect(sim.deps.redact('first-8d7f$6a5b')).toBe('[redacted]');
 });
+
+it('redacts each value of a secret file that is rewritten without a deploy', async () => {
+  writeHost('key', FIRST);
+  declare('secrets: [key]', '', `secrets: { key: { file: ${host}/key } }`);
+  await apply();
+  writeHost('key', SECOND);
+  await hideKeptSecrets(sim.deps, 'shop');
+  writeHost('key', THIRD);
+  await readLogs();
+  expect([FIRST, SECOND, THIRD].map(sim.deps.redact)).toEqual(['[redacted]', '[redacted]', '[redacted]']);
+});
+
+it('masks the words of a passphrase that Compose has split into arguments', async () => {
+  declare('command: serve --verbose $PHRASE');
+  writeHost('stacks/shop/.env', `PHRASE='correct "horse battery" staple'\n`);
+  await apply();
+  const stored = JSON.stringify(sim.deps.store.applied('shop'));
+  expect(stored).not.toMatch(/correct|horse|battery|staple/);
+  expect(stored).toContain('--verbose');
+  expect(sim.deps.redact('correct horse battery staple')).toBe('[redacted]');
+});
