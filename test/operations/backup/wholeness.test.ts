@@ -202,3 +202,13 @@ describe.each(['backup: { exclude: { data: ["*", "!orders"] } }', 'backup: { vol
     });
   },
 );
+
+it('calls a backup whole once `--without-data` has accepted the loss', async () => {
+  await deploy({ volumes: ['data:/data'] });
+  sim.world.remove('shop-app-1');
+  sim.world.engine.removeVolume('shop_data');
+  expect((await run('apply shop --yes --without-data')).code).toBe(0);
+  await run('apply --yes');
+  expect(await readJson('get shop')).toMatchObject({ leftBehind: [{ kind: 'vanished' }] });
+  await expectWhole();
+});
