@@ -23,13 +23,18 @@ function getKnownHistories(envelope: Envelope) {
   return known;
 }
 
-/** Registers a stack's history for redaction. It is empty if another key has encrypted it. */
-async function openHistory({ hide }: Ports, envelope: Envelope, stack: string, sealed: string): Promise<History> {
+/** Registers a stack's history for redaction. Returns null if the key is missing, or is another one. */
+async function openHistory(
+  { hide }: Ports,
+  envelope: Envelope,
+  stack: string,
+  sealed: string,
+): Promise<History | null> {
   const known = getKnownHistories(envelope);
   const last = known.get(stack);
   if (last?.sealed === sealed) return last.history;
   const text = await envelope.open(sealed).catch(ignoreFault);
-  if (!text) return {};
+  if (!text) return null;
   const history = JSON.parse(text) as History;
   for (const value of Object.values(history).flat(2)) hide(value);
   known.set(stack, { sealed, history });
@@ -50,7 +55,7 @@ export async function openKeptValues({ state, envelope }: Ports, stack: string) 
   return { values, isComplete: coversDeployed && texts.every(Boolean) };
 }
 
-/** Adds the current values to the history. Set `isComplete` if they are all that the stack's files use. */
+/** Adds the current values to the history. A deploy sets `isComplete`, because it has all that the stack's files use. */
 export async function recordPastSecrets(
   deps: Ports,
   stack: string,
@@ -58,15 +63,20 @@ export async function recordPastSecrets(
   { isComplete = false } = {},
 ): Promise<void> {
   const { envelope } = deps;
-  const { pastSecrets } = deps.state.stack;
+  const { pastSecrets, keptSecrets } = deps.state.stack;
   const record = async (envelope: Envelope): Promise<void> => {
     const stored = pastSecrets.get(stack);
     const before = stored ? await openHistory(deps, envelope, stack, stored) : {};
-    // An env file also holds settings, such as a domain. One that has moved into git is no longer hidden.
-    const isKept = (source: string): boolean => !isComplete || current.has(source) || MAYBE_SECRET.test(source);
-    const history = Object.fromEntries(Object.entries(before).filter(([source]) => isKept(source)));
     // Earlier releases kept the deployed values without their sources.
     const unnamed = stored ? [] : (await openKeptValues(deps, stack)).values;
+    const isLocked = stored
+      ? before === null
+      : unnamed.length === 0 && Boolean(keptSecrets.get(stack)?.versions.length);
+    // A lost key may be put back, so only a deploy starts again with a new one.
+    if (isLocked && !isComplete) return;
+    // An env file also holds settings, such as a domain. One that has moved into git is no longer hidden.
+    const isKept = (source: string): boolean => !isComplete || current.has(source) || MAYBE_SECRET.test(source);
+    const history = Object.fromEntries(Object.entries(before ?? {}).filter(([source]) => isKept(source)));
     if (unnamed.length > 0) history['secrets of an earlier release'] = [unnamed];
     for (const [source, values] of current) {
       const forms = [...values].sort();
@@ -89,6 +99,6 @@ export async function recordPastSecrets(
 export async function inheritPastSecrets(deps: Ports, stack: string, origin: string): Promise<void> {
   const sealed = deps.state.stack.pastSecrets.get(origin);
   if (!sealed || !deps.envelope || stack === origin) return;
-  const values = Object.values(await openHistory(deps, deps.envelope, origin, sealed)).flat(2);
+  const values = Object.values((await openHistory(deps, deps.envelope, origin, sealed)) ?? {}).flat(2);
   await recordPastSecrets(deps, stack, new Map([[`secrets of ${origin}`, new Set(values)]]));
 }

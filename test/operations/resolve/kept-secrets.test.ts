@@ -1,5 +1,14 @@
 // A secret stays redacted while a container that got it exists, and for ten rotations, whatever has happened to its source.
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -278,4 +287,18 @@ it('masks the words of a passphrase that Compose has split into arguments', asyn
   expect(stored).not.toMatch(/correct|horse|battery|staple/);
   expect(stored).toContain('--verbose');
   expect(sim.deps.redact('correct horse battery staple')).toBe('[redacted]');
+});
+
+it('neither creates a key nor forgets a value if logs are read while the key is away', async () => {
+  writeHost('key', FIRST);
+  declare('secrets: [key]', '', `secrets: { key: { file: ${host}/key } }`);
+  await apply();
+  writeHost('key', SECOND);
+  const key = join(sim.dir, 'age.key');
+  renameSync(key, `${key}.away`);
+  await readLogs();
+  expect(existsSync(key)).toBe(false);
+  renameSync(`${key}.away`, key);
+  await readLogs();
+  expect(sim.deps.redact(FIRST)).toBe('[redacted]');
 });
