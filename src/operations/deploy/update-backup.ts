@@ -7,7 +7,7 @@ import { formatAge } from '../../core/status/format-condition.ts';
 import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';
-import { dropAccepted } from '../accepted-stakes.ts';
+import { dropAccepted, isSameChange } from '../accepted-stakes.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { areSafeguardsDue } from '../hooks/due-phases.ts';
@@ -36,9 +36,15 @@ const UNREADABLE = /^(?:PAYLOAD_|DISK_TIMEOUT$|ENGINE_REFUSED$)/;
 /** No update repairs the trouble of a store or of the controller. */
 const NOT_OF_THE_STACK = /^(?:(?:ARCHIVE|REPOSITORY|RESTIC|SIGNING|STATE|VAULT)_|CANCELLED$|USAGE$)/;
 
-/** Whether the stack is down, or runs a mix of versions that only a deploy ends. */
-export const isFix = (deps: Dependencies, update: EvaluatedStack): boolean =>
-  isFixOfOutage(deps, update) || update.attempt?.touched === true;
+/**
+ * Whether the stack is down, or runs a mix of versions that only a deploy ends. An update that was held before the outage
+ * was not made to end it, and any crash would otherwise release that update.
+ */
+export function isFix(deps: Dependencies, update: EvaluatedStack): boolean {
+  const hold = deps.state.stack.startHolds.get(update.name);
+  if (hold?.code === 'BACKUP_INCOMPLETE' && isSameChange(hold, update)) return false;
+  return isFixOfOutage(deps, update) || update.attempt?.touched === true;
+}
 
 /** Throws the hold for those of the `stakes` that no operator has accepted. */
 export function assertAccepted(deps: Dependencies, update: EvaluatedStack, stakes: readonly Stake[]): void {

@@ -135,6 +135,34 @@ describe('data that the backup lacks', () => {
     expect(await host.apply(toFiles('./data', '2'))).toBeNull();
   });
 
+  it('stays held through outages, which the controller heals, and goes on after the cure', async () => {
+    const host = createHost();
+    const { sim } = host;
+    const settings = { ...ACTION, onFailure: 'rollback' };
+    await host.apply(render(release(host.orders, '1'), settings));
+    const controller = new Controller({ deps: host.getDeps(), pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    const waitUntil = async (isDone: () => unknown): Promise<void> => {
+      for (let seconds = 0; seconds < 60 && !isDone(); seconds++) await sim.run(sim.clock.sleep(1_000));
+      expect(isDone(), JSON.stringify(sim.deps.store.conditions('shop'))).toBeTruthy();
+    };
+    sim.source.push(render(release(host.orders, '2'), settings));
+    await sim.run(controller.start());
+    await waitUntil(() => readStartHold(sim.deps, 'shop'));
+    const { id } = host.findContainer('app');
+    for (const service of ['web', 'app', 'web']) {
+      sim.world.kill(`shop-${service}-1`);
+      await waitUntil(() => host.findContainer(service).state === 'running');
+      await sim.run(sim.clock.sleep(600_000));
+    }
+    expect(host.findContainer('app').id).toBe(id);
+    const cure = sim.source.push(
+      render(release(host.orders, '2'), { ...settings, backup: { hostPaths: [host.orders] } }),
+    );
+    await waitUntil(() => sim.deps.store.applied('shop')?.revision === cure);
+    await sim.run(controller.stop());
+    expect(sim.deps.store.runs({ stack: 'shop', operations: ['rollback'] })).toEqual([]);
+  });
+
   it('holds nothing if the folder is empty', async () => {
     const host = createHost();
     rmSync(join(host.orders, 'list'));
