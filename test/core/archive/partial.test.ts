@@ -15,6 +15,8 @@ it.each([
   ['volume shop_tmp lies in memory', false],
   ['socket mysql.sock', false],
 ])('%s: %s', (omission, isUncovered) => {
-  expect(describeUncoveredData({ payloads: [], quiesced: [], notCaptured: [omission] })).toEqual(isUncovered ? [omission] : []);
+  expect(describeUncoveredData({ payloads: [], quiesced: [], notCaptured: [omission] })).toEqual(
+    isUncovered ? [omission] : [],
+  );
   expect(describeUncoveredData({ payloads: [], quiesced: [], notCaptured: [omission], mounts: [] })).toEqual([]);
 });
