@@ -33,21 +33,54 @@ const DATABASE_HOST =
 const EXPRESSION = /^(?:process|os|env|config|settings|self|this|import)\.|[A-Z_]/;
 const COMMENT = /^[ \t]*(?:#|;|\/\/).*/gm;
 
+const HOST_WITH_PORT = /(?<![\w.-])([\w.-]+)(?::|\s+(?:-p|-P|--port)[\s=]*)(\d+)/g;
+/** Matches `CACHE_HOST=db` and `port: 5432`, and captures what stands before `host` or `port`. */
+const HOST_OR_PORT =
+  /(?<!\w)(\w{0,40}?)(?:host(?:name)?|server|addr(?:ess)?|(port))["']?[ \t]*(?:=>?|:)[ \t]*["']?([\w.-]+)(?![\w(])/gi;
+/** A host and a port belong together if their keys begin alike and at most this many characters lie between them. */
+const MAX_PAIR_DISTANCE = 300;
+
+/** The usual ports of SQL Server, etcd, MySQL, PostgreSQL, Redis, PgBouncer and MongoDB, which no web application uses. */
+export const DATABASE_PORTS: readonly number[] = [1433, 2379, 3306, 5432, 6379, 6432, 27017];
+
+/** Lists each port that the text names, with its host. The two may be separate settings. */
+function listEndpoints(text: string): readonly { readonly host: string; readonly port: number }[] {
+  const endpoints = Array.from(text.matchAll(HOST_WITH_PORT), ([, host = '', port]) => ({ host, port: Number(port) }));
+  const byPrefix = Map.groupBy(text.matchAll(HOST_OR_PORT), ([, prefix = '']) => prefix.toLowerCase());
+  for (const settings of byPrefix.values())
+    for (const [position, { 2: isPort, 3: port, index }] of settings.entries()) {
+      if (!isPort) continue;
+      // A file usually has the host before its port, and a section of it may have both in either order.
+      const host = [settings[position - 1], settings[position + 1]].find(
+        (other) => other && !other[2] && Math.abs(other.index - index) <= MAX_PAIR_DISTANCE,
+      )?.[3];
+      if (host !== undefined) endpoints.push({ host, port: Number(port) });
+    }
+  return endpoints;
+}
+
 /**
  * Lists the database hosts that Docker's networks do not resolve: addresses and names with a domain. A host also counts
- * if it stands before one of the `publishedPorts` of known servers.
+ * if it comes with the usual port of a database, or with one of the `publishedPorts` of known servers. With a published
+ * port that is not a usual one, a database's name without a domain counts too, because it is the name of a machine.
  */
 export function listRoutedDatabaseHosts(
   texts: readonly string[],
   publishedPorts: readonly number[],
 ): readonly string[] {
   const text = texts.join('\n').replace(COMMENT, '').replace(URL_LOGIN, '');
-  const named = [...text.matchAll(DATABASE_URL), ...text.matchAll(DATABASE_HOST)];
-  const withPort = text
-    .matchAll(/(?<![\w.-])([\w.-]+)(?::|\s+(?:-p|--port)[\s=]*)(\d+)/gi)
-    .filter(([, , port]) => publishedPorts.includes(Number(port)));
-  const hosts = new Set([...named, ...withPort].map(([, host = '']) => host));
-  return [...hosts].filter(
-    (host) => /\w\.\w/.test(host) && !EXPRESSION.test(host) && !/^(?:127\.|0\.0\.0\.0$|tasks\.)/.test(host),
-  );
+  const hasDomain = (host: string): boolean => /\w\.\w/.test(host);
+  const named = [...text.matchAll(DATABASE_URL), ...text.matchAll(DATABASE_HOST)].map(([, host = '']) => host);
+  const withPort = listEndpoints(text).filter(({ host, port }) => {
+    if (DATABASE_PORTS.includes(port)) return hasDomain(host);
+    return publishedPorts.includes(port) && (hasDomain(host) || named.includes(host));
+  });
+  const hosts = new Set([...named.filter(hasDomain), ...withPort.map(({ host }) => host)]);
+  return [...hosts].filter((host) => !EXPRESSION.test(host) && !/^(?:127\.|0\.0\.0\.0$|localhost$|tasks\.)/.test(host));
 }
+
+/** Whether the path is the socket of a database server, or the folder in which such a server puts it. */
+export const isDatabaseSocket = (path: string): boolean =>
+  /\/run\/(?:postgresql|mysqld?|mariadb|redis|valkey)$|\.s\.PGSQL\.\d+$|(?:mysql|maria|mongo|redis|valkey)[^/]*(?:\/[^/]*)?\.sock$/.test(
+    path,
+  );

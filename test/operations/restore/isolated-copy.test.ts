@@ -130,6 +130,26 @@ describe('a copy', () => {
     expect(await plan({ ...request, isolated: false })).toMatchObject({ kind: 'plan' });
   });
 
+  it('waits if it names the published port of a database whose image is not known', async () => {
+    const { archive, plan } = await deployShop({
+      'stacks/db/compose.yaml': DB.replace('volumes: [', 'ports: ["12379:2379"], volumes: ['),
+      'stacks/shop/compose.yaml': declareShop('ENDPOINTS: "http://192.0.2.7:12379"'),
+    });
+    const planned = await plan({ kind: 'Restore', ...COPY, archive, isolated: true });
+    expect(planned).toMatchObject({ why: expect.stringContaining('192.0.2.7') });
+  });
+
+  it.each([
+    ['/run/mysqld/mysqld.sock:/tmp/db.sock:ro', 'wait'],
+    ['/srv/sockets:/var/run/postgresql:ro', 'wait'],
+    ['/var/run/docker.sock:/var/run/docker.sock:ro', 'plan'],
+    ['data:/var/run/postgresql', 'plan'],
+  ])('that mounts %s gets the answer %s', async (mount, kind) => {
+    const compose = declareShop().replace('"data:/data"', `"data:/data", "${mount}"`);
+    const { archive, plan } = await deployShop({ 'stacks/shop/compose.yaml': compose });
+    expect(await plan({ kind: 'Restore', ...COPY, archive, isolated: true })).toMatchObject({ kind });
+  });
+
   it('gets a live provider only if its request names it', async () => {
     const { world, archive } = await group.deployShop();
     const request = { archive, stacks: ['pg', 'api'], rename: { api: 'api2' }, isolated: true };
@@ -195,6 +215,15 @@ it.each([
   ['DATABASE_URL=postgres://shop:secret@db.example.com/shop', ['db.example.com']],
   ['WORDPRESS_DB_HOST=172.17.0.1:3306', ['172.17.0.1']],
   ['redis-cli -h 172.17.0.1 -p 16379', ['172.17.0.1']],
+  ['CACHE_HOST=172.17.0.1\nMAIL_HOST=192.0.2.9\nCACHE_PORT=16379', ['172.17.0.1']],
+  ['DSN=host=192.0.2.7 user=shop port=5432', ['192.0.2.7']],
+  ['[database]\nHOST = 192.0.2.7:3306', ['192.0.2.7']],
+  ['mail:\n  host: 192.0.2.9\n  port: 25\nstore:\n  host: 192.0.2.7\n  port: 5432', ['192.0.2.7']],
+  ['REDIS_URL=redis://nas:16379', ['nas']],
+  ['mail:\n  host: 192.0.2.9\n  port: 25\nstore:\n  host: db\n  port: 5432', []],
+  ['redis-server --port 16379', []],
+  ['REDIS_URL=redis://localhost:16379', []],
+  ['PUBLIC_URL=http://192.0.2.7:8080', []],
   ['REDIS_URL=redis://redis:6379', []],
   ['PGHOST=127.0.0.1', []],
   ['# DB_HOST=db.example.com', []],

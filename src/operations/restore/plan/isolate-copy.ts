@@ -1,10 +1,12 @@
 // Decides whether a restored stack is a copy that runs beside its original, and what that copy may still reach.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
-import { listRoutedDatabaseHosts } from '../../../core/databases/addresses.ts';
+import { DATABASE_PORTS, isDatabaseSocket, listRoutedDatabaseHosts } from '../../../core/databases/addresses.ts';
 import { listDatabaseServers } from '../../../core/databases/servers.ts';
+import { isWithin } from '../../../core/paths.ts';
 import { type Isolation, isNamedAfter, nameReplacement } from '../../../core/render/isolation.ts';
 import type { DesiredNetwork } from '../../../core/state/desired.ts';
+import { type ContainerMount, listServiceMounts } from '../../../core/state/service-mounts.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { readArchivedIsolation } from '../../archive/archived-isolation.ts';
@@ -14,6 +16,7 @@ import { findReplacement } from '../../guards/blocking-states.ts';
 import { listHostNames, loadSettingTexts, type Version } from '../../links/host-names.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import type { RestoredArchive } from './other-owners.ts';
 
 export type CopyRequest = Omit<RestoreRequest, 'archive'>;
@@ -146,7 +149,31 @@ export async function findCopyObstacle(
 ): Promise<string | null> {
   if (!request.isolated || (request.target ?? request.stack) === request.stack) return null;
   const providers = Object.fromEntries(Object.entries(integrate).map(([plug, { provider }]) => [plug, provider]));
-  return findSharedProvider(request, providers) ?? findRoutedDatabase(ctx, request, version);
+  return (
+    findSharedProvider(request, providers) ??
+    findSharedSocket(ctx.deps, request, version) ??
+    findRoutedDatabase(ctx, request, version)
+  );
+}
+
+/** A socket needs no network. The copy has its own only in its tree and in the volumes of its project. */
+function findSharedSocket(
+  { settings }: Dependencies,
+  { stack, target = stack, vars = {} }: CopyRequest,
+  { resolved: { desired } }: Version,
+): string | null {
+  // Another node has other sockets at the same paths.
+  if (getNodeName(stack) !== getNodeName(target)) return null;
+  const listShared = (mount: ContainerMount): readonly string[] => {
+    if (mount.kind === 'volume')
+      return desired.volumes.some(({ name, external }) => name === mount.name && external) ? [mount.name] : [];
+    return mount.kind === 'bind' && !isWithin(mount.path, getTreeDir(settings.stateDir, target)) ? [mount.path] : [];
+  };
+  for (const mount of desired.services.flatMap(listServiceMounts))
+    for (const source of listShared(mount))
+      if ([source, mount.target].some(isDatabaseSocket) && !Object.values(vars).includes(source))
+        return `${target} would write to the database of ${stack} through the socket in ${source}: create a new request that shares the database with --no-isolation`;
+  return null;
 }
 
 /** A plug may lead to its provider by any address, so a new copy waits until its request names a provider for each. */
@@ -176,12 +203,22 @@ export async function findRoutedDatabase(
   const { store, redact } = ctx.deps;
   const { desired } = version.resolved;
   const others = store.allApplied().filter((other) => !providers.includes(other.stack));
-  const published = others
-    .flatMap((other) => listDatabaseServers(other.desired, undefined))
-    .flatMap(({ ports }) => ports.map((port) => port.published));
+  const published = others.flatMap((other) => {
+    const servers = listDatabaseServers(other.desired, undefined);
+    return other.desired.services.flatMap((service) =>
+      service.ports.flatMap((port) =>
+        servers.includes(service) || DATABASE_PORTS.includes(port.target) ? port.published : [],
+      ),
+    );
+  });
   const { services } = await version.resolved.project();
   const known = [
-    ...desired.services.flatMap((service) => listHostNames(desired, service)),
+    // The name of another stack's service leads nowhere, because the copy shares no network with that stack.
+    ...[desired, ...others.map((other) => other.desired)].flatMap((each) =>
+      each.services.flatMap((service) =>
+        listHostNames(each, service).filter((name) => each === desired || !name.includes('.')),
+      ),
+    ),
     ...Object.values(services).flatMap(({ extra_hosts: hosts = [] }) => hosts.map((host) => host.split(/[=:]/)[0])),
   ];
   const isInside = (host: string): boolean =>
