@@ -43,6 +43,14 @@ it('removes those with a `$` without the key that opens the deployed values', as
   expect([...readFiles().values()].join().match(/Clear\d(?:logi|argument|label)/)).toBeNull();
 });
 
+it('is not stopped by a row that is not JSON', async () => {
+  const { run, readFiles, open } = unpackClearSecrets();
+  using database = open();
+  database.exec("INSERT INTO named_values VALUES ('job-log/other', '{')");
+  expect((await run('history', 'pin-clear')).code).toBe(0);
+  expect([...readFiles().values()].join().match(/Clear\d(?:logi|argument|label)/)).toBeNull();
+});
+
 it('tries again if a reader has kept the write-ahead log from being emptied', async () => {
   const { run, readFiles, open } = unpackClearSecrets();
   using reader = open();

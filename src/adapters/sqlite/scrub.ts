@@ -2,6 +2,7 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { parseJson } from '../../core/json.ts';
 import { DOCUMENT_TABLES } from './schema.ts';
 import { withSqliteFaults } from './sqlite-fault.ts';
 
@@ -30,7 +31,9 @@ function scrubFile(path: string, rewrite: Rewrite): boolean {
     const isJson = column === 'body';
     const rows = sqlite.prepare(`SELECT rowid AS row, ${key} AS place, ${column} AS text FROM ${table}`).all();
     for (const { row = null, place, text } of rows) {
-      const before = isJson ? JSON.parse(String(text)) : text;
+      const before = isJson ? parseJson(String(text)) : text;
+      // Every command starts with this, so a damaged row must stop only those that need the row.
+      if (before === undefined) continue;
       const after = rewrite(before, String(place));
       if (JSON.stringify(after) === JSON.stringify(before)) continue;
       sqlite.prepare(update).run(isJson ? JSON.stringify(after) : String(after), row);
