@@ -94,6 +94,7 @@ export class State {
       lastPassedDrills,
       pastSecrets,
       proxyTrust,
+      proxyTrustOfData,
       ...lost
     } = this.stack;
     for (const repository of Object.values(lost)) repository.deleteAllOf(name);

@@ -12,6 +12,7 @@ import type { Dependencies } from '../dependencies.ts';
 
 /** The name of the app and of its service. */
 const KEYCLOAK = 'keycloak';
+const DATABASE_PLUG = 'database';
 const TEMPLATE = `${KEYCLOAK}/compose.yaml`;
 const TRUSTING_TEMPLATE = `${KEYCLOAK}/former/2/compose.yaml`;
 const [HOSTNAME, PROXY_HEADERS] = ['KC_HOSTNAME', 'KC_PROXY_HEADERS'];
@@ -42,8 +43,22 @@ export function rememberProxyTrust(deps: StoredState, stack: string): void {
   else proxyTrust.delete(stack);
 }
 
+/** All of Keycloak's data is in its provider, so a stack that was renamed or declared again is still the same server. */
+function continuesTrustingServer(deps: StoredState, { name, integrate }: LoadedStack): boolean {
+  const provider = integrate[DATABASE_PLUG];
+  if (provider === undefined || isInInventory(deps, name)) return false;
+  if (deps.state.stack.proxyTrustOfData.get(provider)) return true;
+  // The first commit that this release reads may be the rename.
+  const network = `${getProjectName(provider)}_default`;
+  return listInventory(deps).some(
+    ({ stack, desired }) => desired.networks.some((used) => used.name === network) && hasProxyTrust(deps, stack),
+  );
+}
+
 export const trustsAnyHost = (deps: StoredState, stack: LoadedStack): boolean =>
-  isBundledKeycloak(stack) && !stack.vars['hostname'] && hasProxyTrust(deps, stack.name);
+  isBundledKeycloak(stack) &&
+  !stack.vars['hostname'] &&
+  (hasProxyTrust(deps, stack.name) || continuesTrustingServer(deps, stack));
 
 /**
  * Returns the stack with the template that it keeps. With `mayObserve`, the result is remembered, and a controller that
@@ -61,6 +76,10 @@ export async function keepProxyTrust(
     if (!isInInventory(deps, stack.name) && (await runsWithProxyTrust(deps, stack).catch(ignoreFault)))
       deps.state.stack.proxyTrust.put(stack.name, true);
     rememberProxyTrust(deps, stack.name);
+    const provider = stack.integrate[DATABASE_PLUG];
+    const { proxyTrustOfData } = deps.state.stack;
+    if (provider !== undefined && !proxyTrustOfData.get(provider) && hasProxyTrust(deps, stack.name))
+      proxyTrustOfData.put(provider, true);
   }
   if (!trustsAnyHost(deps, stack)) return stack;
   const { app } = stack.layout;

@@ -52,6 +52,8 @@ export function defineStackScope(store: StateStore) {
     installing: define<Applied>('installing/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** Set for a Keycloak that trusts a proxy's headers without `hostname`. */
     proxyTrust: define<true>('proxy-trust/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** Set for the provider that holds the data of such a Keycloak. */
+    proxyTrustOfData: define<true>('proxy-trust-of-data/', { clearOn: ['purge', 'drill-end'] }),
     /** What running work is doing, by `STACK/WORK`. A value is deleted when its run ends or is closed after a crash. */
     currentSteps: define<{
       readonly stack: string;

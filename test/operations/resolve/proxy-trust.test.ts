@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { checkApps } from '../../../src/app/system/doctor/app-check.ts';
 import { readBundledApps } from '../../../src/bootstrap/package-files.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { listBundledFiles, rememberProxyTrust } from '../../../src/operations/resolve/proxy-trust.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
 import { SwarmDataWorld } from '../../sim/swarm-data-world.ts';
@@ -12,15 +13,22 @@ const HOSTNAME = 'https://login.example.org';
 let world: SwarmDataWorld;
 let sim: SimEnvironment;
 
-/** The real template, without the database and the health check, which the simulated engine cannot run. */
+/** The real template, without the database's login and the health check, which the simulated engine cannot run. */
 const simplify = (path: string): string =>
-  APPS[`keycloak/${path}`]!.replace(/ {4}healthcheck:.*/s, '').replace(/\{\{ plugs[^}]*\}\}/g, 'db');
+  APPS[`keycloak/${path}`]!.replace(/ {4}healthcheck:.*?(?= {4}networks:)/s, '').replace(
+    /\{\{ plugs\.database\.(?!network)[^}]*\}\}/g,
+    'db',
+  );
+const declare = (kind: string, fields: object): string =>
+  JSON.stringify({ apiVersion: 'windlass/v1', kind, ...fields });
 
 function startRelease(release: 'earlier' | 'current'): void {
   const vars = { image: '', hostname: '', adminUser: 'admin', adminPassword: 'x', realm: 'main' };
   const declared = Object.fromEntries(Object.entries(vars).map(([name, value]) => [name, { default: value }]));
   const bundled = {
-    'keycloak/app.yaml': JSON.stringify({ apiVersion: 'windlass/v1', kind: 'App', version: '26.3', vars: declared }),
+    'keycloak/app.yaml': declare('App', { version: '26.3', vars: declared, plugs: { database: { interface: 'sql' } } }),
+    'sql/app.yaml': declare('App', { version: '1', provides: { sql: { host: 'db' } } }),
+    'sql/compose.yaml': 'services: { db: { image: "keycloak:1" } }',
     'keycloak/compose.yaml': simplify(release === 'current' ? 'compose.yaml' : 'former/2/compose.yaml'),
     ...(release === 'current' && {
       'keycloak/former/1/compose.yaml': simplify('former/1/compose.yaml'),
@@ -40,16 +48,19 @@ afterEach(() => world.dispose());
 
 describe.each(['compose', 'swarm'])('on %s', (runtime) => {
   /** Returns whether anything was deployed. */
-  async function deploy(vars: Record<string, string> = {}): Promise<boolean> {
-    const stack = { apiVersion: 'windlass/v1', kind: 'Stack', app: 'keycloak', runtime };
-    sim.source.push({ 'stacks/sso.yaml': JSON.stringify({ ...stack, vars: { image: 'keycloak:1', ...vars } }) });
-    expect(await sim.evaluate()).toMatchObject([{ kind: 'evaluated' }]);
+  async function deploy(vars: Record<string, string> = {}, name = 'sso', database = 'pg'): Promise<boolean> {
+    const stack = { app: 'keycloak', runtime, integrate: { database }, vars: { image: 'keycloak:1', ...vars } };
+    sim.source.push({
+      'stacks/sso.yaml': null,
+      [`stacks/${database}.yaml`]: declare('Stack', { app: 'sql', runtime }),
+      [`stacks/${name}.yaml`]: declare('Stack', stack),
+    });
     const outcome = await sim.apply();
     expect(outcome?.failures ?? new Map()).toEqual(new Map());
     return outcome !== null;
   }
-  const trustsProxy = (): boolean =>
-    'environment.KC_PROXY_HEADERS' in sim.deps.store.applied('sso')!.desired.services[0]!.fields;
+  const trustsProxy = (name = 'sso'): boolean =>
+    'environment.KC_PROXY_HEADERS' in sim.deps.store.applied(name)!.desired.services[0]!.fields;
   const listWarnings = async () =>
     (await sim.run(checkApps(sim.ctx, sim.source.head!, new AbortController().signal))).map(({ check }) => check);
   async function readArchivedTemplate(): Promise<string | undefined> {
@@ -90,6 +101,24 @@ describe.each(['compose', 'swarm'])('on %s', (runtime) => {
     expect(await listWarnings()).not.toContain('hostname of sso');
     await deploy();
     expect(trustsProxy()).toBe(true);
+  });
+
+  it('a deployed server keeps its trust through a rename', async () => {
+    await upgradeDeployed();
+    await deploy({}, 'login');
+    expect(trustsProxy('login')).toBe(true);
+  });
+
+  it.each([
+    ['pg', true],
+    ['empty', false],
+  ])('a server that is declared again on the database %s has the trust: %s', async (database, isTrusting) => {
+    await upgradeDeployed();
+    await deploy();
+    sim.source.push({ 'stacks/sso.yaml': null });
+    await sim.run(uninstall(sim.ctx, sim.deps.store.applied('sso')!, 'test', new AbortController().signal));
+    await deploy({}, 'sso', database);
+    expect(trustsProxy()).toBe(isTrusting);
   });
 
   it('a deployed server keeps its trust when a bootstrap forgets the deploy', async () => {
