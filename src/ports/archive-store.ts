@@ -35,7 +35,7 @@ export type ArchiveStoreEntry =
        */
       readonly sizeBytes: number;
       readonly blobs: number;
-      /** Set if the archive is not whole, as wholeness.ts decides. */
+      /** Set if the archive is not whole. */
       readonly partial?: true;
       /** Set beside `partial` if the archive was taken while data had vanished. */
       readonly vanished?: true;

@@ -21,7 +21,6 @@ export interface DesiredSwarmFile {
   readonly contentDigest?: string;
 }
 
-/** The desired services, networks, configs and secrets of a stack. It has no secret values, so it can be stored. */
 /** A port that the Compose file binds to one address of the host. */
 export interface AddressedPort {
   readonly service: string;
@@ -30,6 +29,7 @@ export interface AddressedPort {
   readonly port: string;
 }
 
+/** The desired services, networks, configs and secrets of a stack. It has no secret values, so it can be stored. */
 export interface DesiredSwarm {
   readonly services: readonly DesiredSwarmService[];
   readonly networks: readonly { readonly spec: NamedSpec; readonly isExternal: boolean }[];

@@ -49,9 +49,13 @@ interface PruneFacts {
   readonly isScheduled: boolean;
 }
 
-/** A group archive has the marks of its members. */
-export interface ListedArchive extends ArchiveOrigin, WholenessMarks {
+// The OpenAPI generator loses the fields of a second base type, so `WholenessMarks` is written out here.
+export interface ListedArchive extends ArchiveOrigin {
   readonly listed: ArchiveStoreEntry;
+  /** Set if the archive, or a member of the group, is not whole. */
+  readonly partial?: true;
+  /** Set beside `partial` if the archive, or a member of the group, was taken while data had vanished. */
+  readonly vanished?: true;
   /** When the archive last passed `backups verify`, or null if it never has. */
   readonly readAtMs: number | null;
   /** When the archive last passed a drill, or null if it never has. */
