@@ -1,6 +1,6 @@
 // Decides whether an update has deleted most of a database, or has started afresh beside the old data.
 import { formatSize } from '../size.ts';
-import type { TableRows } from './tables.ts';
+import type { TableRows, TableSize } from './tables.ts';
 
 /** A smaller database may consist mostly of the defaults and the bookkeeping that migrations rewrite. */
 const MIN_ROWS_FOR_DELETION = 500;
@@ -13,7 +13,7 @@ const DISPOSABLE_TABLE = /session|cache|(?:^|_)te?mp(?:_|$)|(?:^|_)(?:token|nonc
 /** A schema, database or file with such a name repeats the application's tables on purpose. */
 const SIDE_COPY = /archive|audit|history|shadow|backup|snapshot|\bbak\b/gi;
 
-export interface ServerTable extends TableRows {
+export interface ServerTable extends TableSize {
   /** The service, as `STACK/SERVICE` if it belongs to another stack. */
   readonly server: string;
 }
@@ -25,7 +25,7 @@ export interface SqliteFile {
   readonly modifiedAtMs: number;
   readonly tables: readonly string[];
   /** Set if the rows of the database were asked for, and could be counted. */
-  readonly rows?: readonly TableRows[] | undefined;
+  readonly rows?: readonly TableSize[] | undefined;
 }
 
 export interface DataLoss {
@@ -37,7 +37,7 @@ export interface DataLoss {
 }
 
 export const toId = ({ server, name }: ServerTable): string => `${server}: ${name}`;
-const toDatabase = ({ server, name }: ServerTable): string => `${server}: ${name.split('.')[0]}`;
+export const toDatabase = ({ server, name }: ServerTable): string => `${server}: ${name.split('.')[0]}`;
 const toSchema = ({ server, name }: ServerTable): string => `${server}: ${name.slice(0, name.lastIndexOf('.'))}`;
 const toBareName = ({ name }: ServerTable): string => name.slice(name.lastIndexOf('.') + 1);
 const addRows = (tables: readonly TableRows[] = []): number => tables.reduce((sum, { rows }) => sum + rows, 0);

@@ -69,6 +69,10 @@ if [ -n "$user" ] && (MYSQL_PWD=$user_password; sql --user="$user" -e 'DO 1' 2>/
 
 const tables = String.raw`
 hex="HEX(CONCAT(table_schema, '.', table_name))"
+if [ "$*" = columns ]; then
+  sql -e "SELECT $hex, $hex, COUNT(*) FROM information_schema.columns WHERE table_schema NOT IN $system GROUP BY 1, 2"
+  exit
+fi
 if [ "$*" != count ]; then sql -e "SELECT $hex, $hex, 0 FROM $own_tables"; exit; fi
 queries=$(sql -e "SELECT CONCAT('SELECT ''', $hex, ' ', $hex, ''', COUNT(*) FROM ', $(quote table_schema), '.',
   $(quote table_name), IF(table_type = 'BASE TABLE', ';', ' FOR SYSTEM_TIME ALL;')) FROM $own_tables")

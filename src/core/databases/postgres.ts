@@ -74,6 +74,7 @@ done </etc/hosts
 const tables = String.raw`
 rows="'0'"
 [ "$*" != count ] || rows="format('count(*) FROM ONLY %s', c.oid::regclass)"
+[ "$*" != columns ] || rows=c.relnatts
 in_each_database "SET search_path = pg_catalog;
 WITH RECURSIVE roots AS (
   SELECT oid, oid AS root FROM pg_class WHERE relkind IN ('r', 'p') AND NOT relispartition

@@ -77,7 +77,7 @@ export interface Recipe {
     readonly inspect: string;
     /**
      * Prints `NAME COUNTED_AS ROWS` for each table, with the names in hex. `COUNTED_AS` is `-` for an extension's table.
-     * `ROWS` is 0 unless the argument is `count`.
+     * `ROWS` is 0 unless the argument is `count`. With `columns`, it is a number that grows with each added column.
      */
     readonly tables: string;
     readonly dump: string;

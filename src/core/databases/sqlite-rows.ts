@@ -1,6 +1,6 @@
 // Counts the rows of a SQLite database from the bytes of its file and its write-ahead log, as they stream past. A
 // container has written those bytes, so they never reach the SQLite library in the controller.
-import type { TableRows } from './tables.ts';
+import type { TableSize } from './tables.ts';
 
 const MAGIC = 'SQLite format 3\0';
 const FILE_HEADER_BYTES = 100;
@@ -17,7 +17,7 @@ interface Page {
   readonly rows: number;
   readonly children: readonly number[];
   /** What the page declares if it is a part of the schema. A virtual table has the root 0. */
-  readonly tables: readonly { readonly name: string; readonly root: number }[];
+  readonly tables: readonly { readonly name: string; readonly root: number; readonly columns: number | undefined }[];
 }
 
 export class SqliteRowCounter {
@@ -44,18 +44,18 @@ export class SqliteRowCounter {
   }
 
   /** Returns no tables for a file of another format, and null for a database that is damaged, torn or too large. */
-  count(): readonly TableRows[] | null {
+  count(): readonly TableSize[] | null {
     if (this.#pageBytes === 0) return [];
     const visited = new Set<number>();
     const declared = this.#state === 'invalid' ? null : this.#walk(1, visited)?.flatMap(({ tables }) => tables);
     if (!declared) return null;
     const virtual = new Set(declared.flatMap(({ name, root }) => (root === 0 ? name : [])));
-    const tables: TableRows[] = [];
-    for (const { name, root } of declared) {
+    const tables: TableSize[] = [];
+    for (const { name, root, columns } of declared) {
       if (root === 0 || name.startsWith('sqlite_') || virtual.has(SHADOW.exec(name)?.[1] ?? '')) continue;
       const pages = this.#walk(root, visited);
       if (!pages) return null;
-      tables.push({ name, rows: pages.reduce((sum, { rows }) => sum + rows, 0) });
+      tables.push({ name, columns, rows: pages.reduce((sum, { rows }) => sum + rows, 0) });
     }
     return tables;
   }
@@ -152,7 +152,7 @@ function parseTable(bytes: Buffer, cell: number): Page['tables'] {
   readVarint();
   const body = position + readVarint();
   const [typeBytes, nameBytes, tableBytes] = [readTextLength(), readTextLength(), readTextLength()];
-  const rootType = readVarint();
+  const [rootType, statementBytes] = [readVarint(), readTextLength()];
   const isNamed = Number.isInteger(nameBytes) && nameBytes > 0 && nameBytes <= MAX_NAME_BYTES;
   if (typeBytes !== 5 || !isNamed || tableBytes !== nameBytes) return [];
   const rootAt = body + typeBytes + 2 * nameBytes;
@@ -160,5 +160,9 @@ function parseTable(bytes: Buffer, cell: number): Page['tables'] {
   const rootBytes = rootType <= 4 ? rootType : 0;
   if (bytes.toString('latin1', body, body + 5) !== 'table' || rootAt + rootBytes > bytes.length) return [];
   const name = bytes.toString('utf8', body + 5, body + 5 + nameBytes);
-  return [{ name, root: rootBytes === 0 ? 0 : bytes.readUIntBE(rootAt, rootBytes) }];
+  // A statement that goes on in another page is cut off, and its commas say nothing.
+  const statementEnd = rootAt + rootBytes + statementBytes;
+  const statement = statementEnd <= bytes.length ? bytes.toString('latin1', rootAt + rootBytes, statementEnd) : null;
+  const root = rootBytes === 0 ? 0 : bytes.readUIntBE(rootAt, rootBytes);
+  return [{ name, root, columns: statement?.split(',').length }];
 }

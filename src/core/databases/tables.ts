@@ -7,6 +7,11 @@ export interface TableRows {
   readonly rows: number;
 }
 
+export interface TableSize extends TableRows {
+  /** Grows with each added column, but need not be their exact number. */
+  readonly columns?: number | undefined;
+}
+
 export interface CatalogTable extends TableRows {
   /**
    * The table under which the rows are counted: the table itself, or for a partition its root table. Null for an

@@ -287,6 +287,12 @@ export class DatabaseServer {
     return sumRows(await this.#readCatalog({ ...command, timeoutMs: TRANSFER_TIMEOUT_MS }));
   }
 
+  /** Returns a number for each table that grows with each added column. */
+  async countColumns(): Promise<ReadonlyMap<string, number>> {
+    const tables = await this.#readCatalog({ args: ['columns'], code: 'REPLAY_FAILED', action: 'list the columns of' });
+    return new Map(tables.map(({ name, rows }) => [name, rows]));
+  }
+
   async assertRows(dumped: readonly TableRows[]): Promise<void> {
     const differences = describeRowDifferences(dumped, await this.countRows());
     if (differences.length === 0) return;

@@ -79,7 +79,7 @@ export async function watchSqliteFiles(
 /** The path of a file can be data, so it is no part of the `server`, which alerts name. */
 const listTables = (files: readonly SqliteFile[]): readonly ServerTable[] =>
   files.flatMap(({ path, rows: tables = [] }) =>
-    tables.map(({ name, rows }) => ({ server: 'SQLite', name: `${path}.${name}`, rows })),
+    tables.map((table) => ({ ...table, server: 'SQLite', name: `${path}.${table.name}` })),
   );
 
 async function listLocations(

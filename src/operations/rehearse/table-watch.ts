@@ -222,8 +222,13 @@ function addsInstance(before: readonly DesiredService[], after: readonly Desired
   return after.some((service) => !isKept(service) && !service.oneShot && images.has(service.image));
 }
 
-const count = async (server: DatabaseServer | null, label: string): Promise<readonly ServerTable[] | null> =>
-  (await server?.countRows().catch(ignoreFault))?.map((table) => ({ ...table, server: label })) ?? null;
+async function count(server: DatabaseServer | null, label: string): Promise<readonly ServerTable[] | null> {
+  const [tables, columns] = await Promise.all([
+    server?.countRows().catch(ignoreFault),
+    server?.countColumns().catch(ignoreFault),
+  ]);
+  return tables?.map((table) => ({ ...table, server: label, columns: columns?.get(table.name) })) ?? null;
+}
 
 /**
  * Leaves a marker file in the copy's data directory, which shows later whether the server still runs on the same

@@ -22,8 +22,31 @@ it.each<[boolean, string, Counts, Counts]>([
   [true, 'a loss beside a renamed table', { orders: 699, users: 900 }, { orders: 568, people: 900 }],
   [true, 'a loss beside new sessions', { orders: 699, sessions: 0 }, { orders: 568, sessions: 500 }],
   [true, 'a loss beside new migrations', { orders: 699, migrations: 9 }, { orders: 568, migrations: 200 }],
+  [true, 'a loss that a trigger logs', { orders: 699, orders_audit: 900 }, { orders: 568, orders_audit: 1031 }],
+  [true, 'a loss beside a growing log', { orders: 699, log_entries: 9 }, { orders: 568, log_entries: 99 }],
+  [true, 'a loss beside a built-in list', { orders: 699 }, { orders: 568, countries: 249 }],
+  [true, 'a loss beside far more seed data', { orders: 699 }, { orders: 568, postcodes: 8000 }],
+  [false, 'a move to an old history', { orders: 699, order_history: 9 }, { orders: 568, order_history: 140 }],
+  [false, 'a move to a new log', { orders: 699 }, { orders: 568, order_log: 120 }],
+  [false, 'a move that makes three rows of one', { orders: 699 }, { orders: 568, lines: 393 }],
+  [false, 'a move that merges with a dropped table', { orders: 699, carts: 900 }, { orders: 568, quotes: 1031 }],
+  [false, 'two moves to one table', { orders: 699, carts: 900 }, { orders: 568, carts: 400, quotes: 631 }],
 ])('holds (%s): %s', (expected, _, before, after) => {
   expect(holds(before, after)).toBe(expected);
+});
+
+it.each([
+  [false, 'wp_usermeta', 150, 1],
+  [false, 'phones', 200, 1],
+  [false, 'phones', 400, 2],
+  [true, 'phones', 200, 0],
+  [true, 'wp_usermeta', 350, 1],
+  [true, 'orders', 131, 1],
+])('holds (%s) if %s loses %i rows while 200 users gain %i columns', (expected, name, lost, added) => {
+  const users = { server: 'db', name: 'shop.users', rows: 200 };
+  const before = [...toTables({ [name]: 699 }), { ...users, columns: 3 }];
+  const after = [...toTables({ [name]: 699 - lost }), { ...users, columns: 3 + added }];
+  expect(findShrunkenTables(before, after).length > 0).toBe(expected);
 });
 
 it.each(

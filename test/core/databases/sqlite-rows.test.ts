@@ -47,8 +47,8 @@ it.each([
   if (pragmas.includes('wal')) database.exec('pragma cache_size = 1; begin; delete from orders where id % 2');
   const tables = count(readFileSync(path), existsSync(`${path}-wal`) ? readFileSync(`${path}-wal`) : undefined);
   expect(tables).toHaveLength(152);
-  expect(tables).toContainEqual({ name: 'orders', rows: 4000 });
-  expect(tables).toContainEqual({ name: 'ünï tags', rows: 5000 });
+  expect(tables).toContainEqual({ name: 'orders', rows: 4000, columns: 2 });
+  expect(tables).toContainEqual({ name: 'ünï tags', rows: 5000, columns: 1 });
 });
 
 it('gives no count for a file that is cut off, and no tables for another format', () => {
