@@ -25,14 +25,14 @@ import { FleetReader } from './source/fleet-reader.ts';
 /**
  * Returns the archive's ID, unless the context takes no backups. `untilMs` is set if the caller has a timeout, and
  * `forClient` if the caller updates another stack, which uses a database of this one. By default, the reason is that
- * update, or else one of the stack itself.
+ * update, or else one of the stack itself. With `allowsMissing`, data that no longer exists does not fail the backup.
  */
 export type CreateArchive = (
   stack: string,
   signal: AbortSignal,
   untilMs?: number,
   forClient?: { readonly isNested: boolean; readonly mustKeepServing: boolean },
-  reason?: ArchiveReason,
+  options?: { readonly reason?: ArchiveReason; readonly allowsMissing?: boolean },
 ) => Promise<string | undefined>;
 
 /**

@@ -24,12 +24,14 @@ export interface BackupOptions extends TurnOptions {
    */
   readonly untilMs?: number | undefined;
   /** The volume names and paths that the move does not take along. */
-  readonly skipped?: readonly string[];
+  readonly skipped?: readonly string[] | undefined;
   /**
    * Limits a safety archive to the data that a partial restore replaces. Such a backup is cold, because dump jobs and
    * `quiesce` settings would reach other data and other services.
    */
   readonly only?: readonly ChosenPart[] | undefined;
+  /** Archives the rest if some mounted data no longer exists, and lists that data as vanished. */
+  readonly allowsMissing?: boolean;
   /** Set if the drill or rehearsal of another stack needs the archive. */
   readonly isNeighbour?: boolean;
 }

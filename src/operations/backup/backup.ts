@@ -44,8 +44,14 @@ const SKIP_POST_BACKUP = {
 /** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
 export const createBackupAction =
   (ctx: OperationContext): CreateArchive =>
-  async (stack, signal, untilMs, forClient, reason = forClient ? 'client-update' : 'update') => {
-    const options = { signal, trigger: 'hook', untilMs, reason };
+  async (stack, signal, untilMs, forClient, more) => {
+    const options: BackupOptions = {
+      signal,
+      trigger: 'hook',
+      untilMs,
+      reason: forClient ? 'client-update' : 'update',
+      ...more,
+    };
     if (forClient) return (await backup(ctx, stack, { ...options, isForClient: true, ...forClient })).archive;
     const { archive } = await backup(ctx, stack, { ...options, isNested: true });
     const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, archive);
@@ -88,7 +94,7 @@ async function runBackup(
   const subject = await turn.begin(startRun, async (signal) => {
     if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], { ...options, signal });
     await unquiesceStack(ctx, stack, signal, options.move);
-    const subject = await loadBackupSubject(ctx, applied, signal);
+    const subject = await loadBackupSubject(ctx, applied, signal, options.allowsMissing);
     turn.hasPostHooks = runsHooks(subject, options) && Boolean(subject.stack.hooks['post_backup']?.length);
     if (turn.hasPostHooks) {
       await endAbandonedPhases(ctx, stack, { signal, note: options.note, ended: run.addHook });

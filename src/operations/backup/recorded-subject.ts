@@ -34,12 +34,13 @@ export interface BackupSubject extends HookSubject {
 /**
  * Loads the deployed stack for a backup, from the record of its last deploy if its revision no longer resolves. If a
  * mounted path is gone, it throws the resolver's error instead, because a service that the backup stops would not start
- * again.
+ * again, unless the backup `allowsMissing` data.
  */
 export async function loadBackupSubject(
   ctx: OperationContext,
   applied: Applied,
   signal: AbortSignal,
+  allowsMissing = false,
 ): Promise<BackupSubject> {
   const { deps } = ctx.forStack(applied.stack);
   const { snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
@@ -48,7 +49,8 @@ export async function loadBackupSubject(
     await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal);
     return await loadDeployedSubject(ctx, applied, signal);
   } catch (error) {
-    if (signal.aborted || !isAboutStack(error) || (await hasLostMount(deps, applied.desired))) throw error;
+    if (signal.aborted || !isAboutStack(error)) throw error;
+    if (!allowsMissing && (await hasLostMount(deps, applied.desired))) throw error;
     const { hostFiles = [], secrets = [], absoluteFiles } = deps.state.stack.resolveMetadata.get(stack.name) ?? {};
     const readable: HostFile[] = [];
     for (const file of hostFiles) {

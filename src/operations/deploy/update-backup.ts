@@ -2,6 +2,7 @@
 
 import { Fault, type FaultCode, getErrorMessage } from '../../core/fault.ts';
 import { createHoldFault, type Stake } from '../../core/start-check/stake.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
 import { isOutOfReach, isPassingFailure } from '../../core/status/circumstance.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
 import { attempts } from '../../state/attempts.ts';
@@ -10,11 +11,14 @@ import { isLeaseLost } from '../../state/lease-scope.ts';
 import { dropAccepted, isSameChange } from '../accepted-stakes.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { isCancelledBy } from '../guards/with-activity.ts';
 import { areSafeguardsDue } from '../hooks/due-phases.ts';
+import type { TakeBackup } from '../hooks/hook-dependencies.ts';
+import { computeHooksDigest } from '../hooks/hooks-digest.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import { isFixOfOutage } from '../reconcile/outages.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { InvalidStack, ignoreUnresolved } from '../resolve/invalid-stack.ts';
 
 type Note = (line: string) => void;
 
@@ -56,17 +60,20 @@ export function assertAccepted(deps: Dependencies, update: EvaluatedStack, stake
 export async function guardUpdateBackup(
   ctx: OperationContext,
   update: EvaluatedStack,
-  take: () => Promise<string | undefined>,
+  take: TakeBackup,
   { signal, note }: { readonly signal: AbortSignal; readonly note: Note },
 ): Promise<void> {
   const { deps } = ctx;
   const { name } = update;
-  const archive = await take().catch((error: unknown) => {
+  const archive = await take().catch(async (error: unknown) => {
     if (signal.aborted || !mayRepair(deps, update, error)) throw error;
     const obstacle = getErrorMessage(error);
-    // A new image may migrate the data that is still in place, and the repair does not need that image.
-    if (!isFix(deps, update) && bringsNewImage(update)) assertAccepted(deps, update, [toRepairStake(name, obstacle)]);
-    return void warnOfSkippedBackup(deps, update, name, obstacle, note);
+    // A release may migrate data that has only been moved, and the repair does not need that release.
+    if (!isFix(deps, update) && bringsRelease(update)) assertAccepted(deps, update, [toRepairStake(name, obstacle)]);
+    const rest = mayBeMissing(error) ? await takeRest(take, signal) : undefined;
+    if (rest === undefined) warnOfSkippedBackup(deps, update, name, obstacle, note);
+    else warn(deps, update, `updating with a backup of only a part of ${name}: ${obstacle}`, note);
+    return rest;
   });
   if (archive === undefined || !areSafeguardsDue(update, deps.store.attempt(name))) return;
   const stakes = (await ctx.findUnarchivedData?.(update, { archive }, signal)) ?? [];
@@ -81,12 +88,28 @@ export async function guardUpdateBackup(
   warn(deps, update, `updating although ${stakes.map(({ message }) => message).join('; ')}`, note);
 }
 
+/** A lost mount also keeps the deployed version from loading. */
+const mayBeMissing = (error: unknown): boolean =>
+  isUnresolved(error) || (error instanceof Fault && error.code === 'PAYLOAD_MISSING');
+
+const isUnresolved = (error: unknown): boolean =>
+  error instanceof InvalidStack ||
+  (error instanceof Fault && (error.cause instanceof InvalidStack || UNRESOLVED.includes(error.code)));
+
+/** Backs up the data that is still in its place. */
+const takeRest = (take: TakeBackup, signal: AbortSignal): Promise<string | undefined> =>
+  take(true).catch((error: unknown) => {
+    if (signal.aborted || isLeaseLost(error) || isCancelledBy(error, 'operator') || isCancelledBy(error, 'remedy'))
+      throw error;
+    return ignoreUnresolved(error) ?? undefined;
+  });
+
 /** Whether the update may be what repairs the cause of its backup's `error`. */
 export function mayRepair(deps: Dependencies, update: EvaluatedStack, error: unknown): boolean {
-  if (error instanceof InvalidStack || (error instanceof Fault && error.cause instanceof InvalidStack)) return true;
+  if (isUnresolved(error)) return true;
   if (!(error instanceof Fault) || isLeaseLost(error)) return false;
   const { code } = error;
-  if (error.data['isOfDeployedFiles'] === true || UNRESOLVED.includes(code)) return true;
+  if (error.data['isOfDeployedFiles'] === true) return true;
   if (NOT_OF_THE_STACK.test(code)) return false;
   // A Swarm can do without the node that holds the data.
   const isNodeDown = code === 'ENGINE_UNREACHABLE' && update.resolved.desired.swarm !== undefined;
@@ -101,18 +124,27 @@ const relocatesData = ({ diff }: EvaluatedStack): boolean =>
       cause === 'service-removed' || fields.some(({ path }) => /volumes|mounts|placement/i.test(path)),
   );
 
-const bringsNewImage = ({ applied, resolved, images }: EvaluatedStack): boolean =>
-  hasImageUpdates(images) ||
-  resolved.desired.services.some(
-    ({ image, build }) =>
-      !applied?.desired.services.some((before) => before.image === image && before.build?.digest === build?.digest),
+/** Whether the update changes what its services or hooks run, and not only where they find their data. */
+function bringsRelease({ stack, applied, resolved, images, diff }: EvaluatedStack): boolean {
+  const hasNewHooks = (applied?.hooks ?? computeHooksDigest(stack)) !== computeHooksDigest(stack);
+  const hasNewCommand = diff.changes.some(({ fields }) =>
+    fields.some(({ path }) => /^(?:command|entrypoint|environment)\b/.test(path)),
   );
+  const isNew = ({ name, image, build, mounts }: DesiredService): boolean => {
+    const before = applied?.desired.services.find((service) => service.name === name);
+    if (before?.image !== image || before.build?.digest !== build?.digest) return true;
+    return mounts.some(({ source, digest }) =>
+      before.mounts.some((old) => old.source === source && old.digest !== digest),
+    );
+  };
+  return hasImageUpdates(images) || hasNewHooks || hasNewCommand || resolved.desired.services.some(isNew);
+}
 
 const toRepairStake = (stack: string, obstacle: string): Stake => ({
   code: 'BACKUP_INCOMPLETE',
   services: [],
-  message: `the update brings a new image, and ${stack} cannot be backed up before it: ${obstacle}`,
-  cure: 'commit the repair with the deployed images first, and the new image afterwards',
+  message: `the update brings a new image, command, variable, hook or file, and ${stack} cannot be backed up before it: ${obstacle}`,
+  cure: 'commit the repair on its own first, and the other changes afterwards',
   acceptedBy: 'accept-loss',
 });
 

@@ -101,12 +101,11 @@ function findReferencedStack(name: string, node: string, stacks: readonly string
   return only !== undefined && others.length === 0 ? only : null;
 }
 
+/** Returns the archive's ID. With `allowsMissing`, data that no longer exists does not fail the backup. */
+export type TakeBackup = (allowsMissing?: boolean) => Promise<string | undefined>;
+
 /** Takes an update's backup with `take`, and does all else that its `backup` action must. That times out at `untilMs`. */
-export type AroundBackup = (
-  take: () => Promise<string | undefined>,
-  signal: AbortSignal,
-  untilMs: number,
-) => Promise<void>;
+export type AroundBackup = (take: TakeBackup, signal: AbortSignal, untilMs: number) => Promise<void>;
 
 export function createHookDeps(
   parent: OperationContext,
@@ -153,7 +152,8 @@ export function createHookDeps(
           ? {
               async backup(_: string, signal: AbortSignal, untilMs: number) {
                 const reason = aroundBackup ? 'update' : 'hook';
-                const take = () => ctx.createArchive!(stack.name, signal, untilMs, undefined, reason);
+                const take: TakeBackup = (allowsMissing = false) =>
+                  ctx.createArchive!(stack.name, signal, untilMs, undefined, { reason, allowsMissing });
                 await (aroundBackup ? aroundBackup(take, signal, untilMs) : take());
               },
             }

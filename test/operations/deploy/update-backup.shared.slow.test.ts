@@ -355,9 +355,31 @@ describe.each(WAYS)('a backup of %s that the deployed version fails', (_, way) =
     },
   );
 
-  it('holds a new image that comes with the correction', async () => {
+  it.each([
+    ['image', { image: 'windlass-test/web:2' }, {}],
+    ['command', { command: ['migrate'] }, {}],
+    ['variable', { environment: { version: '2' } }, {}],
+    ['job', {}, { 'shop/migrate.job.yaml': declare('Job', { service: 'app', script: 'true', manual: true }) }],
+  ])('holds a new %s that comes with the correction', async (_, service, files) => {
     const { host, toFiles } = await deployUnreadable('PAYLOAD_MISSING');
-    expect(await host.apply(toFiles('', { image: 'windlass-test/web:2' }))).toBe('BACKUP_INCOMPLETE');
+    expect(await host.apply({ ...toFiles('', service), ...files })).toBe('BACKUP_INCOMPLETE');
+  });
+
+  it('backs up the rest before the commit that drops a missing folder', async () => {
+    const host = createHost();
+    const settings = { ...way, onDataLeft: 'warn', backup: { hostPaths: [host.orders] } };
+    await host.apply(render({ app: { image, volumes: ['rows:/rows', `${host.orders}:/data`] } }, settings));
+    await host.sim.run(backup(host.world.ctx, 'shop', { signal: never }));
+    rmSync(host.orders, { recursive: true });
+    host.onRead = (source) => {
+      if ('path' in source) throw new Fault('PAYLOAD_MISSING', `the folder ${source.path} does not exist`);
+    };
+    expect(await host.apply(render({ app: { image, volumes: ['rows:/rows'] } }, settings))).toBeNull();
+    expect(host.listWarnings()).toHaveLength(1);
+    expect(host.sim.deps.state.stack.lastBackups.get('shop')).toMatchObject({
+      payloads: 1,
+      gaps: [{ kind: 'vanished' }],
+    });
   });
 
   it.each([

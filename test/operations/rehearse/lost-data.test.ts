@@ -149,13 +149,13 @@ it('reads the tables of SQLite files only once a new file has appeared', async (
 });
 
 /** Deploys a stack with a volume, and returns the function that updates it. */
-async function deployNotes(world: RestoreWorld) {
+async function deployNotes(world: RestoreWorld, safeUpdates = 'when-possible') {
   const { sim } = world;
   const app = new App(world.ctx.deps);
   const release = async (version: string) => {
     const services = { app: { image: `windlass-test/web:${version}`, volumes: ['rows:/rows'] } };
     sim.source.push({
-      'notes/stack.yaml': `${HEAD}safeUpdates: when-possible\n`,
+      'notes/stack.yaml': `${HEAD}safeUpdates: ${safeUpdates}\n`,
       'notes/compose.yaml': JSON.stringify({ services, volumes: { rows: {} } }),
     });
     await sim.run(app.deployments.apply({ stacks: [], prune: false }, CALL));
@@ -191,19 +191,28 @@ it.each([
   expect(status.lastRehearsal?.lostTables).toEqual([expect.stringContaining('699')]);
 });
 
-it.each([
-  ['failed', 'works', false],
-  ['succeeded', 'is down', true],
-])('has %s without a subnet for the copy of a stack that %s', async (outcome, _, isDown) => {
+async function useUpSubnets(safeUpdates: string) {
   const world = new RestoreWorld();
   onTestFinished(() => world.dispose());
-  const release = await deployNotes(world);
+  const release = await deployNotes(world, safeUpdates);
   const { engine } = world.ctx.deps;
   const up = engine.up.bind(engine);
   const refusal = new Fault('ENGINE_REFUSED', 'all predefined address pools have been fully subnetted');
   vi.spyOn(engine, 'up').mockImplementation((input) =>
     input.project === 'notes' ? up(input) : Promise.reject(refusal),
   );
-  if (isDown) world.sim.world.setHealth('notes-app-1', 'unhealthy');
-  expect((await release('2')).lastRun?.outcome).toBe(outcome);
+  return { release, goDown: () => world.sim.world.setHealth('notes-app-1', 'unhealthy') };
+}
+
+it.each(['when-possible', 'true'])('lets the fix of an outage go on without a subnet, with %s', async (setting) => {
+  const { release, goDown } = await useUpSubnets(setting);
+  goDown();
+  expect((await release('2')).lastRun?.outcome).toBe('succeeded');
+});
+
+it('holds an update without a subnet for its copy, also through a later outage', async () => {
+  const { release, goDown } = await useUpSubnets('when-possible');
+  expect((await release('2')).lastRun?.outcome).toBe('failed');
+  goDown();
+  expect((await release('2')).lastRun?.outcome).toBe('failed');
 });

@@ -2,6 +2,7 @@
 
 import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
 import { findHostPathOf } from '../../../core/archive/sealed-path.ts';
+import { VANISHED } from '../../../core/archive/wholeness.ts';
 import type { ComposeProject } from '../../../core/compose/project.ts';
 import { type DumpJobPlan, isReplaceable, planDumpJobs } from '../../../core/databases/dump-jobs.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -22,6 +23,7 @@ import { leavesRepository } from '../../overlay/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { listTaskData } from '../../runtime/swarm/data/task-storage.ts';
 import { getStacksDir } from '../../stack-paths.ts';
+import type { BackupOptions } from '../backup-options.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import { inspectContainerData } from '../missed-data.ts';
 import { loadBackupSubject } from '../recorded-subject.ts';
@@ -66,7 +68,7 @@ export async function planCapture(
   settings: BackupConfig,
   purpose: 'backup' | 'safety',
   signal: AbortSignal,
-  { skipped = [], only }: Pick<NextBackupOptions, 'skipped' | 'only'> = {},
+  { skipped = [], only, allowsMissing }: Pick<BackupOptions, 'skipped' | 'only' | 'allowsMissing'> = {},
 ): Promise<CapturePlan> {
   const { desired } = subject.resolved;
   const model = await subject.resolved.project(signal);
@@ -80,6 +82,7 @@ export async function planCapture(
   const mounts = listLiveMounts(model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (settings.volumes ?? (await resolveBackupSettings(ctx, subject.stack)).volumes)?.exclude ?? [];
   const skipsMissing =
+    allowsMissing ||
     purpose === 'safety' ||
     ctx.deps.store.applied(subject.stack.name) === null ||
     findUnrecordedUpgrade(ctx.deps, subject.stack.name) !== null;
@@ -92,7 +95,7 @@ export async function planCapture(
     const selected = [
       ...ofVolumes.map((data) => (isChosen(data.source) ? data : leaveUnchosen(data))),
       ...(await selectPaths(from)),
-    ];
+    ].map((data) => (allowsMissing ? markVanished(data) : data));
     return { volumes, locations: selected.map((data) => (skipped.includes(data.source) ? leaveInPlace(data) : data)) };
   };
   const first = await select(input);
@@ -146,7 +149,7 @@ export async function planCapture(
 
 const listStorage = (settings: BackupConfig, locations: readonly DataLocation[]) =>
   locations.flatMap(({ verdict, ...data }) =>
-    verdict === null || verdict.reason === 'missing'
+    verdict === null || verdict.reason === 'missing' || verdict.reason === VANISHED
       ? []
       : {
           ...data,
@@ -174,6 +177,12 @@ const leaveUnchosen = ({ capture: _capture, ...data }: DataLocation): DataLocati
   ...data,
   verdict: data.verdict && unchosen(data.location),
 });
+
+/** An archive without such data must not pass for a whole one, and must never be `latest`. */
+const markVanished = (data: DataLocation): DataLocation =>
+  data.verdict?.reason === 'missing'
+    ? { ...data, verdict: { ...data.verdict, status: 'uncovered', reason: VANISHED, help: 'take a new backup' } }
+    : data;
 
 const leaveInPlace = ({ capture: _capture, ...data }: DataLocation): DataLocation =>
   data.verdict?.status === 'captured' ? { ...data, verdict: excluded('stays', `${data.source} is not moved`) } : data;

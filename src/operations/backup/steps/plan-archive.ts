@@ -69,6 +69,8 @@ export async function planArchive(
     note(`warning: ${message}`);
   }
   const sources = capture.captured.map(({ source }) => source);
+  if (order.options.allowsMissing && sources.length === 0)
+    throw new Fault('PAYLOAD_MISSING', `none of the data of ${stack.name} is in its place`);
   await swarm?.checkSources(sources, purpose === 'safety', note);
   // The bundled databases use their volume `dump` only as scratch space, so a backup misses nothing there.
   const isBundled = stack.layout.kind === 'app' && stack.layout.app.origin === 'bundled';

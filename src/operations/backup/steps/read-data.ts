@@ -78,7 +78,8 @@ export async function readData(
       const warnings = new Map(await findIrreplaceableServices(ctx, desired, locations, services, signal));
       for (const { service, path } of await listLostFiles(ctx.deps, subject.resolved, signal))
         warnings.set(service, `backups pause ${service}, because it cannot start again without the missing ${path}`);
-      const folders = awaitsData(subject.stack) ? await listLostFolders(ctx, desired, services) : [];
+      const mayStartEmpty = !awaitsData(subject.stack) && !plan.options.allowsMissing;
+      const folders = mayStartEmpty ? [] : await listLostFolders(ctx, desired, services);
       for (const { service, location } of folders)
         warnings.set(
           service,

@@ -29,7 +29,9 @@ import {
   guardsOnlyDatabases,
   renderPhaseActions,
 } from '../../hooks/due-phases.ts';
+import type { TakeBackup } from '../../hooks/hook-dependencies.ts';
 import { optsOut } from '../../hooks/stack-safeguards.ts';
+import { isAttemptOf } from '../../images/stack-images.ts';
 import { writeWithheldFiles } from '../../mounted-files/write-files.ts';
 import { isFixOfOutage } from '../../reconcile/outages.ts';
 import type { Policy } from '../../reconcile/policy.ts';
@@ -101,7 +103,7 @@ export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step
 /** Returns null if the update goes on without a result. */
 async function runRehearsal(
   run: DeployRun,
-  { evaluated, rehearsal, acceptsInconclusive }: DueSafeguards,
+  { evaluated, rehearsal }: DueSafeguards,
   options: { readonly signal: AbortSignal; readonly note: Note; readonly turn: RehearsalTurn },
 ): Promise<Rehearsal | null> {
   const { rehearseUpdate } = run.ctx;
@@ -125,13 +127,21 @@ async function runRehearsal(
   }).catch((error: unknown) => {
     const isOfGate = error instanceof Fault && (isGateCode(error.code) || error.code === 'ARCHIVE_NO_SPACE');
     if (!isOfGate) throw error;
-    // Used-up subnets do not come back by themselves, and a stack that is down cannot wait for the cure.
-    const isUrgent = acceptsInconclusive && lacksSubnets(error) && isFixOfOutage(run.deps, evaluated);
-    if (rehearsal?.onFailure !== 'continue' && !isUrgent) throw error;
+    if (rehearsal?.onFailure !== 'continue' && !goesOnWithoutSubnet(run, evaluated, error)) throw error;
     options.note(`warning: ${error.message}`);
     warnOnce(run, evaluated, 'UpdateUnrehearsed', error.message);
     return null;
   });
+}
+
+/**
+ * Used-up subnets do not come back by themselves, and a stack that is down cannot wait for the cure. An update that was
+ * held before the outage was not made to end it, and any crash would otherwise release that update.
+ */
+function goesOnWithoutSubnet({ deps }: DeployRun, update: EvaluatedStack, error: Fault): boolean {
+  const { attempt } = update;
+  const wasHeld = attempt?.lastFault && lacksSubnets(attempt.lastFault) && isAttemptOf(attempt, update);
+  return lacksSubnets(error) && isFixOfOutage(deps, update) && !wasHeld;
 }
 
 /** Throws if the result holds the update, and otherwise reports what the rehearsal has found. */
@@ -270,8 +280,8 @@ async function backUpOwnData(run: DeployRun, ctx: StepContext, evaluated: Evalua
   const { createArchive } = run.ctx;
   if (!createArchive) throw new Error('this context cannot take a backup');
   ctx.note('backing up before the update');
-  const take = (): Promise<string | undefined> =>
-    createArchive(evaluated.name, ctx.signal).catch((error: unknown) => {
+  const take: TakeBackup = (allowsMissing = false) =>
+    createArchive(evaluated.name, ctx.signal, undefined, undefined, { allowsMissing }).catch((error: unknown) => {
       if (!isBackupImpossible(run, evaluated, evaluated.name, error)) throw error;
       const message = getErrorMessage(error);
       return void ctx.note(`warning: updating without a backup, because the stack cannot be backed up: ${message}`);
