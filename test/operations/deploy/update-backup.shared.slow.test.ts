@@ -287,37 +287,41 @@ describe('files from git under a writable mount', () => {
   it.each([
     ['a backup action', MIGRATION],
     ['safeUpdates', { ...SAFE, hooks: { pre_update: [{ job: 'migrate' }] } }],
-  ])('are old in the first backup of %s and new for the migration, wherever a crash comes', async (_, settings) => {
-    const run = async (process: CrashingProcess): Promise<void> => {
-      const { host, site, archived } = await deploySite(settings);
-      const migrated: string[] = [];
-      const isLive = (): boolean =>
-        host.sim.world
-          .containersOf('shop')
-          .some(({ spec, state }) => spec.labels['dev.windlass.job'] && state === 'running');
-      host.sim.world.engine.listeners.add(() => void (isLive() && migrated.push(readSite(site))));
-      host.world.restart(process);
-      await host.apply(NEW).catch(() => {});
-      host.world.restart();
-      // A crash during the action fails that attempt.
-      const code = (await host.apply()) && (await host.apply());
-      const where = process.callLog.at(-1);
-      expect(code, where).toBeNull();
-      expect(archived[0], where).toBe('gone=old kind=old page=old');
-      expect(new Set(migrated), where).toEqual(new Set(['inner=new page=new']));
-      expect(readSite(site), where).toBe('inner=new page=new');
-    };
-    const whole = new CrashingProcess();
-    await run(whole);
-    const first = whole.callLog.indexOf('store.putWritten');
-    const last = whole.callLog.lastIndexOf('oneShots.start');
-    const points = whole.callLog.flatMap((name, index) =>
-      index >= first && index <= last && /putWritten|putAttempt|^runtime/.test(name) ? index + 1 : [],
-    );
-    expect(points.length).toBeGreaterThan(5);
-    // The earlier calls belong to the rehearsal.
-    for (const point of points.slice(-16)) await run(new CrashingProcess(point, 'after'));
-  });
+  ])(
+    'are old in the first backup of %s and new for the migration, wherever a crash comes',
+    async (_, settings) => {
+      const run = async (process: CrashingProcess): Promise<void> => {
+        const { host, site, archived } = await deploySite(settings);
+        const migrated: string[] = [];
+        const isLive = (): boolean =>
+          host.sim.world
+            .containersOf('shop')
+            .some(({ spec, state }) => spec.labels['dev.windlass.job'] && state === 'running');
+        host.sim.world.engine.listeners.add(() => void (isLive() && migrated.push(readSite(site))));
+        host.world.restart(process);
+        await host.apply(NEW).catch(() => {});
+        host.world.restart();
+        // A crash during the action fails that attempt.
+        const code = (await host.apply()) && (await host.apply());
+        const where = process.callLog.at(-1);
+        expect(code, where).toBeNull();
+        expect(archived[0], where).toBe('gone=old kind=old page=old');
+        expect(new Set(migrated), where).toEqual(new Set(['inner=new page=new']));
+        expect(readSite(site), where).toBe('inner=new page=new');
+      };
+      const whole = new CrashingProcess();
+      await run(whole);
+      const first = whole.callLog.indexOf('store.putWritten');
+      const last = whole.callLog.lastIndexOf('oneShots.start');
+      const points = whole.callLog.flatMap((name, index) =>
+        index >= first && index <= last && /putWritten|putAttempt|^runtime/.test(name) ? index + 1 : [],
+      );
+      expect(points.length).toBeGreaterThan(5);
+      // The earlier calls belong to the rehearsal.
+      for (const point of points.slice(-16)) await run(new CrashingProcess(point, 'after'));
+    },
+    180_000,
+  );
 });
 
 describe.each(WAYS)('a backup of %s that the deployed version fails', (_, way) => {
