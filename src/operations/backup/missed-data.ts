@@ -13,7 +13,7 @@ import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { isExpendable } from '../../core/storage/expendable.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
-import { findRestarted, listWatchableUses, type WatchedUse } from '../../core/storage/watched-data.ts';
+import { findRestarted, listDataUsers, listWatchableUses, type WatchedUse } from '../../core/storage/watched-data.ts';
 import { NAMESPACE_LABEL } from '../../core/swarm/objects.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -211,7 +211,8 @@ export async function listVanishedMounts(
     // With `onDataLeft: warn`, the service starts without anyone having accepted the loss.
     const isOpen = loss.notice.isUnplanned || !awaitsData(settings);
     if (!mount || !isCertain || !isOpen || isExpendable(applied.desired, loss.use)) continue;
-    if (await isInPlace(loss.use)) continue;
+    // A later commit may have mounted other storage there, which is not lost.
+    if (listDataUsers(applied.desired, loss.use).length === 0 || (await isInPlace(loss.use))) continue;
     const help = `${loss.advice}; bring the data back, or run \`${formatAcknowledge(name)}\` to go on without it`;
     missed.push({ ...mount, status: 'uncovered', reason: VANISHED, detail: formatLoss(loss), help });
   }

@@ -280,6 +280,15 @@ async function findLosses(
   return { losses, unread, renewed };
 }
 
+/** A rename keeps the creation time of a folder. */
+const isMovedFolder = (lost: WatchedUse, use: WatchedUse): boolean =>
+  use.service === lost.service &&
+  use.target === lost.target &&
+  use.identity === lost.identity &&
+  readCreationTime(use.identity) !== null &&
+  getHostPath(use.location) !== null &&
+  !isSameStorage(use.location, lost.location);
+
 /** Drops the data that is back as it was, as when its disk is mounted again. */
 async function dropReturned(
   deps: Dependencies,
@@ -292,6 +301,7 @@ async function dropReturned(
   for (const entry of record.vanished) {
     if (entry.wasEmpty && deps.clock.nowMs() > entry.notice.sinceMs + EMPTY_FOR_MS) continue;
     const { location, identity } = entry.use;
+    if (uses.some((use) => isMovedFolder(entry.use, use))) continue;
     const replacements = uses.filter((use) => use.identity && isSameStorage(use.location, location));
     const isRemounted = !replacements.some(
       (use) => use.identity !== identity && isStillMounted(evaluated, observed, use),

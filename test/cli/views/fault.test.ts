@@ -19,3 +19,10 @@ it('names each stake of a hold once', () => {
   expect(text.match(/web loses A/g)).toHaveLength(1);
   expect(text).toContain('set A; to go ahead, run `windlass reconcile shop --accept-loss`');
 });
+
+it('gives only the cure of an update that is held for its backup', () => {
+  const stake = { code: 'BACKUP_INCOMPLETE', services: [], acceptedBy: 'accept-loss', message: 'no backup' } as const;
+  const text = formatFault(painter, createHoldFault('shop', [{ ...stake, cure: 'commit the repair first' }])!);
+  expect(text).toContain('commit the repair first');
+  expect(text).not.toContain('windlass protect');
+});

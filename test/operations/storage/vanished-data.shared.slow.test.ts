@@ -584,3 +584,29 @@ it('finds a volume gone from a Swarm worker', async () => {
   expect(world.listVolumes('w1')['shop_db']).toBe('orders');
   expect(listDataNotices(sim.deps, 'shop')).toEqual([]);
 });
+
+it.each([
+  ['a rename', renameSync, 0],
+  ['a copy', (from: string, to: string) => cpSync(from, to, { recursive: true }), 1],
+])('calls a backup whole once the mount has followed %s of a vanished folder', async (_, move, notices) => {
+  const shop = await deployShop('./data:/data', REFUSE);
+  await shop.run('stack stop shop');
+  move(shop.folder, join(shop.folder, '../moved'));
+  rmSync(shop.folder, { recursive: true, force: true });
+  await shop.run('stack start shop');
+  expect(shop.listNotices()).toMatchObject([{ kind: 'vanished' }]);
+  shop.sim.source.push(declare('./moved:/data', REFUSE));
+  await shop.run('resume shop');
+  await shop.converge();
+  await shop.converge();
+  expect(shop.listRunning('shop')).toEqual(['shop']);
+  expect(shop.listNotices()).toHaveLength(notices);
+  const place = { kind: 'dir', directory: join(shop.sim.dir, 'main') } as const;
+  const { settings, state } = shop.sim.deps;
+  const archives = openArchiveBackend(settings.stateDir, { place, replicas: [], trustedKeys: [] }, {} as never, state);
+  const disk = new SimArchives(shop.sim);
+  disk.open({ archives });
+  disk.volumes.set(join(shop.folder, '../moved'), { orders: '42' });
+  const { code, err } = await shop.run('backup shop');
+  expect(code, err).toBe(0);
+});
