@@ -132,7 +132,7 @@ function reportFailure({ deps, ctx, reporter }: NodeScope, stack: string, fault:
 
 /** Only logs errors, because a surplus archive does not make the backup a failure. */
 async function applyRetention({ deps, revision: { snapshot }, reporter }: NodeScope, stack: string): Promise<void> {
-  if (!snapshot?.fleet.stacks.has(stack)) return;
+  if (!snapshot || !(snapshot.fleet.stacks.has(stack) || listUnpruned(deps, snapshot).includes(stack))) return;
   try {
     const archives = await new ArchiveCatalog(deps).prune(snapshot, stack, true, { isScheduled: true });
     for (const { id, why } of archives.filter(({ isKept }) => !isKept))

@@ -241,9 +241,9 @@ export class ArchiveCatalog {
   }
 
   /**
-   * Evaluates each stack's `keep` policy and, if `remove` is set, deletes the expired archives. Backups of undeclared
-   * stacks are kept. If the settings were recently changed to keep less, a scheduled prune also keeps what the former
-   * settings ask for. An error lists the archives that were already deleted.
+   * Evaluates each stack's `keep` policy and, if `remove` is set, deletes the expired archives. A stack that git no
+   * longer declares keeps the backups that it had. If the settings were recently changed to keep less, a scheduled prune
+   * also keeps what the former settings ask for. An error lists the archives that were already deleted.
    */
   async prune(
     snapshot: FleetSnapshot,
@@ -458,7 +458,7 @@ export class ArchiveCatalog {
   async #decide(
     snapshot: FleetSnapshot,
     stack: string,
-    { entries, pins, isScheduled }: PruneFacts,
+    { entries, pins: sharedPins, isScheduled }: PruneFacts,
   ): Promise<readonly RetentionDecision[]> {
     const deps = this.#deps;
     const declared = snapshot.fleet.stacks.get(stack);
@@ -470,16 +470,23 @@ export class ArchiveCatalog {
     );
     const nowMs = deps.clock.nowMs();
     const replica = this.#retaining;
+    // A stack that runs on after its removal from git still gets backups, which would fill the store. Only those expire.
+    const removedAtMs = declared ? undefined : deps.state.stack.backupSchedules.get(stack)?.undeclaredSinceMs;
+    const runsOn = removedAtMs !== undefined;
+    const pins = new Map(sharedPins);
+    for (const { archive } of stored)
+      if (runsOn && archive.madeAtMs < removedAtMs) pins.set(archive.id, 'the removal of its stack from git');
     if (replica === null) {
-      if (isScheduled) recordRetention(deps, stack, settings, snapshot.revision.commit);
+      if (isScheduled && !runsOn) recordRetention(deps, stack, settings, snapshot.revision.commit);
       const { retention, unscheduledRetention } = deps.state.archive;
-      const histories = settings.schedule === undefined ? unscheduledRetention : retention;
-      const former = (isScheduled && histories.get(stack)?.former) || [];
-      const rules = { keep: settings.keep ?? null, former, pins, nowMs, sparesOthers: false };
+      const history = (settings.schedule === undefined && !runsOn ? unscheduledRetention : retention).get(stack);
+      const former = (isScheduled && history?.former) || [];
+      const keep = runsOn ? history?.current?.keep : settings.keep;
+      const rules = { keep: keep ?? null, former, pins, nowMs, sparesOthers: false };
       return await decideArchives(deps, this.#archives, stored, rules);
     }
     const former = isScheduled && declared ? recordReplicaRetention(deps, replica, stack, settings) : [];
-    const rules = { keep: declared ? replica.keep : null, former, pins, nowMs, sparesOthers: true };
+    const rules = { keep: declared || runsOn ? replica.keep : null, former, pins, nowMs, sparesOthers: true };
     const decisions = await decideArchives(deps, this.#archives, stored, rules);
     if (decisions.every(({ isKept }) => isKept)) return decisions;
     const listings = { main: await (this.#archives.own ?? this.#archives.store).list(), copies: entries };

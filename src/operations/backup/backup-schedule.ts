@@ -118,10 +118,14 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   if (declared && schedule !== null) recordRetention(deps, name, getBackupSettings(declared), snapshot.revision.commit);
   recordBackupSchedule(deps, name, schedule);
   const stored = deps.state.stack.backupSchedules.get(name);
+  if (stored === null) return false;
+  const { undeclaredSinceMs, ...rest } = stored;
   const digest = declared && sha256Hex(JSON.stringify([declared.backup, declared.databases]));
-  if (stored && digest && digest !== stored.settings?.digest)
-    deps.state.stack.backupSchedules.put(name, { ...stored, settings: { commit: snapshot.revision.commit, digest } });
-  return stored !== null && judgeBackups(deps, name, stored).isDue;
+  if (digest && (digest !== stored.settings?.digest || undeclaredSinceMs !== undefined))
+    deps.state.stack.backupSchedules.put(name, { ...rest, settings: { commit: snapshot.revision.commit, digest } });
+  if (!declared && undeclaredSinceMs === undefined && listUnpruned(deps, snapshot).includes(name))
+    deps.state.stack.backupSchedules.put(name, { ...stored, undeclaredSinceMs: deps.clock.nowMs() });
+  return judgeBackups(deps, name, stored).isDue;
 }
 
 /** Returns the first scheduled time after `afterMs`, which by default is the stack's last backup. */

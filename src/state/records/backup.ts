@@ -72,6 +72,8 @@ export interface StoredBackupSchedule {
    * deployed commit may lack them when git stops declaring the stack.
    */
   readonly settings?: { readonly commit: string; readonly digest: string };
+  /** Since when git does not declare the stack, which still runs. Its archives from before that time all stay. */
+  readonly undeclaredSinceMs?: number;
 }
 
 /** What the backup settings in git mean for the deployed version of a stack. Mounts are named as "/data of web". */

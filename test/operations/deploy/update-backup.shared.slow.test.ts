@@ -401,7 +401,7 @@ it('keeps backing up a stack whose rename is refused, with the settings that git
   const host = createHost();
   const { sim } = host;
   const services = { app: { image, volumes: ['rows:/rows', `${host.orders}:/data`] } };
-  const settings = { backup: { schedule: '0 * * * *', hostPaths: [host.orders] } };
+  const settings = { backup: { schedule: '0 * * * *', keep: { last: 1 }, hostPaths: [host.orders] } };
   await host.apply(render(services, {}));
   sim.source.push(render(services, settings));
   const controller = new Controller({ deps: host.getDeps(), pollMs: 60_000, intervalMs: 1e9, log: () => {} });
@@ -415,11 +415,15 @@ it('keeps backing up a stack whose rename is refused, with the settings that git
     }
     return null;
   };
-  await waitForBackup();
+  const declared = await waitForBackup();
   sim.source.push({ 'shop/compose.yaml': null, 'shop/stack.yaml': null, ...render(services, settings, 'store') });
   await sim.run(sim.clock.sleep(120_000));
+  await waitForBackup();
   const last = await waitForBackup();
+  await sim.run(sim.clock.sleep(60_000));
   await sim.run(controller.stop());
+  const archives = await sim.run(host.getDeps().archives!.store.list());
+  expect(archives.map(({ id }) => id)).toEqual([last?.archive, declared?.archive]);
   expect(sim.deps.store.applied('store')).toBeNull();
   expect(last?.payloads).toBe(2);
 });
