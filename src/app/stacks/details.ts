@@ -23,7 +23,7 @@ import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { readStartHold, type StartHold } from '../../operations/start-check/read-hold.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
 import { findInInventory } from '../../state/inventory.ts';
-import { findKeptLog, listChangingRuns, listOutermostRuns } from '../../state/live-runs.ts';
+import { findKeptLog, findLastRun, listChangingRuns } from '../../state/live-runs.ts';
 import { getRequester } from '../../state/records/rollback.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { listUndoneWrites } from '../../state/undone-writes.ts';
@@ -118,7 +118,7 @@ export async function getStack(
   const { store } = ctx.deps;
   const isListed = listStackIds(ctx, { removed }).includes(name) || listUndoneWrites(ctx.deps.state, name).length > 0;
   const [summary] = isListed ? summarizeStacks(ctx, [name]) : [];
-  const lastRun = listOutermostRuns(store, name)[0] ?? null;
+  const lastRun = findLastRun(ctx.deps, name);
   const live = findInInventory(ctx.deps, name)?.runtime === 'swarm' ? { swarm: await readSwarmStatus(ctx, name) } : {};
   if (!summary) {
     await requireStack(ctx, name);

@@ -97,6 +97,34 @@ it('keeps acknowledged data for the rest of its week, and stops naming data that
   expect(await removeExpiredData(world.ctx, never)).toEqual([]);
 });
 
+it('keeps the writes when other data is acknowledged, and says so', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+  failAfterWrites(world);
+  await faultOf(run(world, planned));
+  const undone = listDataNotices(world.ctx.deps, 'shop');
+  const other = { ...undone[0]!, kind: 'vanished', message: 'other data' } as const;
+  world.ctx.deps.state.stack.coveredData.put('shop', [other]);
+  const { acknowledged, remaining } = await acknowledgeData(world.ctx, { stack: 'shop' });
+  expect(acknowledged).toEqual([other]);
+  expect(remaining).toEqual(undone);
+  await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+  expect(await removeExpiredData(world.ctx, never)).toEqual([]);
+  expect((await acknowledgeData(world.ctx, { stack: 'shop' })).acknowledged).toEqual(undone);
+});
+
+it('shows the restore as failed although the previous version has started, until another one succeeds', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+  failAfterWrites(world);
+  await faultOf(run(world, planned));
+  const readLastRun = async () => (await getStack(world.ctx, { stack: 'shop' })).lastRun;
+  expect(await readLastRun()).toMatchObject({ operation: 'restore', outcome: 'failed' });
+  await world.sim.clock.advance(1000);
+  await run(world, await plan(world, { archive }), 'r2');
+  expect(await readLastRun()).toMatchObject({ operation: 'restore', outcome: 'succeeded' });
+});
+
 it('names the data in a refusal for lack of space', async () => {
   const { world, archive } = await deployShop();
   const planned = await plan(world, { archive });
