@@ -52,6 +52,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
           'measureData',
           'findNames',
           'findSqliteFiles',
+          'digestSqliteFiles',
           'findReadObstacle',
           'findWriteObstacle',
           'assertReadable',

@@ -71,6 +71,15 @@ export interface DataMover {
    */
   findSqliteFiles(location: DataLocation, reads: boolean | 'rows', signal: AbortSignal): Promise<readonly SqliteFile[]>;
   /**
+   * Returns a digest of what each SQLite file holds together with its log, which a checkpoint does not change. Files of
+   * other formats are left out. Throws PAYLOAD_NO_WAY without a helper container.
+   */
+  digestSqliteFiles(
+    location: DataLocation,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, string>>;
+  /**
    * Copies the paths of `from` that a backup's `exclude` globs match into `to`, replacing files of the same names. It
    * makes hard links where it can, and leaves `from` as it is, so it can be repeated.
    */

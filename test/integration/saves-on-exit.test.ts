@@ -19,14 +19,15 @@ else:
     database.executescript('PRAGMA journal_mode = WAL; CREATE TABLE IF NOT EXISTS orders (id)')
 def end(*_):
     open('/data/app.log', 'a').write('ended')
-    if pending: open('/data/store', 'a').write(' '.join(pending))
+    if kind == 'late': database.executemany('INSERT INTO orders VALUES (?)', [(order,) for order in pending])
+    elif pending: open('/data/store', 'a').write(' '.join(pending))
     if kind != 'memory': database.close()
     sys.exit()
 signal.signal(signal.SIGTERM, end)
 while True:
     if os.path.exists('/tmp/order'):
         order = open('/tmp/order').read().strip()
-        if kind == 'memory': pending.append(order)
+        if kind in ('memory', 'late'): pending.append(order)
         else: database.executemany('INSERT INTO orders VALUES (?)', [(n,) for n in range(int(order))])
         os.remove('/tmp/order')
     time.sleep(0.05)
@@ -35,7 +36,7 @@ const GIVE = 'echo "$0" >/tmp/next; mv /tmp/next /tmp/order; while [ -e /tmp/ord
 
 beforeAll(() => ensureImage(WRITER_IMAGE));
 
-async function deploy(context: TestContext, kind: 'memory' | 'folder' | 'file') {
+async function deploy(context: TestContext, kind: 'memory' | 'late' | 'folder' | 'file') {
   const name = `wlt-exit-${kind}`;
   const container = `${name}-app-1`;
   const fleet = new Fleet({ settle: '0s', settings: PROTECTED });
@@ -88,6 +89,13 @@ it('stops a SQLite server only once if the archive holds its log', async (contex
   expect(await orderAndBackUp('20')).toBe(true);
   expect(await orderAndBackUp('30')).toBe(false);
   expect(countRows()).toBe(50);
+});
+
+it('has the rows that a server adds to its SQLite database on exit', async (context) => {
+  const { orderAndBackUp, countRows } = await deploy(context, 'late');
+  await orderAndBackUp('first');
+  await orderAndBackUp('second');
+  expect(countRows()).toBe(2);
 });
 
 it('has what an unknown server saves on exit', async (context) => {

@@ -115,6 +115,7 @@ export class SimArchives {
           parts.some((part) => path.includes(part)),
         ),
       findSqliteFiles: async () => [],
+      digestSqliteFiles: async () => new Map(),
       copyMatches: refuse,
       createVolume: refuse,
       removeVolume: refuse,

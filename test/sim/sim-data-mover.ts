@@ -95,6 +95,7 @@ export class SimDataMover {
             )[0] ?? null),
       findNames: async () => [],
       findSqliteFiles: async () => [],
+      digestSqliteFiles: async () => new Map(),
       async copyMatches(from, to, globs) {
         if (from.kind === 'volume' || to.kind === 'volume') return;
         for (const path of globSync([...globs], { cwd: from.path })) {

@@ -23,7 +23,7 @@ import {
   findSqliteFiles,
   hasMatchingData,
 } from './matching-paths.ts';
-import { countSqliteRows } from './sqlite-files.ts';
+import { countSqliteRows, digestSqliteFiles } from './sqlite-files.ts';
 import { fingerprintTar, isSameTree, readBack, TarFingerprinter } from './tar-comparison.ts';
 import { type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
 import type { Volumes } from './volumes.ts';
@@ -221,6 +221,10 @@ export function openDataMover(options: DataMoverOptions): DataMover {
       if (reads !== 'rows' || files.length === 0 || !helper || (await findHelperObstacle(signal))) return files;
       const found = await locate(location, signal);
       return countSqliteRows(files, (command) => helper.stream(found, command, signal));
+    },
+    async digestSqliteFiles(location, paths, signal) {
+      const [commands, found] = [await requireHelper(location, signal), await locate(location, signal)];
+      return digestSqliteFiles(paths, (command) => commands.stream(found, command, signal));
     },
     async measureData(location, signal) {
       if (location.kind === 'volume' && (await volumes.find(location.name, signal)) === null) return 0;

@@ -542,6 +542,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       return withMover(signal, (mover) => mover.findFile(location, names, depth, signal));
     },
     findMatch: (location, glob, signal) => withMover(signal, (mover) => mover.findMatch(location, glob, signal)),
+    digestSqliteFiles: (location, paths, signal) =>
+      withMover(signal, (mover) => mover.digestSqliteFiles(location, paths, signal)),
     findSqliteFiles: (location, readsTables, signal) =>
       withMover(signal, (mover) => mover.findSqliteFiles(location, readsTables, signal)),
     findNames(location, parts, signal) {

@@ -12,6 +12,10 @@ export interface DataFiles {
   readonly changed: readonly string[];
   /** The files and folders that a write-ahead log in the scanned data brings up to date. The root is ''. */
   readonly logged: readonly string[];
+  /** The `logged` files that are named like SQLite's, as far as they are small enough to be read during a stop. */
+  readonly databases?: readonly string[];
+  /** The oldest ctime among the files, by the clock of the data's node. */
+  readonly oldestChangeMs?: number;
 }
 
 export const MAX_DATA_PATHS = 2_000;

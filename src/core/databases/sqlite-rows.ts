@@ -1,9 +1,11 @@
-// Counts the rows of a SQLite database from the bytes of its file and its write-ahead log, as they stream past. A
-// container has written those bytes, so they never reach the SQLite library in the controller.
+// Counts the rows of a SQLite database, and digests its pages, from the bytes of its file and its write-ahead log as they
+// stream past. A container has written those bytes, so they never reach the SQLite library in the controller.
+import { createHash } from 'node:crypto';
 import type { TableSize } from './tables.ts';
 
 const MAGIC = 'SQLite format 3\0';
 const FILE_HEADER_BYTES = 100;
+const PAGE_COUNT_OFFSET = 28;
 const LOG_HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
 const [INDEX_INTERIOR, TABLE_INTERIOR, INDEX_LEAF, TABLE_LEAF] = [2, 5, 10, 13];
@@ -20,34 +22,79 @@ interface Page {
   readonly tables: readonly { readonly name: string; readonly root: number; readonly columns: number | undefined }[];
 }
 
-export class SqliteRowCounter {
-  readonly #pages = new Map<number, Page | null>();
-  readonly #uncommitted = new Map<number, Page | null>();
+/** Keeps what `readPage` makes of the latest committed version of each page. */
+export abstract class SqliteReader<T> {
+  protected readonly pages = new Map<number, T>();
+  protected pageBytes = 0;
+  protected entries = 0;
+  protected state: 'file' | 'log' | 'ended' | 'invalid' = 'file';
+  readonly #uncommitted = new Map<number, T>();
   #pending: Buffer = Buffer.alloc(0);
-  #pageBytes = 0;
-  #entries = 0;
   #salt: Buffer | null = null;
-  #state: 'file' | 'log' | 'ended' | 'invalid' = 'file';
+
+  protected abstract readPage(bytes: Buffer, number: number): T;
 
   /** What is written from now on is the write-ahead log. */
   beginLog(): void {
-    if (this.#state === 'file') this.#state = 'log';
+    if (this.state === 'file') this.state = 'log';
     this.#pending = Buffer.alloc(0);
   }
 
   write(bytes: Buffer): void {
     this.#pending = Buffer.concat([this.#pending, bytes]);
-    if (this.#state === 'file') this.#readPages();
-    else if (this.#state === 'log') this.#readFrames();
+    if (this.state === 'file') this.#readPages();
+    else if (this.state === 'log') this.#readFrames();
     else this.#pending = Buffer.alloc(0);
-    if (this.#entries > MAX_ENTRIES) this.#state = 'invalid';
+    if (this.entries > MAX_ENTRIES) this.state = 'invalid';
   }
 
+  #take(length: number): Buffer {
+    const taken = this.#pending.subarray(0, length);
+    this.#pending = this.#pending.subarray(length);
+    return taken;
+  }
+
+  #readPages(): void {
+    if (this.pageBytes === 0) {
+      if (this.#pending.length < FILE_HEADER_BYTES) return;
+      const size = this.#pending.readUInt16BE(16);
+      if (this.#pending.toString('latin1', 0, MAGIC.length) === MAGIC && (size === 1 || size >= 512))
+        this.pageBytes = size === 1 ? 65_536 : size;
+      else this.state = 'invalid';
+    }
+    while (this.state === 'file' && this.#pending.length >= this.pageBytes)
+      this.#addPage(this.pages, this.pages.size + 1);
+  }
+
+  /** A frame with another salt is left over from before a checkpoint. A frame that gives the file's size is a commit. */
+  #readFrames(): void {
+    if (!this.#salt && this.#pending.length >= LOG_HEADER_BYTES)
+      this.#salt = this.#take(LOG_HEADER_BYTES).subarray(16, 24);
+    while (this.#salt && this.#pending.length >= FRAME_HEADER_BYTES + this.pageBytes) {
+      const header = this.#take(FRAME_HEADER_BYTES);
+      if (!header.subarray(8, 16).equals(this.#salt)) {
+        this.state = 'ended';
+        return;
+      }
+      this.#addPage(this.#uncommitted, header.readUInt32BE(0));
+      if (header.readUInt32BE(4) === 0) continue;
+      for (const [number, page] of this.#uncommitted) this.pages.set(number, page);
+      this.#uncommitted.clear();
+    }
+  }
+
+  #addPage(pages: Map<number, T>, number: number): void {
+    this.entries++;
+    pages.set(number, this.readPage(this.#take(this.pageBytes), number));
+  }
+}
+
+export class SqliteRowCounter extends SqliteReader<Page | null> {
   /** Returns no tables for a file of another format, and null for a database that is damaged, torn or too large. */
   count(): readonly TableSize[] | null {
-    if (this.#pageBytes === 0) return [];
+    if (this.pageBytes === 0) return [];
     const visited = new Set<number>();
-    const declared = this.#state === 'invalid' ? null : this.#walk(1, visited)?.flatMap(({ tables }) => tables);
+    const declared = this.state === 'invalid' ? null : this.#walk(1, visited)?.flatMap(({ tables }) => tables);
     if (!declared) return null;
     const virtual = new Set(declared.flatMap(({ name, root }) => (root === 0 ? name : [])));
     const tables: TableSize[] = [];
@@ -63,7 +110,7 @@ export class SqliteRowCounter {
   #walk(root: number, visited: Set<number>): readonly Page[] | null {
     const [numbers, pages]: [number[], Page[]] = [[root], []];
     for (const number of numbers) {
-      const page = this.#pages.get(number);
+      const page = this.pages.get(number);
       if (!page || visited.has(number)) return null;
       visited.add(number);
       pages.push(page);
@@ -72,45 +119,30 @@ export class SqliteRowCounter {
     return pages;
   }
 
-  #take(length: number): Buffer {
-    const taken = this.#pending.subarray(0, length);
-    this.#pending = this.#pending.subarray(length);
-    return taken;
+  protected readPage(bytes: Buffer, number: number): Page | null {
+    const page = parsePage(bytes, number === 1 ? FILE_HEADER_BYTES : 0);
+    if (page) this.entries += page.children.length + page.tables.length;
+    return page;
+  }
+}
+
+export class SqliteDigester extends SqliteReader<string> {
+  /** The header gives the number of pages. A log may still have frames of the pages that a vacuum has cut off. */
+  #pageCount = 0;
+
+  /** Returns a digest that each commit changes and no checkpoint does, or null for another format or too many pages. */
+  digest(): string | null {
+    if (this.pageBytes === 0 || this.state === 'invalid') return null;
+    const hash = createHash('sha256');
+    for (const [number, page] of [...this.pages].sort(([a], [b]) => a - b))
+      if (number <= this.#pageCount && page !== '') hash.update(`${number} ${page} `);
+    return hash.digest('hex');
   }
 
-  #readPages(): void {
-    if (this.#pageBytes === 0) {
-      if (this.#pending.length < FILE_HEADER_BYTES) return;
-      const size = this.#pending.readUInt16BE(16);
-      if (this.#pending.toString('latin1', 0, MAGIC.length) === MAGIC && (size === 1 || size >= 512))
-        this.#pageBytes = size === 1 ? 65_536 : size;
-      else this.#state = 'invalid';
-    }
-    while (this.#state === 'file' && this.#pending.length >= this.#pageBytes)
-      this.#addPage(this.#pages, this.#pages.size + 1);
-  }
-
-  /** A frame with another salt is left over from before a checkpoint. A frame that gives the file's size is a commit. */
-  #readFrames(): void {
-    if (!this.#salt && this.#pending.length >= LOG_HEADER_BYTES)
-      this.#salt = this.#take(LOG_HEADER_BYTES).subarray(16, 24);
-    while (this.#salt && this.#pending.length >= FRAME_HEADER_BYTES + this.#pageBytes) {
-      const header = this.#take(FRAME_HEADER_BYTES);
-      if (!header.subarray(8, 16).equals(this.#salt)) {
-        this.#state = 'ended';
-        return;
-      }
-      this.#addPage(this.#uncommitted, header.readUInt32BE(0));
-      if (header.readUInt32BE(4) === 0) continue;
-      for (const [number, page] of this.#uncommitted) this.#pages.set(number, page);
-      this.#uncommitted.clear();
-    }
-  }
-
-  #addPage(pages: Map<number, Page | null>, number: number): void {
-    const page = parsePage(this.#take(this.#pageBytes), number === 1 ? FILE_HEADER_BYTES : 0);
-    this.#entries += 1 + (page ? page.children.length + page.tables.length : 0);
-    pages.set(number, page);
+  /** A free page that was never written is in no frame, and a checkpoint leaves zeros in its place. */
+  protected readPage(bytes: Buffer, number: number): string {
+    if (number === 1) this.#pageCount = bytes.readUInt32BE(PAGE_COUNT_OFFSET);
+    return bytes.some((byte) => byte !== 0) ? createHash('sha256').update(bytes).digest('base64').slice(0, 12) : '';
   }
 }
 

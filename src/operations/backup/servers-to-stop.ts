@@ -19,7 +19,7 @@ import {
 import { listRunningContainers, type RunningContainer } from '../lifecycle/running-containers.ts';
 import type { ServerFacts } from '../lifecycle/server-settings.ts';
 import type { BackupSource, DataLocation, LacksNames } from './capture/data-location.ts';
-import { describeExitSave, listWrittenMounts } from './stop-evidence.ts';
+import { describeExitSave, listWrittenMounts, readStopEvidence } from './stop-evidence.ts';
 
 export interface ServerQuery {
   readonly stack: string;
@@ -131,7 +131,7 @@ export class ServerInspector {
 
   #judgeEvidence(service: string): string | null {
     const { stack, locations } = this.#query;
-    const evidence = this.#ctx.deps.state.stack.stopEvidence.get(`${stack}/${service}`);
+    const evidence = readStopEvidence(this.#ctx.deps, stack, service);
     const targets = listWrittenMounts(locations, service).map(({ target }) => target);
     if (!targets.every((target) => evidence?.unchanged.includes(target)))
       this.#unproven.set(service, evidence?.doubt ? `${UNPROVEN}; at its last stop, ${evidence.doubt}` : UNPROVEN);

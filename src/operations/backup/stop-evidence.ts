@@ -1,9 +1,11 @@
 // Learns from the stops of a backup which services with `quiesce: auto` save data on exit, and stores that evidence.
 import { formatPath } from '../../core/archive/auto-quiesce.ts';
 import { listExitWrites } from '../../core/archive/exit-writes.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import type { PayloadFingerprint, PayloadSource } from '../../ports/payloads.ts';
 import type { StopEvidence } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { watchExitCodes } from '../lifecycle/exit-codes.ts';
 import type { RunningContainer } from '../lifecycle/running-containers.ts';
 import type { DataLocation } from './capture/data-location.ts';
@@ -16,6 +18,18 @@ import type { SourceCopy } from './copies/source-copy.ts';
 const ORDERLY_EXIT_CODES: ReadonlySet<number> = new Set([0, 2, 129, 130, 131, 143]);
 const MAX_NAMED_FILES = 3;
 const MAX_PATH_LENGTH = 200;
+/**
+ * A new installation is usually backed up before anyone uses it, and a server that saves only unsaved changes then saves
+ * nothing. So a stop within this time of the first write is repeated once, when as much time has passed.
+ */
+const NEW_DATA_MS = 3 * 86_400_000;
+
+/** Returns the stored evidence about the service, without a proof that is due to be repeated. */
+export function readStopEvidence({ state, clock }: Dependencies, stack: string, service: string): StopEvidence | null {
+  const evidence = state.stack.stopEvidence.get(`${stack}/${service}`);
+  if (evidence?.recheckAtMs === undefined || clock.nowMs() < evidence.recheckAtMs) return evidence;
+  return { ...evidence, unchanged: [], doubt: evidence.doubt ?? 'its data was new, so it may not have been in use' };
+}
 
 /** Lists where a service can write to data that the backup reads, by the paths in its containers. */
 export const listWrittenMounts = (
@@ -62,6 +76,7 @@ interface Comparison {
   readonly hasContent: boolean;
   /** Whether the stop changed files that were changing anyway. */
   readonly isBlurred: boolean;
+  readonly oldestChangeMs: number;
 }
 
 /** Call this right before `services` are stopped. `busy` are the copies whose data did not hold still. */
@@ -83,17 +98,38 @@ export async function observeStop(
     ]),
   );
   const failedHooks = new Set<string>();
+  // No scan tells a checkpoint from new rows, so the databases are read too, until their service has its proof.
+  const digests = new Map<PayloadSource, ReadonlyMap<string, string> | null>();
+  for (const { service } of containers) {
+    const proven = readStopEvidence(ctx.deps, stack, service)?.unchanged ?? [];
+    for (const { target, source } of listWrittenMounts(locations, service)) {
+      const { copy, scan, changing } = before.get(source) ?? {};
+      const paths = scan?.dataFiles.databases?.filter((path) => !changing?.has(`${path}-wal`)) ?? [];
+      if (copy && paths.length > 0 && !proven.includes(target) && !digests.has(source))
+        digests.set(source, await copy.digestDatabases(paths).catch(ignoreFault));
+    }
+  }
+
+  /** Lists the databases that have taken a commit during the stop. Returns null if they could not be read. */
+  async function listCommitted(copy: SourceCopy): Promise<readonly string[] | null> {
+    if (!digests.has(copy.entry.source)) return [];
+    const earlier = digests.get(copy.entry.source);
+    const later = earlier && (await copy.digestDatabases([...earlier.keys()]).catch(ignoreFault));
+    return later ? [...earlier.keys()].filter((path) => later.get(path) !== earlier.get(path)) : null;
+  }
 
   async function compare(source: PayloadSource, isFirstStop: boolean): Promise<Comparison> {
     const { copy, scan = null, changing = null } = before.get(source) ?? {};
     // The backup scans data that held still during the stop anyway. Busy data seldom proves anything, so only the first
     // stop spends downtime on a scan of it.
     const after = copy && scan ? await copy.scanAfter(scan, isFirstStop || changing === null) : null;
-    return compareScans(scan, after, changing);
+    const committed =
+      copy && after && after.dataFiles.digest !== scan?.dataFiles.digest ? await listCommitted(copy) : [];
+    return compareScans(scan, after, changing, committed);
   }
 
   async function judge(service: string, exitCodes: ReadonlyMap<string, number>): Promise<void> {
-    const previous = store.get(`${stack}/${service}`);
+    const previous = readStopEvidence(ctx.deps, stack, service);
     const mounts: (Comparison & { readonly target: string })[] = [];
     for (const { target, source } of listWrittenMounts(locations, service))
       mounts.push({ target, ...(await compare(source, previous === null)) });
@@ -105,14 +141,19 @@ export async function observeStop(
     const own = containers.filter((container) => container.service === service);
     const doubt = failedHooks.has(service) ? 'its `pre_stop` hook failed' : findDoubt(own, exitCodes, mounts);
     const proven = doubt === null && saved.length === 0 ? mounts.map(({ target }) => target) : [];
+    const recheckAtMs =
+      proven.length > 0 ? scheduleRecheck(previous, mounts, ctx.deps.clock.nowMs()) : previous?.recheckAtMs;
     store.put(`${stack}/${service}`, {
       saved: { ...previous?.saved, ...Object.fromEntries(saved) },
       unchanged: [...new Set([...(previous?.unchanged ?? []), ...proven])],
+      ...(recheckAtMs !== undefined && { recheckAtMs }),
       ...(doubt !== null && { doubt }),
     });
     if (saved.length > 0) note(`${service} saved data on exit, so every backup will stop it`);
     else if (proven.some((target) => !previous?.unchanged.includes(target)))
-      note(`${service} saved nothing on exit, so later backups leave it running while its data holds still`);
+      note(
+        `${service} saved nothing on exit, so later backups leave it running while its data holds still${recheckAtMs === undefined ? '' : '; its data is new, so one more stop in three days will check that'}`,
+      );
   }
 
   return {
@@ -126,16 +167,33 @@ export async function observeStop(
   };
 }
 
-/** `changing` are the files that changed while the service ran, or null if the data held still. */
+/** Returns when a stop that has saved nothing is to be repeated. Only a service's first proof ever is. */
+function scheduleRecheck(
+  previous: StopEvidence | null,
+  mounts: readonly Comparison[],
+  nowMs: number,
+): number | undefined {
+  if (previous?.recheckAtMs !== undefined) return nowMs < previous.recheckAtMs ? previous.recheckAtMs : undefined;
+  const isNew = mounts.every(({ oldestChangeMs }) => nowMs - oldestChangeMs < NEW_DATA_MS);
+  return isNew && !previous?.unchanged.length ? nowMs + NEW_DATA_MS : undefined;
+}
+
+/**
+ * `changing` are the files that changed while the service ran, or null if the data held still. `committed` are the
+ * databases whose change was more than a checkpoint.
+ */
 function compareScans(
   before: PayloadFingerprint | null,
   after: PayloadFingerprint | null,
   changing: ReadonlySet<string> | null,
+  committed: readonly string[] | null,
 ): Comparison {
-  if (!before || !after) return { written: null, hasContent: true, isBlurred: false };
-  const all = listExitWrites(before.dataFiles, after.dataFiles);
+  if (!before || !after || !committed) return { written: null, hasContent: true, isBlurred: false, oldestChangeMs: 0 };
+  const { hasContent, databases = [], oldestChangeMs = 0 } = before.dataFiles;
+  const all = [...committed, ...listExitWrites(before.dataFiles, after.dataFiles)];
   const written = all.filter((path) => !changing || (path !== '.' && !changing.has(path)));
-  return { written, hasContent: before.dataFiles.hasContent, isBlurred: written.length < all.length };
+  const isBlurred = written.length < all.length || databases.some((path) => changing?.has(`${path}-wal`));
+  return { written, hasContent, isBlurred, oldestChangeMs };
 }
 
 /** Returns why a stop that saved nothing does not show that the service never does, or null. */

@@ -42,6 +42,8 @@ export interface StopEvidence {
   readonly saved: Readonly<Record<string, readonly string[]>>;
   /** The mounts that it had when an orderly stop saved nothing. */
   readonly unchanged: readonly string[];
+  /** Set if its data was new at that stop, so that it may not have been in use. A backup after this time stops it again. */
+  readonly recheckAtMs?: number;
   /** Why its last stop proved nothing. */
   readonly doubt?: string;
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished } from 'vitest';
-import { SqliteRowCounter } from '../../../src/core/databases/sqlite-rows.ts';
+import { SqliteDigester, SqliteRowCounter } from '../../../src/core/databases/sqlite-rows.ts';
 
 const ROWS = 'with recursive n(i) as (select 1 union all select i + 1 from n where i < 5000)';
 
@@ -56,3 +56,24 @@ it('gives no count for a file that is cut off, and no tables for another format'
   expect(count(bytes.subarray(0, bytes.length / 2))).toBeNull();
   expect(count(Buffer.alloc(9000, 13))).toEqual([]);
 });
+
+it.each(['pragma page_size = 512', 'pragma auto_vacuum = full'])(
+  'gives a digest that only a commit changes, with %s',
+  (pragma) => {
+    const { database, path } = openDatabase(`${pragma}; pragma journal_mode = wal; pragma wal_autocheckpoint = 0`);
+    const digest = (): string | null => {
+      const digester = new SqliteDigester();
+      digester.write(readFileSync(path));
+      digester.beginLog();
+      digester.write(readFileSync(`${path}-wal`));
+      return digester.digest();
+    };
+    database.exec(`delete from orders where id > 900; begin; ${ROWS} insert into t0 select randomblob(900) from n;
+      delete from t0; commit`);
+    const before = digest();
+    database.exec('pragma wal_checkpoint(truncate)');
+    expect(digest()).toBe(before);
+    database.exec(`update orders set note = upper(note) where id = 1; pragma wal_checkpoint(truncate)`);
+    expect(digest()).not.toBe(before);
+  },
+);

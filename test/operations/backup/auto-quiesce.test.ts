@@ -17,6 +17,7 @@ const declareServices = (command: string): string => `services:
   web: { image: "windlass-test/busybox:1", volumes: ["photos:/photos"] }
 volumes: { data: {}, photos: {} }
 `;
+const DAY_MS = 86_400_000;
 const getKey = (source: PayloadSource): string => (source.kind === 'volume' ? source.name.replace('shop_', '') : '');
 
 /** With `isProven`, an earlier backup has shown that no service saves anything on exit. */
@@ -38,7 +39,13 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]', 
   const isRunning = (service: string): boolean => sim.world.container(`shop-${service}-1`).state === 'running';
   /** The steps of the backup, without its scans. `onStep` is also told of those. */
   const steps: string[] = [];
-  const control = { unscannable: '', hasNoPs: false, exitCode: 0, onStep: (_step: string): void => {} };
+  const control = {
+    unscannable: '',
+    hasNoPs: false,
+    exitCode: 0,
+    oldestChangeMs: 0,
+    onStep: (_step: string): void => {},
+  };
   const take = (step: string): void => {
     if (!step.startsWith('scan')) steps.push(step);
     control.onStep(step);
@@ -58,7 +65,8 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]', 
       const facts = { sizeBytes: 1, entryCount: 1, newestChangeMs: 0, isReusable: false };
       const names = Object.keys(archives.volumes.get(`shop_${key}`) ?? {}).map((path) => basename(path));
       const absentNames = soughtNames.filter((glob) => !names.some((name) => matchesGlob(name, glob)));
-      const dataFiles = { digest, hasContent: names.length > 0, changed: changedPaths, logged: [] };
+      const { oldestChangeMs } = control;
+      const dataFiles = { digest, hasContent: names.length > 0, changed: changedPaths, logged: [], oldestChangeMs };
       return { ...facts, digest, changedPaths, dataFiles, absentNames, awaitBarrier: async () => true };
     },
     read(source, options) {
@@ -261,6 +269,23 @@ describe('the evidence of a stop', () => {
       expect(await listNextStops()).toEqual([]);
     },
   );
+
+  it.each([
+    { data: 'new', ageMs: 60_000, rechecked: ['stop db', 'stop web'], later: ['stop db'] },
+    { data: 'old', ageMs: 4 * DAY_MS, rechecked: [], later: [] },
+  ])('is checked once more after three days only if the data was new: $data', async ({ ageMs, rechecked, later }) => {
+    const { sim, control, write, listNextStops } = await setUpUnproven();
+    const listStopsAfter = async (days: number): Promise<readonly string[]> => {
+      await sim.clock.advance(days * DAY_MS);
+      control.oldestChangeMs = sim.clock.nowMs() - ageMs;
+      return listNextStops();
+    };
+    await listStopsAfter(0);
+    control.onStep = (step) => void (step === 'stop db' && write('data'));
+    expect(await listStopsAfter(2)).toEqual([]);
+    expect(await listStopsAfter(1)).toEqual(rechecked);
+    expect(await listStopsAfter(30)).toEqual(later);
+  });
 
   it('is gathered again for a new mount', async () => {
     const { listNextStops, update } = await setUpUnproven();

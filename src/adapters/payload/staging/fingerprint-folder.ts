@@ -35,6 +35,9 @@ const SQLITE_INDEX_BYTES = 32 * 1024;
  * change.
  */
 const MAX_SQLITE_FILES = 10_000;
+/** The limits for the SQLite files whose content a stop compares. They are read while their service is down. */
+const [MAX_COMPARED_FILES, MAX_COMPARED_BYTES] = [100, 1024 ** 3];
+const MAX_SIZED_FILES = 100_000;
 
 type Command = readonly [string, ...string[]];
 
@@ -159,6 +162,9 @@ class FolderScan {
   #hasContent = false;
   readonly #changedData: string[] = [];
   readonly #logged = new Set<string>();
+  /** The sizes of the files that count against `MAX_COMPARED_BYTES`. */
+  readonly #largeFiles = new Map<string, number>();
+  #oldestDataMs = Number.POSITIVE_INFINITY;
   #rest = '';
   #hasFileSystem = false;
   #device: string | undefined;
@@ -213,7 +219,20 @@ class FolderScan {
       hasContent: this.#hasContent,
       changed: this.#changedData.map(decode).sort(),
       logged: [...this.#logged].map(decode),
+      databases: this.#listComparedDatabases().map(decode),
+      oldestChangeMs: this.#oldestDataMs,
     };
+  }
+
+  #listComparedDatabases(): readonly string[] {
+    const measure = (path: string): number =>
+      (this.#largeFiles.get(path) ?? 0) + (this.#largeFiles.get(`${path}-wal`) ?? 0);
+    const paths = [...this.#logged.intersection(this.#sqliteLogs)].sort((a, b) => measure(a) - measure(b));
+    let totalBytes = 0;
+    return paths.slice(0, MAX_COMPARED_FILES).filter((path) => {
+      totalBytes += measure(path);
+      return totalBytes <= MAX_COMPARED_BYTES;
+    });
   }
 
   #flush(): void {
@@ -248,6 +267,9 @@ class FolderScan {
     if (!mayHoldData(name, sizeBytes)) return;
     this.#unhashedData += `${version}\0`;
     this.#hasContent ||= sizeBytes > 0;
+    this.#oldestDataMs = Math.min(this.#oldestDataMs, changedAtMs);
+    if (sizeBytes > MAX_COMPARED_BYTES / MAX_COMPARED_FILES && this.#largeFiles.size < MAX_SIZED_FILES)
+      this.#largeFiles.set(detach(path), sizeBytes);
     if (changedAtMs > this.#sinceMs && this.#changedData.length < MAX_DATA_PATHS) this.#changedData.push(detach(name));
   }
 

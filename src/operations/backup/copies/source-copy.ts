@@ -130,6 +130,12 @@ export class SourceCopy {
     return this.#extraScan?.since === since ? this.#extraScan.scan : null;
   }
 
+  /** Reads the SQLite files of the live data. It has no effect on the copy. */
+  async digestDatabases(paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const { payloads, signal } = this.#context;
+    return paths.length === 0 ? new Map() : await payloads.digestSqliteFiles(this.entry.source, paths, signal);
+  }
+
   /** Throws if the data cannot be read, so that no service is stopped for a read that is bound to fail. */
   async assertReadable(): Promise<void> {
     if (!this.#format.hasCopy) await this.#context.payloads.assertReadable(this.entry.source, this.#watch.options);

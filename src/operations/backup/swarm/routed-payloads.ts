@@ -64,6 +64,7 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
     copyData: async (from, to, ...rest) => forLocation(from, to).copyData(from, to, ...rest),
     findFile: async (location, ...rest) => forLocation(location).findFile(location, ...rest),
     findMatch: async (location, ...rest) => forLocation(location).findMatch(location, ...rest),
+    digestSqliteFiles: async (location, ...rest) => forLocation(location).digestSqliteFiles(location, ...rest),
     findSqliteFiles: async (location, ...rest) => forLocation(location).findSqliteFiles(location, ...rest),
     findNames: async (location, ...rest) => forLocation(location).findNames(location, ...rest),
     copyMatches: async (from, to, ...rest) => forLocation(from, to).copyMatches(from, to, ...rest),
