@@ -86,7 +86,7 @@ const listPhases = (world: RestoreWorld, stack: string): readonly string[] =>
 it.each([
   { phase: 'pre_restore', fields: {} },
   { phase: 'post_restore', fields: { safety: 'none', images: 'current' } },
-  { phase: 'post_restore', fields: { target: 'copy', ports: { web: ['8081:80'] } } },
+  { phase: 'post_restore', fields: { target: 'copy', ports: { web: ['8081:80'] }, isolated: true } },
   { phase: 'post_restore', fields: { only: ['rows'], hooks: 'run' } },
 ])('prints the request that gets past a failed $phase with $fields', async ({ phase, fields }) => {
   const { world, archive } = await deployHooks({ [phase]: [{ job: 'fail' }] });
@@ -99,7 +99,7 @@ it.each([
   expect(world.readMount(`${fields.target ?? 'shop'}-db-1`, '/rows')).toBe('old rows');
 });
 
-it('repeats every setting of a restore in its command', () => {
+it.each([true, false])('repeats every setting of a restore in its command, with `isolated: %s`', (isolated) => {
   const request = toRequest({
     kind: 'Restore',
     stack: 'shop@attic',
@@ -113,6 +113,7 @@ it('repeats every setting of a restore in its command', () => {
     integrate: { db: 'pg' },
     skipIntegration: ['mail'],
     images: 'current',
+    isolated,
     replay: 'skip-failed',
     safety: 'none',
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
@@ -120,6 +121,12 @@ it('repeats every setting of a restore in its command', () => {
     hooks: 'skip',
   });
   expect(readCommand(formatRepeatedRestore(request as Restore, { namesNodes: true }))).toEqual(request);
+});
+
+it('isolates the copy when it repeats a request that has no `isolated`', () => {
+  const request = toRequest({ kind: 'Restore', stack: 'shop', target: 'copy', archive: 'a'.repeat(64) });
+  const repeated = readCommand(formatRepeatedRestore(request as Restore, { namesNodes: false }));
+  expect(repeated).toEqual({ ...request, isolated: true });
 });
 
 it('still runs a `backup.restore` job, and so does not offer to skip one that fails', async () => {
