@@ -24,3 +24,20 @@ export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume
     (volume) =>
       volume.payload !== null || (hasFullFirstBoot(manifest) && !volume.external && !isStoredOutsideDocker(volume)),
   );
+
+const PASSWORD_KEY = /pass(?:word|wd|phrase)?2?$|secret|token/i;
+/** CIFS doubles a comma in a password. */
+const PASSWORD_OPTION = /(?<=(?:^|,)(?:pass|password2?|secret)=)(?:,,|[^,])+/g;
+
+/**
+ * Drops the passwords of a share or of a volume plugin, because a manifest may be stored in plaintext. A restore takes
+ * the options of such a volume from the Compose file.
+ */
+export function withoutPasswords(options: ManifestVolume['driverOpts']): ManifestVolume['driverOpts'] {
+  return Object.fromEntries(
+    Object.entries(options).map(([key, value]) => [
+      key,
+      PASSWORD_KEY.test(key) ? '' : value.replace(PASSWORD_OPTION, ''),
+    ]),
+  );
+}

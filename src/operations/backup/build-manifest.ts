@@ -1,6 +1,6 @@
 // Builds a backup's manifest and stores the encrypted secrets that it references.
 
-import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
+import { isTmpfsVolume, withoutPasswords } from '../../core/archive/archived-volumes.ts';
 import type { Hostnames } from '../../core/archive/caveats.ts';
 import { limitCaveats, type RestoreCaveat } from '../../core/archive/caveats.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
@@ -91,7 +91,7 @@ export async function prepareManifest(
       const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
       if (isUndeclared && payload === null) return [];
       const { driver = 'local', driverOpts = {}, labels = {} } = facts ?? {};
-      return { key, name, external, driver, driverOpts: { ...driverOpts }, labels: { ...labels }, payload };
+      return { key, name, external, driver, driverOpts: withoutPasswords(driverOpts), labels: { ...labels }, payload };
     });
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
