@@ -10,11 +10,13 @@ import { openBackupPlaces } from '../../../../src/bootstrap/backup-places.ts';
 import { observeStoreHealth } from '../../../../src/controller/notifications/observe-stores.ts';
 import type { S3StoreLocation } from '../../../../src/core/archive/store-config.ts';
 import type { Finding } from '../../../../src/core/notify/problem.ts';
+import { getProtection } from '../../../../src/operations/protection/protection.ts';
 import { describeUnsavedKey } from '../../../../src/operations/protection/unsaved-keys.ts';
 import { digestKitPart } from '../../../../src/operations/self-backup/kit.ts';
 import type { ArchiveBackend } from '../../../../src/ports/archive-backend.ts';
 import type { ArchiveStore } from '../../../../src/ports/archive-store.ts';
 import { AGE_KEY_PART } from '../../../../src/state/records/self-backup.ts';
+import { windlass } from '../../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../../sim/sim-environment.ts';
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../s3/s3-double.ts';
 import { catchFaultCode, putArchives, useServerDouble } from '../store-fixture.ts';
@@ -165,6 +167,22 @@ describe.each(['main store', 'replica'])('the key of a %s', (role) => {
     await fill(openBackend(null));
     expect(isUnsaved(openBackend(null, [host.recipient]))).toBe(true);
     expect(isUnsaved(openBackend(null, [other.recipient]))).toBe(false);
+  });
+
+  it('keeps the protection from being ok while it is unsaved', async () => {
+    sim.source.push({
+      'shop/compose.yaml':
+        'services: { web: { image: windlass-test/busybox:1, volumes: [data:/data] } }\nvolumes: { data: {} }\n',
+    });
+    expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({ code: 0 });
+    const backup = { archive: 'a', atMs: sim.clock.nowMs(), durationMs: 1, sizeBytes: 1 };
+    sim.deps.state.stack.lastBackups.put('shop', backup);
+    const archives = openBackend(null);
+    await fill(archives);
+    const readState = () => getProtection({ ...sim.deps, archives }, 'shop')?.state;
+    expect(readState()).toBe('key-unsaved');
+    recordKit(host);
+    expect(readState()).not.toBe('key-unsaved');
   });
 
   it('raises an alert while it is unsaved', async () => {
