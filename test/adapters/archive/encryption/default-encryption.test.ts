@@ -175,10 +175,10 @@ describe.each(['main store', 'replica'])('the key of a %s', (role) => {
         'services: { web: { image: windlass-test/busybox:1, volumes: [data:/data] } }\nvolumes: { data: {} }\n',
     });
     expect(await windlass(sim, ['apply', '--yes'])).toMatchObject({ code: 0 });
-    const backup = { archive: 'a', atMs: sim.clock.nowMs(), durationMs: 1, sizeBytes: 1 };
-    sim.deps.state.stack.lastBackups.put('shop', backup);
     const archives = openBackend(null);
     await fill(archives);
+    const backup = { archive: 'a', atMs: sim.clock.nowMs(), durationMs: 1, sizeBytes: 1 };
+    sim.deps.state.stack.lastBackups.put('shop', backup);
     const readState = () => getProtection({ ...sim.deps, archives }, 'shop')?.state;
     expect(readState()).toBe('key-unsaved');
     recordKit(host);
