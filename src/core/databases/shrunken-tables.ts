@@ -8,14 +8,18 @@ const MIN_LOST_SHARE = 0.1;
 const matchWords = (words: string): RegExp =>
   new RegExp(`(?:^|_)(?:${words.replace(/\s+/g, '|')})(?:e?s)?(?:_|$)`, 'i');
 
-/** Rows that expire, or that an application works off. An application's own `tasks` or `events` are not among them. */
+/**
+ * Rows that expire, or that an application works off. A word that some application uses for its main data is left out
+ * or needs a second word, as with `tasks`, `events`, `metrics` and `activities`.
+ */
 const EXPIRING = matchWords(`[a-z]*(?:token|nonce|queue) (?:access|audit|change|error|event|sys|watch)?log logging lock
   job(?!_[a-z]*(?:application|post|listing|offer)) (?<=_)task(?=s?$) (?<=_)event(?=s?$) (?:task|event)_(?:result|entity|run)
-  taskmeta outbox notification notice audit history activity activities attempt failure reset verification captcha otp
-  challenge throttle rate_?limit expired transient heartbeat metric stats statistic trash tombstone watchdog recentchanges`);
+  taskmeta outbox notification notice audit history reset verification captcha otp throttle rate_?limit expired transient
+  (?:access|acme|auth|login|mfa|webauthn)_?(?:attempt|challenge|failure) heartbeat stats statistic trash tombstone watchdog
+  recentchanges`);
 /** Rows that an application derives from others, or loads from its image. */
 const REBUILT = matchWords(`fts\\d? fulltext search[a-z]* index idx thumbnail seed fixture i18n l10n locale
-  geo(?:data|ip|name)? time_?zone country countries currency currencies language translation emoji mime_?type
+  geo(?:data|ip|name)? time_?zone country countries currency currencies language emoji mime_?type
   auth_permission`);
 /** The records of migration tools, which shrink when migrations are squashed. */
 const BOOKKEEPING = matchWords('migration(?:history)? schema_version databasechangelog sequelize_?meta alembic');

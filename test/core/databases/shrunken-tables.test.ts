@@ -56,9 +56,9 @@ it.each(
   expect(holds({ [name]: 699 }, { [name]: 0 })).toBe(false);
 });
 
-it.each('catalog blog_posts tasks events messages blocks states job_applications users'.split(' '))(
-  'guards %s',
-  (name) => {
-    expect(holds({ [name]: 699 }, { [name]: 568 })).toBe(true);
-  },
-);
+it.each(
+  `catalog blog_posts tasks events messages blocks states job_applications users metrics activities challenges
+  quiz_attempts product_translation`.split(/\s+/),
+)('guards %s', (name) => {
+  expect(holds({ [name]: 699 }, { [name]: 568 })).toBe(true);
+});
