@@ -1,5 +1,6 @@
 // Decides whether an update has deleted a large part of a table that it keeps.
 import { type DataLoss, indexRows, isDisposable, type ServerTable, toDatabase, toId, toWords } from './data-loss.ts';
+import { judgeUpdate } from './tables.ts';
 
 const MIN_LOST_ROWS = 50;
 const MIN_LOST_SHARE = 0.1;
@@ -46,6 +47,16 @@ const isLargeLoss = (lost: number, rows: number): boolean => lost >= MIN_LOST_RO
 export function listShrunken(before: readonly ServerTable[], after: readonly ServerTable[]): readonly ServerTable[] {
   const current = indexRows(after);
   return before.filter((table) => (current.get(toId(table)) ?? table.rows) < table.rows);
+}
+
+/** Describes the tables that were dropped or have shrunk, except for a few expired rows, which any version deletes. */
+export function describeLostTables(before: readonly ServerTable[], after: readonly ServerTable[]): readonly string[] {
+  const current = indexRows(after);
+  const unexpired = before.map((table) => {
+    const rows = current.get(toId(table)) ?? 0;
+    return isExpiring(table) && rows > table.rows * (1 - MIN_LOST_SHARE) ? { ...table, rows } : table;
+  });
+  return judgeUpdate(unexpired, after, true).lost;
 }
 
 /**

@@ -11,7 +11,7 @@ import {
 } from '../../core/databases/data-loss.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
 import type { Database } from '../../core/databases/recipe.ts';
-import { findShrunkenTables, listShrunken } from '../../core/databases/shrunken-tables.ts';
+import { describeLostTables, findShrunkenTables, listShrunken } from '../../core/databases/shrunken-tables.ts';
 import { judgeUpdate } from '../../core/databases/tables.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
@@ -139,9 +139,9 @@ export class TableWatch {
       if (before && this.#recountFromMs === null) await server?.waitUntilReady(READY_TIMEOUT_MS).catch(ignoreFault);
       const after = await count(server, label);
       if (before && !after) this.#obstacle = `cannot count the rows of database ${label} after the update`;
-      if (!before || !server || !after) return { label, before: [], after: after ?? [], lost: [], isEmpty: false };
+      if (!before || !server || !after) return { label, before: [], after: after ?? [], isEmpty: false };
       const hasSameFiles = trustsFiles || provider !== null || (isMarked ? await mark(server) : null);
-      return { label, before, after, ...judgeUpdate(before, after, hasSameFiles) };
+      return { label, before, after, isEmpty: judgeUpdate(before, after, hasSameFiles).isEmpty };
     });
     const [files, ...servers] = await Promise.all([this.#sqlite!.compare(desired), ...counts]);
     // A count that has missed a file must not clear the loss that an earlier one has seen.
@@ -149,8 +149,10 @@ export class TableWatch {
     if (missesFile || (this.#obstacle && this.#recountFromMs !== null)) return;
     const [before, after] = [servers.flatMap(({ before }) => before), servers.flatMap(({ after }) => after)];
     this.lost = [
-      ...servers.flatMap(({ label, lost }) => lost.map((line) => `${label}: ${line}`)),
-      ...judgeUpdate(files.before, files.after, true).lost,
+      ...servers.flatMap(({ label, before, after }) =>
+        describeLostTables(before, after).map((line) => `${label}: ${line}`),
+      ),
+      ...describeLostTables(files.before, files.after),
     ];
     const freshStarts = findFreshStarts(before, after, addsInstance(this.#services, desired.services));
     this.#otherLosses = [...freshStarts, ...files.freshStarts];

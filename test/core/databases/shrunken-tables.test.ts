@@ -1,6 +1,6 @@
 // Tests which losses of a table that stays hold an update.
 import { expect, it } from 'vitest';
-import { findShrunkenTables } from '../../../src/core/databases/shrunken-tables.ts';
+import { describeLostTables, findShrunkenTables } from '../../../src/core/databases/shrunken-tables.ts';
 
 type Counts = Record<string, number>;
 
@@ -61,4 +61,14 @@ it.each(
   quiz_attempts product_translation`.split(/\s+/),
 )('guards %s', (name) => {
   expect(holds({ [name]: 699 }, { [name]: 568 })).toBe(true);
+});
+
+it('reports each loss but that of a few expired rows', () => {
+  const before = { api_tokens: 300, sessions: 300, orders: 300, locks: 5 };
+  const after = { api_tokens: 299, sessions: 100, orders: 299 };
+  expect(describeLostTables(toTables(before), toTables(after))).toEqual([
+    'shop.sessions shrank from 300 to 100 rows',
+    'shop.locks was dropped with 5 rows',
+    'shop.orders shrank from 300 to 299 rows',
+  ]);
 });
