@@ -79,7 +79,8 @@ export class SampleFleet {
     const [uploads] = await Promise.all([
       this.windlass('backup', names.shop),
       this.windlass('backup', names.db).then(() => this.windlass('backups', 'drill', names.db)),
-      this.windlass('backup', names.wiki),
+      // Its external volume is in no backup, so the archive is partial.
+      this.#expectFailure('backup', names.wiki),
       this.#expectFailure('backup', names.billing),
     ]);
     write(`${names.db}-db-1`, '/data/customers');
