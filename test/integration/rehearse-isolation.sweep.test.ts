@@ -51,7 +51,7 @@ volumes: { shared: { name: ${OTHER}_data, external: true } }
 `,
   [`stacks/${SHOP}/stack.yaml`]: `${HEAD}kind: Stack
 dependsOn: [${OTHER}]
-backup: { volumes: { exclude: [shared] } }
+backup: { volumes: { exclude: [shared, "${hostFile}"] } }
 hooks:
   pre_update: [{ job: migrate }, { job: log }]
   post_update: [{ exec: { service: worker, command: sh /probe.sh } }]

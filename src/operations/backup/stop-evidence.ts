@@ -16,6 +16,7 @@ import type { SourceCopy } from './copies/source-copy.ts';
  * not handle the signal exits with 2 if it is the container's first process.
  */
 const ORDERLY_EXIT_CODES: ReadonlySet<number> = new Set([0, 2, 129, 130, 131, 143]);
+const KILLED_EXIT_CODE = 137;
 const MAX_NAMED_FILES = 3;
 const MAX_PATH_LENGTH = 200;
 /**
@@ -24,9 +25,15 @@ const MAX_PATH_LENGTH = 200;
  */
 const NEW_DATA_MS = 3 * 86_400_000;
 
+const findHash = ({ store }: Dependencies, stack: string, service: string): string =>
+  store.applied(stack)?.desired.services.find(({ name }) => name === service)?.hash ?? '';
+
 /** Returns the stored evidence about the service, without a proof that is due to be repeated. */
-export function readStopEvidence({ state, clock }: Dependencies, stack: string, service: string): StopEvidence | null {
+export function readStopEvidence(deps: Dependencies, stack: string, service: string): StopEvidence | null {
+  const { state, clock } = deps;
   const evidence = state.stack.stopEvidence.get(`${stack}/${service}`);
+  if (evidence?.killedWith !== undefined && evidence.killedWith !== findHash(deps, stack, service))
+    return { ...evidence, unchanged: [], doubt: 'it was killed, and it has been updated since' };
   if (evidence?.recheckAtMs === undefined || clock.nowMs() < evidence.recheckAtMs) return evidence;
   return { ...evidence, unchanged: [], doubt: evidence.doubt ?? 'its data was new, so it may not have been in use' };
 }
@@ -143,14 +150,18 @@ export async function observeStop(
     const proven = doubt === null && saved.length === 0 ? mounts.map(({ target }) => target) : [];
     const recheckAtMs =
       proven.length > 0 ? scheduleRecheck(previous, mounts, ctx.deps.clock.nowMs()) : previous?.recheckAtMs;
+    const isKilled = own.some(({ id }) => exitCodes.get(id) === KILLED_EXIT_CODE);
+    const hasNewProof = proven.some((target) => !previous?.unchanged.includes(target));
+    const killedWith = isKilled && hasNewProof ? findHash(ctx.deps, stack, service) : previous?.killedWith;
     store.put(`${stack}/${service}`, {
       saved: { ...previous?.saved, ...Object.fromEntries(saved) },
       unchanged: [...new Set([...(previous?.unchanged ?? []), ...proven])],
       ...(recheckAtMs !== undefined && { recheckAtMs }),
+      ...(killedWith !== undefined && (isKilled || proven.length === 0) && { killedWith }),
       ...(doubt !== null && { doubt }),
     });
     if (saved.length > 0) note(`${service} saved data on exit, so every backup will stop it`);
-    else if (proven.some((target) => !previous?.unchanged.includes(target)))
+    else if (hasNewProof)
       note(
         `${service} saved nothing on exit, so later backups leave it running while its data holds still${recheckAtMs === undefined ? '' : '; its data is new, so one more stop in three days will check that'}`,
       );
@@ -205,8 +216,7 @@ function findDoubt(
   for (const { id, isReady } of containers) {
     const code = exitCodes.get(id);
     if (code === undefined) return 'its exit code is unknown';
-    if (code === 137) return 'it was killed; let it handle its stop signal, or raise its `stop_grace_period`';
-    if (!ORDERLY_EXIT_CODES.has(code)) return `it exited with code ${code}`;
+    if (code !== KILLED_EXIT_CODE && !ORDERLY_EXIT_CODES.has(code)) return `it exited with code ${code}`;
     if (!isReady) return 'it was not healthy';
   }
   if (mounts.some(({ written }) => written === null)) return 'its files could not be compared';

@@ -40,10 +40,12 @@ export interface MoveMarker {
 export interface StopEvidence {
   /** By mount, some of the files that it has saved on exit. No later stop removes an entry. */
   readonly saved: Readonly<Record<string, readonly string[]>>;
-  /** The mounts that it had when an orderly stop saved nothing. */
+  /** The mounts that it had when a stop saved nothing. */
   readonly unchanged: readonly string[];
   /** Set if its data was new at that stop, so that it may not have been in use. A backup after this time stops it again. */
   readonly recheckAtMs?: number;
+  /** Its definition's hash if that stop ended in a kill. An update may let it handle its signal, and so ends the proof. */
+  readonly killedWith?: string;
   /** Why its last stop proved nothing. */
   readonly doubt?: string;
 }

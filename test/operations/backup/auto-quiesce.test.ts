@@ -247,11 +247,22 @@ describe('the evidence of a stop', () => {
     expect(await listNextStops()).toEqual(['stop db']);
   });
 
-  it.each(['a kill', 'an error', 'no data', 'no scan', 'busy files'] as const)(
+  it('lasts only until an update if the service had to be killed', async () => {
+    const { control, listNextStops, update } = await setUpUnproven();
+    control.exitCode = 137;
+    expect(await listNextStops()).toEqual(['stop db', 'stop web']);
+    expect(await listNextStops()).toEqual([]);
+    await update(declareServices('[serve, --handle-signals]'));
+    control.exitCode = 0;
+    expect(await listNextStops()).toEqual(['stop db']);
+    await update(declareServices('[serve, --faster]'));
+    expect(await listNextStops()).toEqual([]);
+  });
+
+  it.each(['an error', 'no data', 'no scan', 'busy files'] as const)(
     'is not given by a stop with %s',
     async (trouble) => {
       const { sim, archives, control, write, keepBusy, steps, listNextStops } = await setUpUnproven();
-      if (trouble === 'a kill') control.exitCode = 137;
       if (trouble === 'an error') control.exitCode = 1;
       if (trouble === 'no data') archives.volumes.set('shop_data', {});
       if (trouble === 'no scan') control.unscannable = 'data';
