@@ -257,7 +257,9 @@ export function describeStack(ui: Dashboard): void {
       });
       await findButton(page, 'Back up').click();
       await page.getByRole('dialog').getByRole('button', { name: 'Back up' }).click();
-      await page.getByText(/^Backed up to archive [0-9a-f]{12}/).waitFor({ timeout: 120_000 });
+      await page
+        .getByText(/^Backed up only a part to archive [0-9a-f]{12}.* is external/)
+        .waitFor({ timeout: 120_000 });
       await findButton(page, 'Reconcile').click();
       await page.getByRole('alert').filter({ hasText: 'Cannot reconcile' }).getByText('HTTP_502').waitFor();
       await openTab(page, 'History');
