@@ -44,7 +44,9 @@ it('reports a mount in the cache, and is healed and backed up without the server
   docker('rm', '--force', `${PROJECT}-web-1`);
   await run('run', '--once');
   expect(docker('exec', `${PROJECT}-web-1`, 'echo', 'healed')).toBe('healed');
-  await run('backup', PROJECT);
+  // The folder in the cache is in no backup.
+  const { code, out, err } = await fleet.windlass('backup', PROJECT);
+  expect([code, out + err]).toEqual([1, expect.stringMatching(/the archive is partial: .*uploads/)]);
 
   fleet.push({ [`${PROJECT}/compose.yaml`]: `include: ['${url}#next:compose.yaml']\n` });
   expect((await fleet.windlass('apply', '--yes')).code).not.toBe(0);
