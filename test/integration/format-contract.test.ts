@@ -231,6 +231,13 @@ describe.each([
     expect(hasWrittenAsAdmin()).toBe(false);
   });
 
+  it('gives nobody access through an ACL that the target would pass on', async () => {
+    const restorePlain = await backUp(plain, []);
+    const path = join(create([folder('./', having({ 'system.posix_acl_default': buildAcl() }))]), 'inside');
+    expect((await restorePlain(path)).notRestored).toEqual([]);
+    expect(inspect(path).attributes).toEqual(inspect(plain).attributes);
+  });
+
   it('fails if the disk is too full for the attributes', async () => {
     const { bavail } = statfsSync(join(root, 'small'));
     // ext4 stores each of these attributes in a block of its own.
@@ -273,6 +280,12 @@ describe.each([
     expect(await payloads.copyData(at(plain), at(path), signal)).toEqual([]);
     expect(inspect(path).attributes).toContain('ping btrfs.compression zstd');
     expect(hasWrittenAsAdmin()).toBe(false);
+  });
+
+  it('gives nobody access through an ACL that the target would pass on', async () => {
+    const path = create([folder('./', having({ 'system.posix_acl_default': buildAcl() }))]);
+    expect(await payloads.copyData(at(plain), at(path), signal)).toEqual([]);
+    expect(inspect(path).attributes).toEqual(inspect(plain).attributes);
   });
 
   it.each([

@@ -23,7 +23,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import tls from 'node:tls';
-import { zstdDecompressSync } from 'node:zlib';
+import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseEngineAddress, resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { openPayloads, type PayloadsOptions } from '../../src/adapters/payload/payloads.ts';
@@ -31,13 +31,14 @@ import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type TarEntry, TarListing } from '../../src/core/archive/tar-listing.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../../src/ports/payloads.ts';
-import { LONG_PATH, ODD_TREE } from '../adapters/payload/odd-tree.ts';
+import { buildAcl, LONG_PATH, ODD_TREE } from '../adapters/payload/odd-tree.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
 const P = 'wlt-payload';
 const IMAGE = `${P}-tar:1`;
 const HELPERS = 'label=dev.windlass.helper=payload';
+const ACL = 'xattr.system.posix_acl_access';
 const never = new AbortController().signal;
 
 const mountpoint = (volume: string): string => docker('volume', 'inspect', '--format', '{{.Mountpoint}}', volume);
@@ -190,7 +191,7 @@ describe('payloads on the real engine', () => {
     expect(entries.get('./zero')).toMatchObject({ size: 5_000_000 });
     const attributes = entries.get('./tagged')?.attributes.map(([name]) => name);
     expect(attributes).toEqual(['xattr.security.capability', 'xattr.user.binary', 'xattr.user.origin']);
-    expect(entries.get('./group/listed')?.attributes.map(([name]) => name)).toContain('acl.access');
+    expect(entries.get('./group/listed')?.attributes).toEqual([[ACL, buildAcl().toString('latin1')]]);
     expect(entries.has(`./${LONG_PATH}`)).toBe(true);
 
     const target = { kind: 'volume', name: `${P}-b`, labels: { 'dev.example': 'kept' } } as const;
@@ -231,6 +232,27 @@ describe('payloads on the real engine', () => {
     expect((await read(payloads('host-path'), `${P}-b`)).facts.plainDigest).toBe(host.facts.plainDigest);
     expect(helpers()).toBe('');
   });
+
+  it.each(['host-path', 'helper-container'] as const)(
+    'restores an ACL by its numbers through the %s, whatever names the archive has for them',
+    async (way) => {
+      const text = 'user::rwx\nuser:daemon:r--\ngroup::r--\nmask::r--\nother::---\n';
+      const pax = [
+        [`SCHILY.${ACL}`, buildAcl()],
+        ['SCHILY.acl.access', text],
+      ] as const;
+      const tar = buildTar([folder('./'), file('./listed', 'acl', { mode: 0o740, pax })]);
+      const listing = new TarListing();
+      listing.write(tar);
+      const { entries, root } = listing.end();
+      const plainDigest = createHash('sha256').update(tar).digest('hex');
+      const facts = { entries, root, plainBytes: tar.length, plainDigest, way, notCaptured: [] };
+      const written = await write(payloads(way), zstdCompressSync(tar), facts, { kind: 'volume', name: `${P}-b` });
+      expect(written).toEqual({ way, notRestored: [] });
+      const { blob } = await read(payloads('host-path'), `${P}-b`);
+      expect(listEntries(blob).get('./listed')?.attributes).toEqual([[ACL, buildAcl().toString('latin1')]]);
+    },
+  );
 
   it('restores trusted attributes through a helper', async () => {
     const tagged = file('./tagged', 'x', { pax: [['SCHILY.xattr.trusted.origin', 'here']] });

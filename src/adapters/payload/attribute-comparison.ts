@@ -17,8 +17,7 @@ export interface AttributedEntry {
   readonly attributes: readonly Attribute[];
 }
 
-/** tar stores an ACL twice: as the kernel's attribute, and as text. */
-const ACL_NAME = /^(?:system\.posix_acl_|acl\.)(?:access|default)$/;
+const ACL_NAME = /^system\.posix_acl_(?:access|default)$/;
 const MAX_SHARED_LISTS = 1_000;
 const MAX_LISTED_NAMES = 10;
 const MAX_SHOWN_LENGTH = 100;
@@ -31,11 +30,11 @@ export const needsAdmin = (name: string): boolean => /^(?:trusted\.|security\.(?
 
 export const toAttributedEntry = ({ path, attributes }: TarEntry): AttributedEntry => ({
   path: toByteString(normalizeEntryName(path)),
-  // tar escapes `=` and `%` in the name of an attribute.
-  attributes: attributes.map(([key, value]) => [
-    key.replace(/^xattr\./, '').replace(/%3D|%25/g, decodeURIComponent),
-    value,
-  ]),
+  attributes: attributes
+    // An archive may also hold each ACL as text, which no restore reads.
+    .filter(([key]) => key.startsWith('xattr.'))
+    // tar escapes `=` and `%` in the name of an attribute.
+    .map(([key, value]) => [key.slice('xattr.'.length).replace(/%3D|%25/g, decodeURIComponent), value]),
 });
 
 /** Stops a write through a helper container that lacks SYS_ADMIN, so that the write can start again with it. */

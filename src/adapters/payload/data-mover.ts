@@ -14,6 +14,7 @@ import {
 } from './attribute-comparison.ts';
 import type { DataHost } from './data-host.ts';
 import { locateFolder, resolveWithin } from './folder-location.ts';
+import { removeInheritedAcl } from './inherited-acl.ts';
 import { isDenied } from './local-data-host.ts';
 import {
   copyMatches,
@@ -135,6 +136,7 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     const [source, target] = [await locate(from, signal), await locate(to, signal)];
     const reader = await selectTransport(from, source, signal);
     const writer = await selectTransport(to, target, signal);
+    await removeInheritedAcl(writer, target, signal);
     const original = new TarFingerprinter({
       onEntry(entry) {
         if (!needsAdmin && writer.kind === 'helper-container' && hasAdminAttribute(entry))

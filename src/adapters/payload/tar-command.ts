@@ -14,6 +14,12 @@ export const TAR_ENVIRONMENT = { LC_ALL: 'C' } as const;
 /** What tar says about each entry of a file system that has no extended attributes, such as many a FUSE mount. */
 export const NO_ATTRIBUTES_WARNING = /^tar: .*: Warning: Cannot (?:llistxattrat|flistxattr): Operation not supported$/;
 
+/**
+ * ACLs travel as the kernel's attributes, which hold numbers. `--acls` would write and prefer the names of users and
+ * groups, in spite of `--numeric-owner`, and a name may stand for someone else on another host.
+ */
+const ALL_ATTRIBUTES = ['--xattrs', '--xattrs-include=*'] as const;
+
 /** With `file`, the tar holds only the directory's own entry and that file. */
 export function buildTarCreateArguments(
   directory: string,
@@ -31,9 +37,7 @@ export function buildTarCreateArguments(
     '--format=posix',
     // The default header name contains the process ID, and atime and ctime vary between copies of the same data.
     '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime',
-    '--xattrs',
-    '--xattrs-include=*',
-    '--acls',
+    ...ALL_ATTRIBUTES,
     '--sparse',
     '--sparse-version=0.0',
     '--anchored',
@@ -52,9 +56,7 @@ export function buildTarExtractArguments(directory: string): readonly string[] {
     '--numeric-owner',
     '--same-owner',
     '--same-permissions',
-    '--xattrs',
-    '--xattrs-include=*',
-    '--acls',
+    ...ALL_ATTRIBUTES,
     // Timestamps in the future are not an error: this host's clock may be behind.
     '--warning=no-timestamp',
     // The target may refuse an attribute or ACL. Reading it back shows which ones are missing.

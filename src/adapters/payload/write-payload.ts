@@ -15,6 +15,7 @@ import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
 import { toAbortFault } from '../docker/api/client.ts';
 import { AdminAttributeFound, hasAdminAttribute } from './attribute-comparison.ts';
+import { removeInheritedAcl } from './inherited-acl.ts';
 import { mapPayloadError } from './payload-errors.ts';
 import { payloadNoSpaceFault } from './tar-command.ts';
 import { fingerprintTar, isSameTree, readBack, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
@@ -71,8 +72,8 @@ function attemptWrite(
   const { signal } = options;
   return fillNewTarget(access, target, options, async (location) => {
     const transport = await access.selectTransport(location, signal);
-    if ((await fingerprintTar(transport.read(location, { ...READ_ALL, signal }))).summary.entries.count !== 1)
-      throw notEmptyFault(location);
+    const { summary: empty } = await fingerprintTar(transport.read(location, { ...READ_ALL, signal }));
+    if (empty.entries.count !== 1) throw notEmptyFault(location);
     const isChecked = mustCheckFirst || !isDisposable(location, transport);
     let needsAdmin = false;
     if (isChecked)
@@ -80,6 +81,7 @@ function attemptWrite(
         needsAdmin ||= hasAdminAttribute(entry);
       });
     options.assertOwnership?.();
+    if (empty.holds.attributes) await removeInheritedAcl(transport, location, signal);
     const extract = (tar: AsyncIterable<Buffer>) =>
       transport.write(location, tar, { signal, root: options.expected.root, needsAdmin });
     const owners = { uid: new Set<number>(), gid: new Set<number>() };
