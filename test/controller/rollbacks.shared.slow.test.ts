@@ -4,7 +4,7 @@ import { createPlan } from '../../src/app/deployments/plan.ts';
 import { addReviews } from '../../src/app/deployments/plan-review.ts';
 import { updateStatus } from '../../src/app/deployments/record-status.ts';
 import { getStack } from '../../src/app/stacks/details.ts';
-import { resumeStack } from '../../src/app/stacks/holds.ts';
+import { resumeStack, suspendStack } from '../../src/app/stacks/holds.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { MemoryForge } from '../sim/memory-forge.ts';
 import { READY } from './node-fleet.ts';
@@ -96,6 +96,55 @@ describe('a manual rollback', () => {
     await resume(fleet);
     expect(report(rolledBack, 'in-sync')).toBe('False');
     expect(report(await evaluate(), 'progressing')).toBe('False');
+  });
+});
+
+describe('a resume', () => {
+  const suspend = ({ sim }: ReleaseFleet, untilMs = 0) =>
+    sim.run(suspendStack(sim.ctx, { stack: 'shop', reason: 'looking', untilMs }));
+
+  it.each(['automatic', 'manual', 'held'])('ends a suspension and not the %s rollback beneath it', async (kind) => {
+    const fleet = await ReleaseFleet.install();
+    const { store } = fleet.sim.deps;
+    const good = store.applied('shop')?.revision;
+    if (kind === 'automatic') await fleet.release({ command: CRASH }, ROLLED_BACK);
+    else await fleet.release({ release: 2 }, READY).then(() => fleet.rollBack(kind === 'held'));
+    await suspend(fleet);
+    await fleet.until({ shop: 'Unknown Suspended' });
+    expect(await resume(fleet)).toMatchObject({ lifted: [{ kind: 'suspended' }], remains: 'rollback' });
+    await fleet.until({ shop: ROLLED_BACK });
+    expect(store.applied('shop')?.revision).toBe(good);
+    expect(await resume(fleet)).toEqual({ stack: 'shop', lifted: [], endsRollback: true });
+    expect(fleet.sim.deps.state.stack.resumedRollbacks.get('shop')).not.toBeNull();
+  });
+
+  it("ends a suspension and not a restore's hold beneath it", async () => {
+    const fleet = await ReleaseFleet.install();
+    await fleet.holdAsRestored();
+    await suspend(fleet);
+    expect(await resume(fleet)).toMatchObject({ lifted: [{ kind: 'suspended' }], remains: 'held' });
+    expect(await resume(fleet)).toMatchObject({ lifted: [{ because: 'restored' }] });
+  });
+
+  it('ends no rollback beneath the suspension of stack.yaml', async () => {
+    const fleet = await ReleaseFleet.install();
+    await fleet.release({ release: 2 }, READY);
+    await fleet.rollBack(true);
+    const commit = fleet.push({ 'shop/stack.yaml': `${STACK}envFiles: [prod.env]\nsuspend: { reason: frozen }\n` });
+    await fleet.waitFor(() => fleet.sim.deps.store.conditions('shop').some(({ revision }) => revision === commit));
+    expect(await resume(fleet)).toMatchObject({ endsRollback: false, remains: 'declared' });
+    expect(fleet.sim.deps.state.stack.rollbacks.get('shop')).not.toBeNull();
+  });
+
+  it('that was meant for a suspension which has expired keeps the rollback', async () => {
+    const fleet = await ReleaseFleet.install();
+    const { sim } = fleet;
+    await fleet.release({ command: CRASH }, ROLLED_BACK);
+    await suspend(fleet, sim.clock.nowMs() + 1_000);
+    await fleet.wait(2_000);
+    const result = await sim.run(resumeStack(sim.ctx, { stack: 'shop', keepRollback: true }));
+    expect(result).toMatchObject({ lifted: [], remains: 'rollback' });
+    expect(await resume(fleet)).toMatchObject({ endsRollback: true });
   });
 });
 

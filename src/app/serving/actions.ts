@@ -2,15 +2,17 @@
 
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
+import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
+import { isMovedHold } from '../../operations/reconcile/request-holds.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Call, StackInput } from '../call.ts';
 import { type AcceptInput, acceptHolds } from '../deployments/accept-hold.ts';
 import { withImageCheck } from '../deployments/check-images.ts';
 import { type SkipInput, skipWaitingRehearsals } from '../deployments/skip-rehearsal.ts';
-import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
+import { liftHolds, planResume, type ResumeInput, type ResumeResult } from '../stacks/holds.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { notifyController, triggerReconcile, triggerStacks } from '../system/controller-link.ts';
 
@@ -81,13 +83,24 @@ export function assertNoDataHold(ctx: OperationContext, stack: string, verb: str
     );
 }
 
-/** Like `resumeStack`, but it lifts no hold that protects data. */
-export async function resumeKeepingData(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
-  await requireStack(ctx, stack);
-  assertNoDataHold(ctx, stack, 'resume', `windlass resume ${stack}`);
+/** Plans a resume through the API, which may end a suspension above the hold of a restore, but not that hold. */
+export async function planServedResume(ctx: OperationContext, input: ResumeInput): Promise<ResumeEffect> {
+  const { stack } = input;
+  const effect = await planResume(ctx, input);
+  const endsOnlyPause = effect.remains !== undefined && effect.lifted.some(({ kind }) => kind === 'suspended');
+  if (!endsOnlyPause || getActiveMove(ctx, stack) !== null || ctx.deps.store.holds(stack).some(isMovedHold))
+    assertNoDataHold(ctx, stack, 'resume', `windlass resume ${stack}`);
   // Holds of the kind `held` stay. On a restored stack that git does not declare, such a hold has no effect yet, but
   // must be there once git declares the stack.
-  const lifted = liftHolds(ctx, stack, ({ kind }) => kind !== 'held');
+  return { ...effect, lifted: effect.lifted.filter(({ kind }) => kind !== 'held') };
+}
+
+/** Like `resumeStack`, but it lifts no hold that protects data. */
+export async function resumeKeepingData(ctx: OperationContext, input: ResumeInput): Promise<ResumeResult> {
+  const { stack } = input;
+  await requireStack(ctx, stack);
+  const effect = await planServedResume(ctx, input);
+  liftHolds(ctx, stack, effect);
   await notifyController(ctx, stack);
-  return { stack, lifted };
+  return { stack, ...effect };
 }

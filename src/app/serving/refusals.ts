@@ -13,7 +13,7 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { StackInput } from '../call.ts';
 import { readNewest } from '../deployments/rollback-plan.ts';
 import { createUnknownStackFault, requireStack } from '../stacks/lookup.ts';
-import { assertNoDataHold } from './actions.ts';
+import { assertNoDataHold, planServedResume } from './actions.ts';
 
 export interface Refusal {
   readonly code: string;
@@ -65,8 +65,8 @@ export async function listRefusals(ctx: OperationContext, { stack }: StackInput)
     if (operation === 'job') assertNotHalfDeployed(deps, stack, 'a job');
   };
   return {
-    resume: await findRefusal(() => {
-      assertNoDataHold(ctx, stack, 'resume', `windlass resume ${stack}`);
+    resume: await findRefusal(async () => {
+      await planServedResume(ctx, { stack });
       assertUnblocked(deps, 'resume', { stack });
     }),
     rollback: await findRefusal(async () =>

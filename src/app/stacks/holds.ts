@@ -1,6 +1,8 @@
 // Suspends and resumes stacks.
 
+import { ignoreFault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isUnexpired } from '../../operations/guards/active-holds.ts';
@@ -9,8 +11,9 @@ import { abandonMove } from '../../operations/guards/quiesce-records.ts';
 import { listOpenPullRequests } from '../../operations/pull-requests/follow.ts';
 import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
-import { readRollback } from '../../operations/reconcile/wanted-version.ts';
+import { isRolledBack, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { allowEmptyInstall } from '../../operations/start-check/archived-stack.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
@@ -24,9 +27,12 @@ export interface Suspension extends StackInput {
   readonly untilMs: number;
 }
 
-export interface ResumeResult extends StackInput {
-  readonly lifted: readonly Hold[];
+export interface ResumeInput extends StackInput {
+  /** Ends no rollback, even if the suspension that the caller saw has ended since. */
+  readonly keepRollback?: boolean | undefined;
 }
+
+export interface ResumeResult extends StackInput, ResumeEffect {}
 
 export async function suspendStack(
   ctx: OperationContext,
@@ -38,14 +44,44 @@ export async function suspendStack(
   return { result: { stack, reason, untilMs }, details: { activeRun: findActiveRun(ctx, stack) } };
 }
 
-export async function resumeStack(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
+/** Says what a resume would do now, and changes nothing. */
+export async function planResume(ctx: OperationContext, { stack, keepRollback }: ResumeInput): Promise<ResumeEffect> {
+  const declared = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks.get(stack)?.suspend;
+  return selectResumed(ctx, stack, declared ? isUnexpired(declared, ctx.deps.clock.nowMs()) : false, keepRollback);
+}
+
+/**
+ * Selects the topmost of what keeps the stack from git: a suspension, then a stop or the hold of a restore or move, then
+ * a rollback. Whoever ends a pause has not decided to deploy the version that was put aside beneath it. `isDeclared`
+ * tells that stack.yaml suspends the stack.
+ */
+function selectResumed(
+  { deps }: OperationContext,
+  stack: string,
+  isDeclared = false,
+  keepRollback = false,
+): ResumeEffect {
+  const holds = deps.store.holds(stack).filter((hold) => isUnexpired(hold, deps.clock.nowMs()));
+  const isSuspended = isDeclared || holds.some(({ kind }) => kind === 'suspended');
+  const isPaused = isSuspended || holds.some(({ kind }) => kind === 'stopped');
+  // A stack that waits for its data would be deployed empty, so even a stop hides that hold.
+  const isKept = (hold: Hold): boolean => hold.kind === 'held' && (isUnrestoredHold(hold) ? isPaused : isSuspended);
+  const lifted = holds.filter((hold) => !isKept(hold));
+  const hasRollback = isRolledBack(deps, stack);
+  const endsRollback = hasRollback && !keepRollback && !isDeclared && holds.length === 0;
+  if (isDeclared) return { lifted, endsRollback, remains: 'declared' };
+  if (holds.some(isKept)) return { lifted, endsRollback, remains: 'held' };
+  return hasRollback && !endsRollback ? { lifted, endsRollback, remains: 'rollback' } : { lifted, endsRollback };
+}
+
+export async function resumeStack(ctx: OperationContext, input: ResumeInput): Promise<ResumeResult> {
+  const { stack } = input;
   await requireStack(ctx, stack);
-  // A suspension hides the hold of a stack that waits for its data to be restored. Resuming then ends only the
-  // suspension, or the stack would be deployed empty.
-  const isHidden = ctx.deps.store.holds(stack).some(({ kind }) => kind !== 'held');
-  const lifted = giveUpMove(ctx, stack) ? [] : liftHolds(ctx, stack, (hold) => !(isHidden && isUnrestoredHold(hold)));
+  const isMoveGivenUp = giveUpMove(ctx, stack);
+  const effect = isMoveGivenUp ? { lifted: [], endsRollback: false } : await planResume(ctx, input);
+  if (!isMoveGivenUp) liftHolds(ctx, stack, effect);
   await notifyController(ctx, stack);
-  return { stack, lifted };
+  return { stack, ...effect };
 }
 
 /** Returns the run that is in progress on a stack, or null if the stack is not locked. */
@@ -54,22 +90,20 @@ function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
   return listLiveRuns(ctx.deps.store, { stack, outcome: 'running', limit: 1 })[0] ?? null;
 }
 
-/** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
-export function liftHolds(
-  ctx: OperationContext,
-  stack: string,
-  isLifted: (hold: Hold) => boolean = () => true,
-): readonly Hold[] {
+/** Carries out a resume, and returns the lifted holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
+export function liftHolds(ctx: OperationContext, stack: string, effect = selectResumed(ctx, stack)): readonly Hold[] {
+  const { lifted, remains } = effect;
   const { store, state, clock } = ctx.deps;
   assertUnblocked(ctx.deps, 'resume', { stack });
   abandonMove(ctx, stack);
   const rollback = readRollback(ctx.deps, stack);
   // `readRollback` hides a rollback that a restore has replaced. Its record would count again once the hold is lifted.
   if (!rollback) state.stack.rollbacks.delete(stack);
-  const lifted = store.holds(stack).filter(isLifted);
   if (lifted.some(isUnrestoredHold)) allowEmptyInstall(ctx.deps, stack);
-  for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
-  if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
+  const expired = store.holds(stack).filter((hold) => !isUnexpired(hold, clock.nowMs()));
+  for (const hold of [...lifted, ...expired]) store.deleteHold(stack, hold.kind, hold.service);
+  // A finished rollback of images leaves only the list of rejected ones, which a pause hides as well.
+  if (remains || lifted.some(({ kind }) => kind !== 'held')) return lifted;
   // The resumed rollback is recorded with the pull requests that are open now, because the same version may fail and be
   // rolled back again before the pull request with the fix is merged.
   const pullRequests = listOpenPullRequests(ctx.deps).map(({ number }) => number);

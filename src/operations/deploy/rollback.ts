@@ -163,7 +163,7 @@ export async function recordManualRollback(
     throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is not declared`);
   const { from, commit, version } = await findRollbackTarget(ctx, stack, snapshot, to);
   await assertAcceptedTarget(ctx, snapshot, commit);
-  const { stack: target } = await loadStackAtRevision(ctx, commit, stack);
+  await loadStackAtRevision(ctx, commit, stack);
   const rejected = await describeRejected(ctx, stack, snapshot, commit);
   await pinRejected(ctx, stack, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
@@ -174,7 +174,6 @@ export async function recordManualRollback(
     const target = earlier?.images[service];
     return target?.reference === reference && target.build === build && target.id !== id;
   });
-  const hold = findPostponingHold(ctx.deps, snapshot.fleet.stacks.get(stack) ?? target);
   const restored = findRestoredHold(ctx.deps, stack);
   const { user } = options;
   state.stack.resumedRollbacks.delete(stack);
@@ -184,7 +183,6 @@ export async function recordManualRollback(
     from,
     instead: commit,
     reason: 'manual rollback',
-    ...(hold ? { heldSinceMs: hold.sinceMs } : {}),
     ...(trigger ? { request: { trigger, atMs: clock.nowMs(), ...(user && { user }) } } : {}),
     ...((options.hold || readRollback(ctx.deps, stack)?.isHeld) && { isHeld: true }),
     ...(earlier ? { images: earlier.images } : {}),

@@ -1,6 +1,6 @@
 // The routes that change something, and the plan that one of them needs. Only `acceptHold` can lead to a loss of data.
 import { Fault } from '../../core/fault.ts';
-import { MAX_SUSPEND_REASON_LENGTH, parseSuspendUntil } from '../../core/state/suspension.ts';
+import { MAX_SUSPEND_REASON_LENGTH, parseSuspendReason, parseSuspendUntil } from '../../core/state/suspension.ts';
 import { flag, required, text, textList } from './parameters.ts';
 import { defineRoute, type Route } from './route.ts';
 
@@ -73,7 +73,8 @@ export const ACTION_ROUTES: readonly Route[] = [
       until: text('An ISO time, or a duration from now such as `2h`. By default, until the stack is resumed.'),
     },
     action: 'suspend',
-    async handle({ app, stack, body: { reason = '', until } }) {
+    async handle({ app, stack, body: { until, ...body } }) {
+      const reason = parseSuspendReason('reason', body.reason);
       const untilMs = parseSuspendUntil('until', until, app.system.nowMs());
       return (await app.stacks.suspend({ stack, reason, untilMs })).result;
     },
@@ -82,9 +83,11 @@ export const ACTION_ROUTES: readonly Route[] = [
     id: 'resumeStack',
     method: 'POST',
     path: '/stacks/{id}/resume',
-    summary: 'Let a stack follow git again, like `windlass resume`, unless a restore or move holds it',
+    summary:
+      'End a suspension or stop, or else a rollback, like `windlass resume`. The hold of a restore or move stays',
+    body: { keepRollback: flag('End no rollback, even if the suspension has ended in the meantime.') },
     action: 'resume',
-    handle: ({ app, stack }) => app.serving.resume({ stack }),
+    handle: ({ app, stack, body }) => app.serving.resume({ stack, ...body }),
   }),
   defineRoute({
     id: 'planRollback',

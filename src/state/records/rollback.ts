@@ -26,8 +26,6 @@ export interface RollbackRecord {
   readonly images?: ImagePins;
   /** Only images are rolled back, so the stack follows git again as soon as they are deployed. */
   readonly isImageOnly?: true;
-  /** The start of the hold that postponed the rollback. The `resume` that lifts that hold keeps the rollback. */
-  readonly heldSinceMs?: number;
   /** Who asked for it, and when. `user` is the login name of someone who ran the command on the host. */
   readonly request?: { readonly trigger: string; readonly atMs: number; readonly user?: string };
   /** Set if no new commit ends the rollback, but only `windlass resume`. */

@@ -73,7 +73,15 @@ it('suspends and resumes, and records the token', async () => {
 
 it('changes nothing if the input is invalid or the action cannot be recorded', async () => {
   const { sim, post } = await serveFleet();
-  const bodies = ['{', '[]', { reson: 'x' }, { reason: 1 }, { reason: 'x'.repeat(501) }, { until: '2020-01-01' }];
+  const bodies = [
+    '{',
+    '[]',
+    { reson: 'x' },
+    { reason: 1 },
+    { reason: '  ' },
+    { reason: 'x'.repeat(501) },
+    { until: '2020-01-01' },
+  ];
   for (const body of bodies) expect((await post('/stacks/shop/suspend', body)).status, JSON.stringify(body)).toBe(400);
   vi.spyOn(sim.deps.store, 'appendEvent').mockImplementation(() => {
     throw new Fault('FILES_FAILED', 'the disk is full');
@@ -92,6 +100,15 @@ it.each([
   sim.deps.store.putHold('shop', hold);
   expect(await post('/stacks/shop/resume')).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
   expect((await post('/stacks/shop/rollback', { digest: '0' })).body.error.code).toBe('LOCK_HELD');
+  expect(sim.deps.store.holds('shop')).toEqual([hold]);
+});
+
+it("ends a suspension above a restore's hold, and keeps that hold", async () => {
+  const { sim, post } = await serveFleet();
+  const hold = createRestoredHold('abc', 0);
+  sim.deps.store.putHold('shop', hold);
+  await post('/stacks/shop/suspend');
+  expect((await post('/stacks/shop/resume')).body).toMatchObject({ lifted: [{ kind: 'suspended' }], remains: 'held' });
   expect(sim.deps.store.holds('shop')).toEqual([hold]);
 });
 

@@ -1,10 +1,12 @@
 // `windlass resume`: clears a stack's suspension, stop, hold or rollback.
+import { describeResume } from '../../../core/status/describe-resume.ts';
 import type { Command } from '../../command.ts';
 
 export const command: Command = {
   path: ['resume'],
   summary: 'let a stack follow git again',
-  details: 'Clears a suspension, stop, hold or rollback.',
+  details:
+    'Ends a suspension, stop, hold or rollback. A rollback or hold beneath a suspension stays until the next resume.',
   usage: 'STACK',
   example: 'windlass resume shop',
   arity: [1, 1],
@@ -13,13 +15,8 @@ export const command: Command = {
     const app = await openServices('state');
     const stack = args[0] ?? '';
     const result = await app.stacks.resume({ stack });
-    const { lifted } = result;
     if (json) io.json(result);
-    io.log(
-      lifted.length > 0
-        ? `${stack} is no longer ${lifted.map((hold) => hold.kind).join(', ')}`
-        : `${stack} follows git`,
-    );
+    io.log(describeResume(stack, result));
     return 0;
   },
 };

@@ -1,6 +1,5 @@
 // `windlass suspend`: pauses reconciliation of a stack until it is resumed.
-import { MAX_SUSPEND_REASON_LENGTH, parseSuspendUntil } from '../../../core/state/suspension.ts';
-import { UsageError } from '../../../core/usage-error.ts';
+import { parseSuspendReason, parseSuspendUntil } from '../../../core/state/suspension.ts';
 import { type Command, textFlag } from '../../command.ts';
 
 export const command: Command = {
@@ -19,9 +18,7 @@ export const command: Command = {
     },
   },
   async run({ io, json, flags, args, openServices }) {
-    const reason = textFlag(flags, 'reason') ?? '';
-    if (reason.length > MAX_SUSPEND_REASON_LENGTH)
-      throw new UsageError(`--reason takes at most ${MAX_SUSPEND_REASON_LENGTH} characters`);
+    const reason = parseSuspendReason('--reason', textFlag(flags, 'reason'));
     const app = await openServices('state');
     const stack = args[0] ?? '';
     const untilMs = parseSuspendUntil('--until', textFlag(flags, 'until'), app.system.nowMs());
