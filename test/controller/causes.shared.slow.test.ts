@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createFileSecretProvider } from '../../src/adapters/secrets/file.ts';
-import { describeProblem } from '../../src/app/stacks/problem.ts';
+import { readSummary } from '../../src/operations/status/read-summary.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { OutageFleet } from './notifications/outage-fleet.ts';
@@ -151,11 +151,7 @@ describe('an alert', () => {
     expect(failure).toMatchObject({ status: 'firing', causes: [getHostFile()] });
     expect(failure?.commit).toBeUndefined();
     expect(deps.store.events({ stack: 'shop', limit: 100 }).some(({ message }) => message.includes(dotenv))).toBe(true);
-    const help = describeProblem(deps, 'shop', {
-      conditions: deps.store.conditions('shop'),
-      holds: [],
-      revision: null,
-    })?.help;
+    const help = (await fleet.sim.run(readSummary(fleet.sim.ctx, 'shop'))).nextStep?.help;
     expect(help).toContain(dotenv);
     expect(help).not.toMatch(/push|windlass rollback/);
   });

@@ -2,6 +2,7 @@
 import { identifyStack, type StackSummary } from '../../src/app/stacks/status.ts';
 import { computeStatus } from '../../src/core/status/compute-status.ts';
 import type { Outcome, StatusFacts } from '../../src/core/status/outcome.ts';
+import { summarizeStatus } from '../../src/core/status/summary.ts';
 
 export const COMMIT = '4be1c2d9'.repeat(5);
 
@@ -18,7 +19,10 @@ export function summarize(name: string, outcome: Outcome, facts: Partial<StatusF
     failures: 0,
     ...facts,
   });
-  return { ...identifyStack(name), conditions, holds: [], revision: COMMIT };
+  const running = { revision: COMMIT };
+  const nothing = { attempt: null, holds: [], rollback: null, startHold: null, failed: null, waiting: null };
+  const summary = summarizeStatus({ ...nothing, stack: name, conditions, running });
+  return { ...identifyStack(name), conditions, holds: [], revision: COMMIT, summary };
 }
 
 export const ready = (name: string): StackSummary => summarize(name, { kind: 'in-sync' });

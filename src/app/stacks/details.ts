@@ -9,6 +9,7 @@ import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import type { StackProblem } from '../../core/status/next-step.ts';
 import { findGateFailure, isClear, type Rehearsal } from '../../core/status/rehearsal.ts';
 import { formatCauses, listOutsideCauses } from '../../core/status/run-cause.ts';
+import type { StatusSummary } from '../../core/status/summary.ts';
 import { listServices, reportService, type ServiceReport } from '../../core/swarm/service-report.ts';
 import { readBlindSpot } from '../../operations/ask/known-answers.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
@@ -21,6 +22,7 @@ import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { readStartHold, type StartHold } from '../../operations/start-check/read-hold.ts';
+import { readSummary } from '../../operations/status/read-summary.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { findKeptLog, findLastRun, listChangingRuns } from '../../state/live-runs.ts';
@@ -29,7 +31,6 @@ import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { listUndoneWrites } from '../../state/undone-writes.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
-import { describeProblem } from './problem.ts';
 import {
   identifyStack,
   listStackIds,
@@ -45,6 +46,8 @@ import {
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 'hasData'> {
+  /** What runs, what has failed, what waits, every hold, and the next step. */
+  readonly summary: StatusSummary;
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
   /** Null if the stack has neither archives nor a backup schedule. */
@@ -117,47 +120,51 @@ export async function getStack(
 ): Promise<StackStatus> {
   const { store } = ctx.deps;
   const isListed = listStackIds(ctx, { removed }).includes(name) || listUndoneWrites(ctx.deps.state, name).length > 0;
-  const [summary] = isListed ? summarizeStacks(ctx, [name]) : [];
+  const [listed] = isListed ? summarizeStacks(ctx, [name]) : [];
   const lastRun = findLastRun(ctx.deps, name);
   const live = findInInventory(ctx.deps, name)?.runtime === 'swarm' ? { swarm: await readSwarmStatus(ctx, name) } : {};
-  if (!summary) {
+  if (!listed) {
     await requireStack(ctx, name);
-    return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun, ...live };
+    const status = { conditions: [], applied: null, attempt: null, holds: [], lastRun, ...live };
+    return { ...identifyStack(name), summary: await readSummary(ctx, name, status), ...status };
   }
   const [attempted] = store.attempt(name) ? listChangingRuns(store, { stack: name, limit: 1 }) : [];
   const healthCheck = readHealthRecord(ctx.deps, name).outage?.healthCheck ?? attempted?.healthCheck;
   const [rehearsed] = listRehearsals(ctx.deps, name);
   const applied = store.applied(name);
-  const problem = describeProblem(ctx.deps, name, summary);
   const startHold = readStartHold(ctx.deps, name);
-  const { restoredFrom, restoredVersions } = summary;
+  const { restoredFrom, restoredVersions } = listed;
   // A slow fetch or a full queue delays every stack.
-  const steps = [...(summary.steps ?? []), ...((name !== FLEET && listCurrentSteps(ctx.deps).get(FLEET)) || [])];
+  const steps = [...(listed.steps ?? []), ...((name !== FLEET && listCurrentSteps(ctx.deps).get(FLEET)) || [])];
+  const attempt = store.attempt(name);
+  const summary = await readSummary(ctx, name, listed);
+  const { problem, nextStep } = summary;
   return {
     ...identifyStack(name),
-    conditions: summary.conditions,
+    summary,
+    conditions: listed.conditions,
     applied: withoutExactValues(applied),
     ...(restoredFrom && { restoredFrom }),
     ...(restoredVersions && { restoredVersions }),
-    attempt: store.attempt(name),
-    holds: summary.holds,
-    ...withLeftBehind(summary.leftBehind),
-    ...withUnsetVariables(summary.unsetVariables),
-    ...withUpdates(summary.availableUpdates),
-    ...(summary.droppedIncludes && { droppedIncludes: summary.droppedIncludes }),
-    ...withJobs(summary.jobs),
-    ...withActivities(summary.activities),
+    attempt,
+    holds: listed.holds,
+    ...withLeftBehind(listed.leftBehind),
+    ...withUnsetVariables(listed.unsetVariables),
+    ...withUpdates(listed.availableUpdates),
+    ...(listed.droppedIncludes && { droppedIncludes: listed.droppedIncludes }),
+    ...withJobs(listed.jobs),
+    ...withActivities(listed.activities),
     ...(steps.length > 0 && { steps }),
-    ...(summary.request && { request: summary.request }),
-    ...(summary.protection && { protection: summary.protection }),
+    ...(listed.request && { request: listed.request }),
+    ...(listed.protection && { protection: listed.protection }),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
     ...(healthCheck === undefined ? {} : { healthCheck }),
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
-    ...describeFailure(ctx, summary),
-    ...(rehearsed && describeRehearsal(ctx, summary, rehearsed.result)),
-    ...(problem && { nextStep: { reason: problem.reason, help: problem.help } }),
+    ...describeFailure(ctx, name, summary),
+    ...(rehearsed && describeRehearsal(ctx, listed, rehearsed.result)),
+    ...(problem && nextStep && { nextStep: { reason: problem.reason, help: nextStep.help } }),
     ...(startHold && { startHold }),
     ...(await describeBlindSpot(ctx, name)),
     ...live,
@@ -188,12 +195,11 @@ async function describeBlindSpot(ctx: OperationContext, name: string): Promise<P
 
 function describeFailure(
   { deps }: OperationContext,
-  { name, conditions }: StackSummary,
+  name: string,
+  { holds }: StatusSummary,
 ): Pick<StackStatus, 'rollback' | 'keptLog'> {
   const { store } = deps;
-  const record = readRollback(deps, name);
-  const isShown = conditions.some(({ reason }) => reason === 'RolledBack' || reason === 'RollbackFailed');
-  const rollback = record?.isHeld || isShown ? record : null;
+  const rollback = holds.some(({ kind }) => kind === 'rollback') ? readRollback(deps, name) : null;
   const requestedBy = rollback && getRequester(rollback);
   const keptLog = rollback || store.attempt(name) ? findKeptLog(store, name) : undefined;
   return {

@@ -6,16 +6,13 @@ import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
-import type { ImagePins } from '../../core/state/image-pin.ts';
-import type { RestoredVersion } from '../../core/state/revision.ts';
+import type { CommitSummary, RestoredVersion } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import { isServiceFailure } from '../../core/status/next-step.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import type { Dependencies } from '../../operations/dependencies.ts';
-import { listDeployedVersions } from '../../operations/reconcile/list-versions.ts';
-import { isRolledBack, readRollback } from '../../operations/reconcile/wanted-version.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';
+import { findFirstRun, selectFailingVersions, type Version } from '../../operations/status/failing-versions.ts';
+import { readSummary } from '../../operations/status/read-summary.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
@@ -34,6 +31,8 @@ export interface FailingChange {
   /** The commits of the two versions. They are the same if a host file, a secret or an image made the difference. */
   readonly good: string;
   readonly failing: string;
+  /** The commit that made the failing version. Null if the change came from outside git. */
+  readonly commit: CommitSummary | null;
   /** Set if the good version is that of a restore. `good` is then no commit of the repository. */
   readonly restored?: RestoredVersion;
   /** The first run that deployed the failing version, or tried to. */
@@ -44,39 +43,6 @@ export interface FailingChange {
   readonly settings: readonly FieldChange[];
   readonly images: readonly string[];
   readonly files: MountedFilesDiff | null;
-}
-
-interface Version {
-  readonly revision: string;
-  readonly digest?: string | undefined;
-  readonly images?: ImagePins | undefined;
-}
-
-/** Returns the good version and then the failing one, from the stored state alone. */
-function selectFailingVersions(deps: Dependencies, stack: string): [FailingChange['state'], Version, Version] | null {
-  const applied = deps.store.applied(stack);
-  const attempt = deps.store.attempt(stack);
-  if (!applied || attempt?.operation === 'restore') return null;
-  const [, older] = listDeployedVersions(deps, stack);
-  const deployed = { ...applied, digest: applied.desired.digest };
-  // A rolled back stack gets a new host file or secret by a heal, so that no hooks run.
-  const isRepair = attempt?.operation === 'heal' && (attempt.digest === deployed.digest || !readRollback(deps, stack));
-  if (attempt && !isRepair && attempt.operation !== 'rollback') {
-    // A retry starts without a fault.
-    const hasFailed = attempt.lastFault !== null || attempt.count > 1;
-    return hasFailed ? ['undeployed', deployed, { ...attempt, images: attempt.imageUpdates }] : null;
-  }
-  const rollback = isRolledBack(deps, stack) ? readRollback(deps, stack) : null;
-  if (rollback) {
-    const { instead, images, from = rollback.revision, digest } = rollback;
-    const left = [deployed, deps.state.stack.previous.get(stack)].find((version) => version?.digest === digest);
-    const good = instead === applied.revision ? deployed : { revision: instead, images };
-    return ['rolled-back', good, { revision: from, digest, images: attempt?.imageUpdates ?? left?.images }];
-  }
-  const isFailing = deps.store.conditions(stack).some(({ reason }) => isServiceFailure(reason));
-  return isFailing && older && !findRestoredVersion(deps.state, applied.revision)
-    ? ['deployed', older, deployed]
-    : null;
 }
 
 function diffServices(before: Desired, after: Desired): readonly ServiceDifference[] {
@@ -97,22 +63,6 @@ function diffServices(before: Desired, after: Desired): readonly ServiceDifferen
     const change = !old ? 'added' : next ? 'modified' : 'removed';
     return fields.length + contents.length === 0 ? [] : { service, change, fields, contents };
   });
-}
-
-function findFirstRun({ store }: Dependencies, stack: string, { digest }: Version): RunRecord | null {
-  const deploys = store.runs({ stack, operations: ['deploy'] });
-  const newest = deploys.findIndex((run) => run.digest === digest);
-  if (newest < 0) return null;
-  const earlier = deploys.findIndex(
-    (run, index) => index > newest && (run.digest !== digest || run.outcome === 'succeeded'),
-  );
-  return deploys.at(earlier < 0 ? -1 : earlier - 1) ?? null;
-}
-
-/** Returns what started the deploy of the failing version, or null if there are no two versions to compare. */
-export function findFailingDeploy(deps: Dependencies, stack: string): Pick<RunRecord, 'causes'> | null {
-  const [, , failing] = selectFailingVersions(deps, stack) ?? [];
-  return failing ? (findFirstRun(deps, stack, failing) ?? {}) : null;
 }
 
 /** Reads the stack as it was just before the failing commit. A commit that changes only settings is never deployed. */
@@ -140,11 +90,14 @@ export async function findFailingChange(
   if (!selected) return null;
   const [state, good, failing] = selected;
   const restored = findRestoredVersion(deps.state, good.revision);
+  const { failed, waiting } = await readSummary(parent, stack);
+  const commit = (failed ?? waiting)?.commit ?? null;
   const known = {
+    commit,
     ...(restored && { restored }),
     state,
     good: good.revision,
-    failing: failing.revision,
+    failing: commit?.id ?? failing.revision,
     run: findFirstRun(deps, stack, failing),
     images: formatImageChanges(good.images ?? {}, failing.images ?? {}),
   };

@@ -10,14 +10,12 @@ import type { RunCause } from '../../core/status/run-cause.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { findLastChange, listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
+import { listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
+import { selectFailingVersions } from '../../operations/status/failing-versions.ts';
+import { readSummary } from '../../operations/status/read-summary.ts';
 import type { StackInput } from '../call.ts';
-import { listStackRequests } from '../requests/activity.ts';
-import { findFailingDeploy } from './failing-change.ts';
 import { requireStack } from './lookup.ts';
-import { describeProblem } from './problem.ts';
-import { withRequest } from './request-wait.ts';
-import { withLiveState } from './status.ts';
+import { summarizeStacks, withLiveState } from './status.ts';
 
 export interface RelatedStack {
   readonly stack: string;
@@ -67,33 +65,25 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
   if (!applied && store.conditions(stack).length === 0) await requireStack(ctx, stack);
   // The stored status must be shown even if git cannot be read.
   const commit = applied && (await summarizeCommit(deps, applied.revision));
-  const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
-  const stacks = fleet?.stacks;
-  const change = applied && (await findLastChange(ctx, fleet, stack, applied.revision));
-  const unready = store.conditions(stack).find(({ type, status }) => type === 'Ready' && status !== 'True');
-  // A stack that only fails to run has nothing pending, whatever else has been committed since its deploy.
-  const isDeployed = unready?.reason === 'Unhealthy' || unready?.reason === 'CrashLoop';
-  const isDeploying = (store.attempt(stack)?.operation ?? 'heal') !== 'heal';
-  const newest =
-    unready && (isDeploying || !isDeployed) ? await findLastChange(ctx, fleet, stack, unready.revision) : null;
+  const stacks = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks;
   const unrestored = findUnrestoredReplicas(ctx);
   const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
   const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });
   const declared = stacks?.get(stack);
-  const status = withRequest(
-    { conditions: readConditions(stack), holds: store.holds(stack), revision: applied?.revision ?? null },
-    listStackRequests(deps).get(stack),
+  const { running, failed, waiting, problem, nextStep } = await readSummary(
+    ctx,
+    stack,
+    summarizeStacks(ctx, [stack])[0],
   );
-  const failing = findFailingDeploy(deps, stack);
   return {
     stack,
     commit,
-    change,
-    pendingChange: newest?.id === change?.id ? null : newest,
+    change: running?.commit ?? null,
+    pendingChange: waiting?.commit ?? (failed && failed.state !== 'deployed' ? failed.commit : null),
     imageChanges: listImageChanges(deps, stack),
-    hasFailingChange: failing !== null,
-    ...(failing?.causes && { causes: failing.causes }),
-    problem: describeProblem(deps, stack, status),
+    hasFailingChange: selectFailingVersions(deps, stack) !== null,
+    ...(failed?.causes && { causes: failed.causes }),
+    problem: problem && nextStep && { ...problem, help: nextStep.help },
     dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
     dependents: stacks
       ? [...stacks.values()].flatMap((other) => {

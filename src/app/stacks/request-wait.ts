@@ -1,5 +1,5 @@
-// Words the status of a stack that is held until its data is back. The usual advice for a hold, to resume the stack,
-// would deploy it empty, and the stored advice to request its recovery is outdated once someone has done so.
+// Words the status of a stack that is held until its data is back. The stored advice to request its recovery is outdated
+// once someone has done so.
 import type { RequestActivity } from '../../core/request/activity.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { Condition } from '../../core/status/condition.ts';
@@ -28,11 +28,4 @@ export function withRequest<Status extends HeldStatus>(
     ),
     holds: status.holds.map((hold) => (isUnrestoredHold(hold) ? { ...hold, reason: message } : hold)),
   };
-}
-
-/** Returns the next step for a held stack, or null if the usual one applies. */
-export function findHoldHelp({ holds, request }: HeldStatus & { readonly request?: RequestActivity }): string | null {
-  if (request) return `follow the request with \`windlass requests ${request.id}\``;
-  if (!holds.some(isUnrestoredHold)) return null;
-  return 'find an archive with `windlass backups list`, and bring the data back with `windlass request recover`';
 }

@@ -12,6 +12,7 @@ import { computeStatus, withDeployInProgress } from '../../core/status/compute-s
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import type { CurrentStep } from '../../core/status/current-step.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
+import type { BriefSummary } from '../../core/status/summary.ts';
 import type { LeftBehind } from '../../core/storage/record.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -28,6 +29,7 @@ import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { listUnsetVariables } from '../../operations/reconcile/unset-variables.ts';
 import { listCopyLeases } from '../../operations/restore/drill/drill-lease.ts';
+import { readBriefSummary } from '../../operations/status/read-summary.ts';
 import { findRemovedData } from '../../operations/storage/removed-data.ts';
 import { listDataNotices } from '../../operations/storage/vanished-data.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
@@ -44,6 +46,8 @@ export interface StackSummary {
   readonly name: string;
   readonly project: string;
   readonly node: string;
+  /** What runs, what holds the stack, and what is wrong. */
+  readonly summary: BriefSummary;
   readonly conditions: readonly Condition[];
   readonly holds: readonly Hold[];
   /** The deployed commit, or null if the stack was never deployed. */
@@ -145,7 +149,7 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
   const requests = listStackRequests(ctx.deps);
   const steps = listCurrentSteps(ctx.deps);
   const dropped = groupDroppedIncludes(ctx);
-  const summarize = (name: string): StackSummary => ({
+  const describe = (name: string): Omit<StackSummary, 'summary'> => ({
     ...identifyStack(name),
     conditions: withHookWarning(ctx.deps, name, withLiveState(ctx, name, conditions.get(name) ?? [], unrestored)),
     holds: listVisibleHolds(ctx.deps, name),
@@ -161,7 +165,11 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...withUpdates(listAvailableUpdates(ctx.deps, name)),
     ...(dropped.has(name) && { droppedIncludes: dropped.get(name)!.map(reportDroppedInclude) }),
   });
-  return names.map((name) => withRequest(summarize(name), requests.get(name)));
+  return names.map((name) => {
+    const status = withRequest(describe(name), requests.get(name));
+    const summary = readBriefSummary(ctx.deps, name, status);
+    return { ...status, ...(summary.running?.isPartlyReplaced && { isPartlyReplaced: true }), summary };
+  });
 }
 
 const groupDroppedIncludes = ({ deps }: OperationContext): ReadonlyMap<string, readonly DroppedInclude[]> =>
@@ -188,15 +196,13 @@ export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftB
 function describeVersion(
   { deps: { store, state } }: OperationContext,
   name: string,
-): Pick<StackSummary, 'images' | 'isPartlyReplaced' | 'restoredFrom'> {
+): Pick<StackSummary, 'images' | 'restoredFrom'> {
   const applied = store.applied(name);
   if (!applied) return {};
-  const changedBy = store.attempt(name)?.changedBy;
   const restoredFrom = state.archive.syntheticCommits.get(applied.revision)?.archive;
   return {
     ...(restoredFrom && { restoredFrom }),
     images: listDeployedImages(applied, state.stack.previous.get(name)?.images),
-    ...((changedBy === 'update' || changedBy === 'rollback') && { isPartlyReplaced: true }),
   };
 }
 

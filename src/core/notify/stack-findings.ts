@@ -4,6 +4,7 @@ import { getNodeName } from '../state/stack-id.ts';
 import { type Condition, findCondition, type Reason } from '../status/condition.ts';
 import { hasLoopedRecently } from '../status/crashes.ts';
 import { type HealthRecord, OUTAGE_DELAY_MS } from '../status/judge-health.ts';
+import { INVALID_REASONS } from '../status/next-step.ts';
 import { REJECTION_REASONS } from '../status/rejection.ts';
 import { isFailure } from '../status/status-events.ts';
 import { clear, type Failing, type Finding, failing, type Problem } from './problem.ts';
@@ -18,7 +19,6 @@ export const EVENT_DELAY_MS = 500;
 export const OUTAGE_REASONS: readonly Reason[] = ['EngineUnreachable', 'EngineChanged', 'EngineDuplicate'];
 /** These concern a node or the source, and are reported once for all stacks. A failed removal has its own alert. */
 const SHARED_REASONS: readonly Reason[] = [...OUTAGE_REASONS, 'PruneGuarded', 'UninstallFailed', ...REJECTION_REASONS];
-const INVALID_REASONS: readonly Reason[] = ['InvalidSpec', 'RenderFailed', 'DependencyCycle'];
 const HEALTH_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'SettleTimeout'];
 
 export interface StackFacts {

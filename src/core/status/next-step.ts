@@ -5,7 +5,7 @@ import type { Attempt } from '../state/applied.ts';
 import type { Condition, ConditionType, Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { describeFix, isByValues, mayBeByCommit, type RunCause } from './run-cause.ts';
-import { WAITING_REASONS } from './status-events.ts';
+import { isFailure, WAITING_REASONS } from './status-events.ts';
 
 export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'sinceMs'> {
   /** The condition that reports the problem. */
@@ -15,6 +15,47 @@ export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'si
   readonly help: string;
   readonly isRetrying: boolean;
 }
+
+export interface NextStep {
+  /**
+   * - `fix`: correct what `help` names, in git or on the host.
+   * - `wait`: the stack goes on without the operator.
+   * - `unsuspend`: remove `suspend` from stack.yaml.
+   * - `accept`: remove what the start check has found, or accept its loss.
+   * - `recover`: request the restore of the stack's data.
+   * - `resume`, `start`, `reconcile`, `apply`, `prune` and `trust`: run the command of that name.
+   */
+  readonly action:
+    | 'fix'
+    | 'wait'
+    | 'unsuspend'
+    | 'accept'
+    | 'recover'
+    | 'resume'
+    | 'start'
+    | 'reconcile'
+    | 'apply'
+    | 'prune'
+    | 'trust';
+  /** The step for people, with its alternatives. Commands are in backticks. */
+  readonly help: string;
+}
+
+/** Any other problem needs a fix. */
+const ACTIONS: Partial<Record<Reason, NextStep['action']>> = {
+  Held: 'resume',
+  WaitingForJob: 'wait',
+  WaitingForBackup: 'wait',
+  OutsideWindow: 'wait',
+  PruneGuarded: 'prune',
+  RehearsalInconclusive: 'reconcile',
+  DriftDetected: 'apply',
+  HistoryRewritten: 'trust',
+};
+
+export const toNextStep = ({ reason, help }: StackProblem): NextStep => ({ action: ACTIONS[reason] ?? 'fix', help });
+
+export const INVALID_REASONS: readonly Reason[] = ['InvalidSpec', 'RenderFailed', 'DependencyCycle'];
 
 const IN_PROGRESS: ReadonlySet<Reason> = new Set(['Progressing', 'BackingUp', 'Superseded', 'Unknown']);
 
@@ -33,15 +74,12 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   RenderFailed: 'supply the missing value or correct the template; `windlass render STACK` shows the error',
   DependencyCycle: 'remove one of the `dependsOn` or `integrate` entries that form the cycle',
   DependencyNotReady: 'fix the stack that this one waits for; this one is then reconciled automatically',
-  Suspended: 'run `windlass resume STACK`, or remove `suspend` from its stack.yaml',
-  Stopped: 'run `windlass stack start STACK`',
   Held: 'check that the data is as it should be, then run `windlass resume STACK`',
   WaitingForJob: 'wait for the job, or end it with `windlass stack cancel STACK`',
   WaitingForBackup: 'wait for the backup, or end it with `windlass stack cancel STACK`',
   OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
   PruneGuarded: 'review and confirm the removals with `windlass prune`',
   UninstallFailed: 'fix the cause and run `windlass prune STACK`, or declare the stack in git again',
-  RolledBack: 'push a fix, or run `windlass resume STACK` to try the same one again',
   RollbackFailed:
     'push a fix, go further back with `windlass rollback STACK`, or return to git with `windlass resume STACK`',
   DriftDetected: 'review the differences with `windlass diff STACK`; `windlass apply STACK` repairs them',
@@ -103,7 +141,9 @@ export function findProblem(
   if (!cause) return null;
   const { type, reason, message, sinceMs } = cause;
   const isRefusedTip = reason === 'HistoryRewritten' || reason === 'CommitNotPushed';
-  const isWarning = (type !== 'Ready' && type !== 'Healthy') || reason === 'DependencyNotReady';
+  // If the older version works, only git is left to fix.
+  const isRecovered = reason === 'RolledBack' && find('Healthy', 'True') !== undefined;
+  const isWarning = (type !== 'Ready' && type !== 'Healthy') || reason === 'DependencyNotReady' || isRecovered;
   return {
     condition: type,
     level: WAITING_REASONS.has(reason) ? 'info' : isWarning ? 'warning' : 'error',
@@ -116,6 +156,6 @@ export function findProblem(
       .replace(ROLLBACK_ADVICE, (advice) => (isByValues(facts.causes) ? ',' : advice))
       .replace(/\bSTACK\b/g, () => stack)
       .replace('push a fix', () => describeFix(facts.causes)),
-    isRetrying: find('Reconciling', 'True')?.reason === 'Retrying',
+    isRetrying: find('Reconciling', 'True')?.reason === 'Retrying' && !find('Stalled', 'True') && isFailure(ready),
   };
 }

@@ -1,0 +1,56 @@
+// Finds the version of a stack that fails, is held by its rehearsal or was rolled back, and the last good one.
+
+import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import { isServiceFailure } from '../../core/status/next-step.ts';
+import type { FailedChange } from '../../core/status/summary.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { listDeployedVersions } from '../reconcile/list-versions.ts';
+import { isRolledBack, readRollback } from '../reconcile/wanted-version.ts';
+
+export interface Version {
+  readonly revision: string;
+  readonly digest?: string | undefined;
+  readonly images?: ImagePins | undefined;
+}
+
+/** Returns the good version and then the failing one, from the stored state alone. */
+export function selectFailingVersions(
+  deps: Dependencies,
+  stack: string,
+): [FailedChange['state'], Version, Version] | null {
+  const applied = deps.store.applied(stack);
+  const attempt = deps.store.attempt(stack);
+  if (!applied || attempt?.operation === 'restore') return null;
+  const [, older] = listDeployedVersions(deps, stack);
+  const deployed = { ...applied, digest: applied.desired.digest };
+  // A rolled back stack gets a new host file or secret by a heal, so that no hooks run.
+  const isRepair = attempt?.operation === 'heal' && (attempt.digest === deployed.digest || !readRollback(deps, stack));
+  if (attempt && !isRepair && attempt.operation !== 'rollback') {
+    // A retry starts without a fault.
+    const hasFailed = attempt.lastFault !== null || attempt.count > 1;
+    return hasFailed ? ['undeployed', deployed, { ...attempt, images: attempt.imageUpdates }] : null;
+  }
+  const rollback = isRolledBack(deps, stack) ? readRollback(deps, stack) : null;
+  if (rollback) {
+    const { instead, images, from = rollback.revision, digest } = rollback;
+    const left = [deployed, deps.state.stack.previous.get(stack)].find((version) => version?.digest === digest);
+    const good = instead === applied.revision ? deployed : { revision: instead, images };
+    return ['rolled-back', good, { revision: from, digest, images: attempt?.imageUpdates ?? left?.images }];
+  }
+  const isFailing = deps.store.conditions(stack).some(({ reason }) => isServiceFailure(reason));
+  return isFailing && older && !findRestoredVersion(deps.state, applied.revision)
+    ? ['deployed', older, deployed]
+    : null;
+}
+
+export function findFirstRun({ store }: Dependencies, stack: string, { digest }: Version): RunRecord | null {
+  const deploys = store.runs({ stack, operations: ['deploy'] });
+  const newest = deploys.findIndex((run) => run.digest === digest);
+  if (newest < 0) return null;
+  const earlier = deploys.findIndex(
+    (run, index) => index > newest && (run.digest !== digest || run.outcome === 'succeeded'),
+  );
+  return deploys.at(earlier < 0 ? -1 : earlier - 1) ?? null;
+}
