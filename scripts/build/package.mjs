@@ -1,6 +1,6 @@
 // Compiles src/ into dist/: modules and types for programs that import the plan engine, and a bundle for the command.
 // The dashboard is bundled into dist/dashboard.
-// `npm run build` also checks the types and loads the result. With --prepare this is npm's `prepare` script,
+// `npm run build` also loads the result. With --prepare this is npm's `prepare` script,
 // which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -43,12 +43,10 @@ await main(async () => {
   if (!isPresent('node_modules', 'typescript')) await ensureDependencies();
   const since = performance.now();
   rmSync(dist, { recursive: true, force: true });
-  for (const project of ['tsconfig.build.json', 'tsconfig.engine.json']) {
-    const code = await run('tsc', ['--project', project, ...(isPrepare ? ['--noCheck'] : [])]);
-    if (code !== 0) {
-      log('build: the sources do not compile');
-      return code;
-    }
+  const code = await run('tsc', ['--project', 'tsconfig.engine.json', ...(isPrepare ? ['--noCheck'] : [])]);
+  if (code !== 0) {
+    log('build: the sources do not compile');
+    return code;
   }
   await bundleProgram(['src/main.ts', 'src/code-cache.ts'], path.join(dist, 'bundle'));
   await moveChunksToScripts(path.join(dist, 'bundle'));

@@ -8,7 +8,6 @@ import {
   readFileSync,
   realpathSync,
   rmSync,
-  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -103,19 +102,12 @@ describe('a project that depends on the package', () => {
     expect(runNode('--input-type=commonjs', '-e', script, ...files)).toBe('[]\n');
   });
 
-  it('resolves the paths that worked in the releases without `exports`', () => {
+  it('resolves the schemas, and ships no module beside the engine and the bundle', () => {
     const { resolve } = createRequire(join(project, 'package.json'));
     const root = realpathSync(installed.directory);
-    const files = globSync('**', { cwd: root, exclude: ['node_modules', '**/*.d.ts'] }).filter((file) =>
-      statSync(join(root, file)).isFile(),
-    );
-    expect(files).toEqual(expect.arrayContaining(['package.json', 'schemas/stack.json', 'dist/engine/plan.js']));
-    for (const file of files) {
-      expect(resolve(`windlass/${file}`)).toBe(join(root, file));
-      // `require` adds these extensions. The names of the dashboard's scripts change with every build.
-      if (!file.startsWith('dist/dashboard/'))
-        expect(resolve(`windlass/${file.replace(/\.js(on)?$/, '')}`)).toBe(join(root, file));
-    }
+    expect(resolve('windlass/schemas/stack.json')).toBe(join(root, 'schemas/stack.json'));
+    const modules = globSync('dist/**/*.js', { cwd: root, exclude: ['dist/{engine,bundle,dashboard}'] });
+    expect(modules.sort()).toEqual(['dist/main.js', 'dist/select-node.js']);
   });
 });
 
