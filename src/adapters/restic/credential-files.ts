@@ -3,7 +3,7 @@
 import type { Stats } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
-import { parseDotenv } from '../../core/spec/dotenv.ts';
+import { readEnvFile } from '../../core/render/interpolation.ts';
 import { isDiskTimeout, readFromDisk } from '../files/disk-calls.ts';
 
 const MAX_ENVIRONMENT_BYTES = 64 * 1024;
@@ -56,7 +56,7 @@ export async function readEnvironment(
 async function readEnvironmentFile(path: string): Promise<Variables> {
   const description = 'the restic environment file';
   await checkPrivateFile(path, description, MAX_ENVIRONMENT_BYTES);
-  const values = parseDotenv(await readFromDisk(path, () => readFile(path, 'utf8')));
+  const values = readEnvFile(await readFromDisk(path, () => readFile(path, 'utf8')));
   const name = Object.keys(values).find((key) => !BACKEND_NAME.test(key) && !isNetworkVariable(key));
   if (name === undefined) return values;
   throw new Fault(

@@ -1,12 +1,13 @@
 // Recognises data that a program stores under the host name that Docker has generated for its container.
-import { matchesGlob } from 'node:path';
 import { editModel } from '../compose/edit-model.ts';
 import { oneLine } from '../escape-text.ts';
 import type { Desired, DesiredService, Model } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { hasField, readSetting } from '../state/service-fields.ts';
 import type { SwarmService, SwarmTask } from '../swarm/objects.ts';
+import { toByteString } from './archive-tree.ts';
 import type { Hostnames, RestoreCaveat } from './caveats.ts';
+import { compileExcludeGlobs } from './exclude-glob.ts';
 
 export interface GeneratedHostname {
   readonly service: string;
@@ -77,12 +78,9 @@ export function selectHostnamePath(
   id: string,
   exclude: readonly string[],
 ): string | undefined {
-  const isExcluded = (path: string): boolean =>
-    path
-      .split('/')
-      .some((_, end, names) => exclude.some((glob) => matchesGlob(names.slice(0, end + 1).join('/'), glob)));
+  const isExcluded = compileExcludeGlobs(exclude);
   return paths
-    .filter((path) => path.includes(id) && !isExcluded(path))
+    .filter((path) => path.includes(id) && !isExcluded(toByteString(path)))
     .filter((path) => ![DISPOSABLE, DATED].some((pattern) => pattern.test(path.replaceAll(id, '@'))))
     .sort((a, b) => a.length - b.length || (a < b ? -1 : 1))[0];
 }

@@ -1,8 +1,7 @@
 // Recognises the files that look complete but only work, or are only used, as a part of another project.
 import { asMap } from '../json.ts';
 import { isWithin } from '../paths.ts';
-import { findUnset, interpolate } from '../render/interpolation.ts';
-import { splitEnvList } from '../spec/dotenv.ts';
+import { findUnset, interpolate, splitEnvList } from '../render/interpolation.ts';
 import { matchGlob } from '../spec/glob.ts';
 import { basename, dirname, resolvePath } from '../spec/repository-path.ts';
 import { type ComposeFiles, DEFAULT_FILES, type YamlMap } from './compose-files.ts';

@@ -21,7 +21,8 @@ export interface Checkout {
   /** Whether a tracked file has other content than in git's index. */
   isEdited(path: string): boolean;
   exists(path: string): boolean;
-  read(path: string): Text | { readonly refused: 'unreadable' };
+  /** Bytes that are not UTF-8 are replaced, or with `isStrict` refused. */
+  read(path: string, isStrict?: boolean): Text | { readonly refused: 'unreadable' };
 }
 
 /** The last `count` path segments of a git URL, which are the same for its SSH and HTTPS forms. */

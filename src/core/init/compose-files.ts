@@ -2,8 +2,7 @@
 
 import { asMap } from '../json.ts';
 import { isWithin } from '../paths.ts';
-import { evaluateEnvFile } from '../render/interpolation.ts';
-import { splitEnvList } from '../spec/dotenv.ts';
+import { evaluateEnvFile, splitEnvList } from '../render/interpolation.ts';
 import { isRemote, type Reference, scanCompose } from '../spec/load/compose/scan.ts';
 import { COMPOSE_FILES, normaliseName, OVERRIDE_FILES } from '../spec/load/file-names.ts';
 import { COMPOSE_LIKE } from '../spec/load/skipped.ts';
@@ -96,7 +95,7 @@ export class ComposeFiles {
     const name = basename(path);
     if (DEFAULT_FILES.includes(name) || isOverrideFile(path)) return true;
     if (!/\.ya?ml$/.test(name) || name.includes('gitlab-ci')) return false;
-    if (!/^[ \uFEFF]*["']?(?:services|include)["']? *:/m.test(this.readText(path))) return false;
+    if (!/^ *["']?(?:services|include)["']? *:/m.test(this.readText(path))) return false;
     const { documents, services, references } = this.parse(path);
     if (documents.length === 0) return name.includes('compose');
     return (

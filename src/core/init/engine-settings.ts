@@ -1,7 +1,7 @@
 // Turns the labels of a project on an engine into the settings of a stack.
 import { posix } from 'node:path';
 import { isStrictlyWithin } from '../paths.ts';
-import { splitEnvList } from '../spec/dotenv.ts';
+import { splitEnvList } from '../render/interpolation.ts';
 import { dirname, join } from '../spec/repository-path.ts';
 import type { ComposeFiles } from './compose-files.ts';
 import { type EngineProject, type EngineService, getImageName } from './engine-projects.ts';

@@ -26,11 +26,10 @@ export function readKomodoResources(compose: ComposeFiles): {
   const errors: Diagnostic[] = [];
   for (const file of compose.paths) {
     if (!/\.toml$/i.test(file) || isExample(file) || isRetired(file)) continue;
-    const written = compose.checkout.read(file);
-    const text = typeof written === 'string' ? written.replace(/^\uFEFF/, '') : '';
-    const problem = findTextProblem(written);
-    if (problem !== null && (/komodo|stack|sync/i.test(file) || KOMODO_KEY.test(text.replaceAll('\0', '')))) {
-      const summary = `cannot read ${file}: ${problem}`;
+    const text = compose.checkout.read(file, true);
+    if (typeof text !== 'string') {
+      if (text.refused === 'missing' || !/komodo|stack|sync/i.test(file)) continue;
+      const summary = `cannot read ${file}: ${text.refused === 'not-utf8' ? 'it is not UTF-8' : text.refused}`;
       errors.push({ severity: 'error', code: 'TEXT_UNREADABLE', summary, place: { file, line: 0, column: 0 } });
     } else if (RESOURCE.test(text) || /\[stacks?\.config\]/.test(text))
       try {
@@ -45,11 +44,6 @@ export function readKomodoResources(compose: ComposeFiles): {
       }
   }
   return { resources, errors };
-}
-
-function findTextProblem(text: ReturnType<ComposeFiles['checkout']['read']>): string | null {
-  if (typeof text !== 'string') return text.refused === 'missing' ? null : text.refused;
-  return /[\0\uFFFD]/.test(text) ? 'it is not UTF-8' : null;
 }
 
 /** The parser reports no positions, so they are those of the tables' headers, in order. */

@@ -83,14 +83,13 @@ const ESCAPES: Readonly<Record<string, string>> = {
   r: '\r',
   t: '\t',
   v: '\v',
-  $: '$$',
   '"': '"',
   '\\': '\\',
 };
 
-const expandEscapes = (text: string): string =>
+const expandEscapes = (text: string, dollar: string): string =>
   text.replace(/\\(?:0([0-3][0-7]{2})|(.))/g, (written, octal: string | undefined, letter: string) =>
-    octal ? String.fromCharCode(Number.parseInt(octal, 8)) : (ESCAPES[letter] ?? written),
+    octal ? String.fromCharCode(Number.parseInt(octal, 8)) : letter === '$' ? dollar : (ESCAPES[letter] ?? written),
   );
 
 interface EnvFileOptions {
@@ -98,30 +97,42 @@ interface EnvFileOptions {
   readonly values?: Map<string, string>;
   /** Gets the offset of each statement that Compose would reject. */
   readonly onError?: (offset: number) => void;
+  /** Leaves each `$` as it is written. */
+  readonly isLiteral?: boolean;
 }
 
 /** The variables of an env file. In references, `lookup` takes precedence over earlier lines. */
 export function evaluateEnvFile(
   text: string,
   lookup: Lookup,
-  { values = new Map(), onError }: EnvFileOptions = {},
+  { values = new Map(), onError, isLiteral = false }: EnvFileOptions = {},
 ): Map<string, string> {
   for (const { index, groups = {} } of text.matchAll(STATEMENT)) {
     const { space = '', double, single, bare, invalid } = groups;
     const name = groups['name']?.trimEnd() ?? '';
     const reject = (): void => onError?.(index + space.length);
     const expand = (template: string): string =>
-      interpolate(template, (other) => lookup(other) ?? values.get(other), reject);
+      isLiteral ? template : interpolate(template, (other) => lookup(other) ?? values.get(other), reject);
     // The last line may be any words if it has no line break.
     const isLastWords = index + space.length + name.length === text.length;
     if (invalid !== undefined || (name.includes(' ') && !isLastWords) || /^["']/.test(bare ?? '')) reject();
     if (name === '' || name.includes(' ')) continue;
     if (single !== undefined) values.set(name, single.replaceAll("\\'", "'"));
-    else if (double !== undefined) values.set(name, expand(expandEscapes(double)));
+    else if (double !== undefined) values.set(name, expand(expandEscapes(double, isLiteral ? '$' : '$$')));
     else if (bare !== undefined) values.set(name, expand(bare.replace(/ #.*/s, '').trimEnd()));
   }
   return values;
 }
+
+/** The variables of an env file, without their quotes and escapes, and with no reference expanded. */
+export const readEnvFile = (text: string): Readonly<Record<string, string>> =>
+  Object.fromEntries(evaluateEnvFile(text, () => undefined, { isLiteral: true }));
+
+export const splitEnvList = (text: string | undefined, separator: string): readonly string[] =>
+  (text ?? '')
+    .split(separator)
+    .map((part) => part.trim())
+    .filter((part) => part !== '');
 
 /** Writes variables so that Compose reads the same values. A raw file cannot hold a line break. */
 export function formatEnvFile(values: ReadonlyMap<string, string>, isRaw: boolean): string {

@@ -1,7 +1,7 @@
 // A fleet is loaded without contacting any node, so an overlay on a node cannot choose a stack's name or Compose files.
 // Where Compose would let it, the stack is stopped until git states the same choice.
 import { join, relative } from 'node:path';
-import { parseDotenv, splitEnvList } from '../../core/spec/dotenv.ts';
+import { readEnvFile, splitEnvList } from '../../core/render/interpolation.ts';
 import { OVERRIDE_FILES } from '../../core/spec/load/file-names.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Resolution } from '../resolve/resolution.ts';
@@ -24,7 +24,7 @@ export async function checkNodeChoices(resolution: Resolution): Promise<void> {
     });
   const values: Record<string, string> = {};
   for (const path of layout.envFiles ?? [join(layout.directory, '.env')])
-    if (!tracked.get(path)) Object.assign(values, parseDotenv(new TextDecoder().decode(resolution.staged.get(path))));
+    if (!tracked.get(path)) Object.assign(values, readEnvFile(new TextDecoder().decode(resolution.staged.get(path))));
   const read = (name: string): string => (Object.hasOwn(vars, name) ? '' : (values[name] ?? ''));
 
   const name = read('COMPOSE_PROJECT_NAME');

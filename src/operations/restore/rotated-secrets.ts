@@ -3,8 +3,8 @@ import { basename, join } from 'node:path';
 import type { FileRecord, Manifest } from '../../core/archive/manifest.ts';
 import { findHostPathOf, findRefOf, SEALED_PREFIX, WAITING_PREFIX } from '../../core/archive/sealed-path.ts';
 import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
+import { readEnvFile } from '../../core/render/interpolation.ts';
 import { quoteWord } from '../../core/request/commands.ts';
-import { parseDotenv } from '../../core/spec/dotenv.ts';
 import { detectSopsFormat } from '../../core/spec/encrypted-file.ts';
 import { parseRef } from '../../core/spec/ref.ts';
 import { type Listing, listEntriesAt } from '../../core/state/listing.ts';
@@ -280,6 +280,6 @@ async function listChangedSopsFiles(
 }
 
 function listChangedVariables(archived: Buffer, current: Buffer): readonly string[] {
-  const [before, after] = [parseDotenv(archived.toString()), parseDotenv(current.toString())];
+  const [before, after] = [readEnvFile(archived.toString()), readEnvFile(current.toString())];
   return Object.keys(before).filter((name) => name in after && before[name] !== after[name]);
 }

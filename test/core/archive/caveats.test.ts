@@ -25,6 +25,11 @@ it.each([
   expect(selectHostnamePath([path], ID, ['left-*'])).toBe(isData ? path : undefined);
 });
 
+it('reads the globs of `backup.exclude` as a backup does', () => {
+  expect(selectHostnamePath([`.state/${ID}`], ID, ['./*/'])).toBeUndefined();
+  expect(selectHostnamePath([`a/${ID}`], ID, ['{a,b}'])).toBe(`a/${ID}`);
+});
+
 it.each([
   [undefined, { hostname: ID, id: ID }],
   ['mq-{{.Task.Slot}}-{{ .Task.ID }}', { hostname: 'mq-2-task1', id: 'task1' }],

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { parseDotenv } from '../../../src/core/spec/dotenv.ts';
+import { readEnvFile } from '../../../src/core/render/interpolation.ts';
 import { parseDuration } from '../../../src/core/spec/duration.ts';
 import { matchGlob, matchGlobs } from '../../../src/core/spec/glob.ts';
 import { parseMint, parseRef } from '../../../src/core/spec/ref.ts';
@@ -80,8 +80,16 @@ it.each([
   expect(findClosestMatch(word, ['replicas', 'post_install', 'timeout'])).toBe(expected),
 );
 
+it.each([
+  [String.raw`P="a\"new"`, 'a"new'],
+  ['P=pa$$word$HOME', 'pa$$word$HOME'],
+  [String.raw`P="a\$b$c"`, 'a$b$c'],
+  ['P="one\nQ=two"', 'one\nQ=two'],
+  ['\ufeffP=a\r\n', 'a'],
+])('reads %j without expanding it', (text, value) => expect(readEnvFile(text)).toEqual({ P: value }));
+
 it('reads the literal values of a .env', () => {
-  expect(parseDotenv('# no\nexport A=1\nB="x # y" # z\nC=\'q\'\r\nD = plain # c\nE=a#b\n\nbroken\nA=2')).toEqual({
+  expect(readEnvFile('# no\nexport A=1\nB="x # y" # z\nC=\'q\'\r\nD = plain # c\nE=a#b\n\nbroken\nA=2')).toEqual({
     A: '2',
     B: 'x # y',
     C: 'q',

@@ -1,5 +1,6 @@
 // Opens the operator's checkout for `windlass init`: git lists the files, and their text comes from the disk.
 
+import { isUtf8 } from 'node:buffer';
 import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { computeBlobOid } from '../../../core/blob-oid.ts';
@@ -58,11 +59,13 @@ export async function openCheckout(folder: string): Promise<Checkout> {
         return !isAbsent(error);
       }
     },
-    read(path) {
+    read(path, isStrict) {
       try {
         const stats = statSync(join(folder, path));
         if (!stats.isFile()) return { refused: 'not-a-file' };
-        return stats.size > MAX_TEXT_BYTES ? { refused: 'too-large' } : readFileSync(join(folder, path), 'utf8');
+        if (stats.size > MAX_TEXT_BYTES) return { refused: 'too-large' };
+        const bytes = readFileSync(join(folder, path));
+        return isStrict && !isUtf8(bytes) ? { refused: 'not-utf8' } : new TextDecoder().decode(bytes);
       } catch (error) {
         return { refused: isAbsent(error) ? 'missing' : 'unreadable' };
       }

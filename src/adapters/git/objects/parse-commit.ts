@@ -9,7 +9,7 @@ const MAX_DATE_MS = 8.64e15;
 export function parseCommitFacts(id: string, bytes: Uint8Array): CommitFacts {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const headerEnd = buffer.indexOf('\n\n', 0, 'latin1');
-  const header = buffer.toString('latin1', 0, headerEnd < 0 ? buffer.length : headerEnd);
+  const header = buffer.toString('utf8', 0, headerEnd < 0 ? buffer.length : headerEnd);
   const lines = header.split('\n');
   const tree = /^tree ([0-9a-f]{40})$/.exec(lines[0] ?? '')?.[1];
   if (tree === undefined || lines.slice(1).some((line) => line.startsWith('tree '))) {
@@ -19,7 +19,6 @@ export function parseCommitFacts(id: string, bytes: Uint8Array): CommitFacts {
   }
   const parents = readParents(id, lines);
   const otherHeaders = lines.slice(1 + parents.length);
-  const encoding = /^encoding ([\w-]{1,40})$/m.exec(header)?.[1];
   const author = otherHeaders.find((line) => line.startsWith('author '))?.slice('author '.length) ?? '';
   const committer = otherHeaders.find((line) => line.startsWith('committer '))?.slice('committer '.length) ?? '';
   const message = headerEnd < 0 ? '' : readSubject(buffer.subarray(headerEnd + 2));
@@ -27,8 +26,8 @@ export function parseCommitFacts(id: string, bytes: Uint8Array): CommitFacts {
     id,
     tree,
     parents,
-    subject: sanitizeText(decode(message, encoding)),
-    author: sanitizeText(decode(author.replace(/\s+-?\d+(\s+[+-]\d+)?\s*$/, ''), encoding)),
+    subject: sanitizeText(message),
+    author: sanitizeText(author.replace(/\s+-?\d+(\s+[+-]\d+)?\s*$/, '')),
     committedAtMs: parseCommitDate(committer),
   };
 }
@@ -61,20 +60,10 @@ export function parseParentsLeniently(bytes: Uint8Array): readonly string[] {
   return lines.toLowerCase().match(/\b[0-9a-f]{40}\b/g) ?? [];
 }
 
-/** Returns the first non-empty line, as raw bytes in a latin1 string. */
+/** Returns the first non-empty line. */
 function readSubject(message: Buffer): string {
-  const text = message.toString('latin1', 0, 64 * 1024);
+  const text = message.toString('utf8', 0, 64 * 1024);
   return text.split('\n').find((line) => line.trim() !== '') ?? '';
-}
-
-function decode(latin1: string, encoding: string | undefined): string {
-  const bytes = Buffer.from(latin1, 'latin1');
-  if (encoding === undefined) return bytes.toString('utf8');
-  try {
-    return new TextDecoder(encoding).decode(bytes);
-  } catch {
-    return bytes.toString('utf8');
-  }
 }
 
 /** Removes invisible and bidirectional control characters, because the text is shown in terminals. */

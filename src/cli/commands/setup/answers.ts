@@ -1,4 +1,5 @@
 // Gets the answers of `windlass setup`: from a flag, or else from a prompt, or else from the default.
+import { isUtf8 } from 'node:buffer';
 import { join, resolve } from 'node:path';
 import * as prompts from '@clack/prompts';
 import type { SetupHost } from '../../../app/setup/setup-host.ts';
@@ -11,7 +12,6 @@ import { reportError } from '../../report-error.ts';
 
 export const NONE = 'none';
 const MAX_FILE_BYTES = 1024 * 1024;
-const UTF_16_MARKS: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
 
 export class Answers {
   readonly canAsk: boolean;
@@ -124,8 +124,8 @@ export class Answers {
   /** Returns the text that an editor shows, without a byte-order mark and the blank lines around it. */
   async read(path: string): Promise<string> {
     const bytes = await readBounded(this.resolve(path), MAX_FILE_BYTES, 'a key or a token');
-    const encoding = UTF_16_MARKS[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-    const content = new TextDecoder(encoding).decode(bytes);
+    if (!isUtf8(bytes)) throw new UsageError(`${path} is not UTF-8 text; save it as UTF-8`);
+    const content = new TextDecoder().decode(bytes);
     if (content.trim() === '') throw new UsageError(`${path} is empty`);
     const lines = content.split(/\r?\n/);
     const hasText = (line: string): boolean => line.trim() !== '';

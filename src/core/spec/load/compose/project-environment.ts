@@ -1,9 +1,8 @@
 // The variables of one Compose project. They are evaluated without Compose, because every command loads all projects.
 
 import { FAULTS } from '../../../fault.ts';
-import { evaluateEnvFile, interpolate, type Lookup, withoutUnset } from '../../../render/interpolation.ts';
+import { evaluateEnvFile, interpolate, type Lookup, readEnvFile, withoutUnset } from '../../../render/interpolation.ts';
 import type { Place } from '../../diagnostic.ts';
-import { parseDotenv } from '../../dotenv.ts';
 import { detectEncryption } from '../../encrypted-file.ts';
 import type { Text } from '../../loaded.ts';
 import { isIndirect } from '../../validate/app-vars.ts';
@@ -48,7 +47,7 @@ export class ProjectEnvironment {
     const { text, isTracked } = yield* this.#files.read(path, requiredBy ?? wholeFile(path));
     if (typeof text === 'string') {
       const isEncrypted = detectEncryption(path, Buffer.from(text))?.startsWith('sops') ?? false;
-      return [{ path, text, values: parseDotenv(text), isTracked, isEncrypted }];
+      return [{ path, text, values: readEnvFile(text), isTracked, isEncrypted }];
     }
     if (!requiredBy && (text.refused === 'missing' || text.refused === 'not-a-file')) return [];
     if (isMissing(text) && this.#files.isOverlayOnNode && !path.startsWith('/'))
@@ -84,7 +83,7 @@ export class ProjectEnvironment {
     if (source) {
       const text = yield* this.#decrypt(source);
       if (typeof text !== 'string') return this.#fail(wholeFile(source.path), text);
-      const written = parseDotenv(text)[name];
+      const written = readEnvFile(text)[name];
       if (written === undefined || /[$\\]/.test(written))
         return yield* this.require(`\${${name}:-}`, wholeFile(source.path));
       value = written;
@@ -138,7 +137,7 @@ export class ProjectEnvironment {
     const sources = [this.#vars];
     for (const file of [...defaults, ...this.envFiles]) {
       const text = yield* this.#decrypt(file);
-      if (typeof text === 'string') sources.push(parseDotenv(text));
+      if (typeof text === 'string') sources.push(readEnvFile(text));
     }
     const texts = new Set([template.slice(template.indexOf('$'))]);
     for (const text of texts) {

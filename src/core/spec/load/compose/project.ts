@@ -1,8 +1,8 @@
 // Reads one plain Compose project: its files, profiles and name, chosen as `docker compose` chooses them.
 import { isWithin } from '../../../paths.ts';
+import { splitEnvList } from '../../../render/interpolation.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
-import { splitEnvList } from '../../dotenv.ts';
 import type { Layout, LoadedStack, UnusableEntry } from '../../loaded.ts';
 import { dirname, join, resolvePath } from '../../repository-path.ts';
 import { type Reading, readText } from '../batch-reads.ts';
