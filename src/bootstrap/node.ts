@@ -36,7 +36,7 @@ export function openNode(
   const engine = openDockerEngine({ host, run, clock, redact, isOnThisHost, getHelpers: () => nodeFiles.helpers });
   const swarm = openDockerSwarm({ ...managers, host, run, redact, isOnThisHost });
   const nodeFiles = openNodeFiles(name, host, options, directories);
-  const jobs = openJobRunner({ host, clock, getHelpers: () => nodeFiles.helpers });
+  const jobs = openJobRunner({ host, clock, up: engine.up });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
   const node = {
     name,

@@ -51,7 +51,7 @@ function simWorld(): World {
 
 function realWorld(): World {
   const engine = openDockerEngine({ run, clock, host: resolveEngineHost(process.env) });
-  const jobs = openJobRunner({ clock, host: resolveEngineHost(process.env) });
+  const jobs = openJobRunner({ clock, host: resolveEngineHost(process.env), up: engine.up });
   return {
     engine,
     jobs,
@@ -97,7 +97,12 @@ describe.each([
     rmSync(root, { recursive: true, force: true });
   });
 
-  async function createStack(extra: Readonly<Record<string, unknown>> = {}, replicas = 1, otherServices: object = {}) {
+  async function createStack(
+    extra: Readonly<Record<string, unknown>> = {},
+    replicas = 1,
+    otherServices: object = {},
+    network: object = { internal: true },
+  ) {
     const project = `wlt-${randomBytes(4).toString('hex')}`;
     projects.push(project);
     const directory = join(root, project);
@@ -116,7 +121,7 @@ describe.each([
           ...extra,
         },
       },
-      networks: { inner: { internal: true } },
+      networks: { inner: network },
       volumes: { data: {} },
       ...(extra['configs'] ? { configs: { motd: { content: 'be well\n' } } } : {}),
     };
@@ -237,6 +242,37 @@ describe.each([
     await world.jobs.remove(input.name, signal());
     await world.jobs.remove(input.name, signal());
     expect(await world.jobs.find(input.name, signal())).toEqual({ kind: 'absent' });
+  });
+
+  onReal('create the network that Compose would, and leave the running services alone', async () => {
+    const network = {
+      labels: { price: '5$$' },
+      ipam: { driver: 'default', options: { note: 'Compose 2 drops this' } },
+      driver_opts: { 'com.docker.network.enable_ipv6': 'false' },
+    };
+    const client = openClient();
+    const inspect = async ({ project }: { readonly project: string }) => {
+      const path = `/networks/${project}_inner`;
+      const { EnableIPv4, EnableIPv6, Options, IPAM, Labels } = await client.json<
+        Record<string, Record<string, unknown>>
+      >({ method: 'GET', path });
+      return { EnableIPv4, EnableIPv6, Options, ipam: IPAM.Options, price: Labels.price, labels: Object.keys(Labels) };
+    };
+    const plain = await createStack({}, 1, {}, network);
+    await plain.up();
+    const stack = await createStack(
+      { networks: undefined, network_mode: 'none' },
+      1,
+      { later: { image: busybox, networks: ['inner'] } },
+      network,
+    );
+    await stack.up();
+    const { containers } = await observeProject(stack.project);
+    await finish(createJob(stack, 'one', sh('true'), { networks: ['inner'] }));
+    expect(await inspect(stack)).toEqual(await inspect(plain));
+    const services = (await observeProject(stack.project)).containers.filter(({ oneOff }) => !oneOff);
+    expect(services).toMatchObject([{ id: containers[0]?.id, state: 'running' }]);
+    client.close();
   });
 
   test('create networks and volumes that `up` adopts', async () => {

@@ -121,7 +121,9 @@ export interface ComposeResource extends Keys<'name' | 'driver'>, Keys<'driver_o
 
 export type ComposeFile = ComposeResource & Keys<'file' | 'content' | 'environment' | 'template_driver'>;
 
-export interface ComposeNetwork extends ComposeResource, Keys<'internal' | 'attachable' | 'enable_ipv6', boolean> {
+export interface ComposeNetwork
+  extends ComposeResource,
+    Keys<'internal' | 'attachable' | 'enable_ipv4' | 'enable_ipv6', boolean> {
   readonly ipam?: Keys<'driver'> &
     Keys<'options', Named<string>> &
     Keys<'config', readonly (Keys<'subnet' | 'gateway' | 'ip_range'> & Keys<'aux_addresses', object>)[]>;

@@ -14,7 +14,9 @@ export function toNetworkSpec(
     Options: definition.driver_opts ?? {},
     Internal: definition.internal === true,
     Attachable: definition.attachable === true,
-    EnableIPv6: definition.enable_ipv6 === true,
+    // A family that the file does not set is left to the driver's options and the engine's defaults.
+    ...(definition.enable_ipv4 === undefined ? {} : { EnableIPv4: definition.enable_ipv4 }),
+    ...(definition.enable_ipv6 === undefined ? {} : { EnableIPv6: definition.enable_ipv6 }),
     IPAM: {
       ...(ipam.driver ? { Driver: ipam.driver } : {}),
       Config: (ipam.config ?? []).map((pool) => ({

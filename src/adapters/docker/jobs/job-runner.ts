@@ -2,15 +2,13 @@
 
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { Clock } from '../../../ports/clock.ts';
-import type { LogLine } from '../../../ports/container-engine.ts';
+import type { ContainerEngine, LogLine } from '../../../ports/container-engine.ts';
 import type { JobState } from '../../../ports/hooks.ts';
 import type { JobInput, JobRunner } from '../../../ports/job-runner.ts';
 import { openApiClient } from '../api/client.ts';
 import type { EngineHost } from '../api/endpoint.ts';
 import { FrameReader } from '../api/log-stream.ts';
 import { type ApiContainer, composeLabel } from '../api/objects.ts';
-import type { HelperContainers } from '../helper/helper-containers.ts';
-import { ScratchNetworks } from '../scratch-networks.ts';
 import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels } from './container-spec.ts';
 import { buildCreateRequest, packJobFiles } from './create-request.ts';
 import { toEngineMounts } from './mounts.ts';
@@ -21,8 +19,8 @@ export interface JobRunnerOptions {
   readonly host: EngineHost;
   readonly clock: Clock;
   readonly callMs?: number;
-  /** Without helper containers, the network of a temporary stack gets no spare subnet. */
-  readonly getHelpers?: () => HelperContainers;
+  /** Runs Compose, which creates the networks that a job lacks. */
+  readonly up: ContainerEngine['up'];
 }
 
 const DEFAULT_CALL_MS = 30_000;
@@ -43,10 +41,9 @@ interface ApiContainerState {
 }
 
 export function openJobRunner(options: JobRunnerOptions): JobRunner {
-  const { clock, host } = options;
+  const { clock, host, up } = options;
   const callMs = options.callMs ?? DEFAULT_CALL_MS;
   const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
-  const networks = new ScratchNetworks(client, options.getHelpers);
   const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
 
   async function inspectState(name: string, signal: AbortSignal): Promise<ApiContainerState | null> {
@@ -129,7 +126,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
       VolumesFrom: await resolveVolumesFrom(input, spec, signal),
     };
     const declared: string[] = [];
-    for (const key of spec.networks) declared.push(await ensureNetwork(client, networks, input, spec, key, signal));
+    for (const key of spec.networks) declared.push(await ensureNetwork(client, up, input, spec, key, signal));
     for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
     const { links = [] } = input;
     const [first, ...others] = new Set([...declared, ...links.map(({ network }) => network)]);

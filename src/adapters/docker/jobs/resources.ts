@@ -1,14 +1,17 @@
 // Finds or creates the networks and volumes that a job needs, possibly before its stack is deployed.
 
+import { parseEscapedProject } from '../../../core/compose/project.ts';
 import { findFormerNetwork } from '../../../core/diff/networks.ts';
 import { Fault } from '../../../core/fault.ts';
-import { toNetworkSpec } from '../../../core/render/network-spec.ts';
+import type { ContainerEngine } from '../../../ports/container-engine.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
 import type { ApiClient } from '../api/client.ts';
 import { type ApiContainer, type ApiNetwork, composeLabel, toObservedNetwork } from '../api/objects.ts';
-import type { ScratchNetworks } from '../scratch-networks.ts';
 import { chownVolumeRoot } from '../volume-owner.ts';
 import type { JobContainerMount, JobContainerSpec } from './container-spec.ts';
+
+/** Compose would remove the containers of a service with this name, so no stack may be likely to have one. */
+const NETWORK_USER = 'windlass-creates-a-network';
 
 export async function resolveNetworkMode(
   client: ApiClient,
@@ -31,13 +34,13 @@ export async function resolveNetworkMode(
 }
 
 /**
- * Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. Returns the name of
- * the network to join. Before the deploy has replaced a renamed network, that is the old one, which has the subnet and
- * the running services.
+ * Lets Compose create a missing network, because its versions differ in which settings they pass on. Returns the name
+ * of the network to join. Before the deploy has replaced a renamed network, that is the old one, which has the subnet
+ * and the running services.
  */
 export async function ensureNetwork(
   client: ApiClient,
-  networks: ScratchNetworks,
+  up: ContainerEngine['up'],
   input: JobInput,
   spec: JobContainerSpec,
   key: string,
@@ -47,14 +50,15 @@ export async function ensureNetwork(
   const listed = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
   const existing = listed.map(toObservedNetwork);
   if (existing.some((network) => network.name === name)) return name;
-  const definition = spec.project.networks?.[key] ?? {};
+  const definition = parseEscapedProject(input.model.text).networks?.[key] ?? {};
   if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
-  const { desired } = input;
-  const { hash = '' } = desired.networks.find((network) => network.key === key) ?? {};
-  const former = findFormerNetwork(desired, key, existing);
+  const former = findFormerNetwork(input.desired, key, existing);
   if (former) return former.name;
-  const body = toNetworkSpec(name, definition, buildComposeLabels(input, composeLabel.network, key, hash));
-  await networks.create(body, signal);
+  // Compose has no command that only creates a network, but it creates those of a service without replicas.
+  const services = { [NETWORK_USER]: { image: spec.image, scale: 0, networks: { [key]: null } } };
+  const model = { text: JSON.stringify({ services, networks: { [key]: { ...definition, name } } }) };
+  const { project } = input.desired;
+  await up({ project, projectDir: '/', model, services: [NETWORK_USER], forceRecreate: false, noStart: true, signal });
   return name;
 }
 
@@ -79,7 +83,7 @@ export async function ensureVolume(
       Name: mount.source,
       Driver: definition.driver ?? 'local',
       DriverOpts: definition.driver_opts ?? {},
-      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.volume, key, hash) },
+      Labels: { ...(definition.labels ?? {}), ...buildVolumeLabels(input, key, hash) },
     },
     signal,
   });
@@ -87,10 +91,10 @@ export async function ensureVolume(
   if (owner) await chownVolumeRoot(client, mount.source, owner, spec.image, signal);
 }
 
-function buildComposeLabels({ desired }: JobInput, label: string, key: string, hash: string): Record<string, string> {
+function buildVolumeLabels({ desired }: JobInput, key: string, hash: string): Record<string, string> {
   return {
     [composeLabel.project]: desired.project,
-    [label]: key,
+    [composeLabel.volume]: key,
     'com.docker.compose.version': desired.composeVersion,
     ...(hash === '' ? {} : { [composeLabel.configHash]: hash }),
   };

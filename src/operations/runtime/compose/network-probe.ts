@@ -27,7 +27,12 @@ export async function probeNewNetworks(run: ConvergeRun): Promise<void> {
     // The engine checks the form of the addresses before it finds them taken, and the driver's options only after that.
     const first = await createCopy(run, name, copy);
     const refusal = /overlap/i.test(first?.message ?? '')
-      ? await createCopy(run, name, { ...copy, enable_ipv6: false, ipam: { ...copy.ipam, config: [] } })
+      ? await createCopy(run, name, {
+          ...copy,
+          enable_ipv4: true,
+          enable_ipv6: false,
+          ipam: { ...copy.ipam, config: [] },
+        })
       : first;
     if (refusal)
       throw new Fault('COMPOSE_FAILED', `failed to create network ${name}: ${refusal.message}`, { cause: refusal });
