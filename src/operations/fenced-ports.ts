@@ -17,6 +17,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'observeImages',
         'listImageVolumes',
         'readImageDefaults',
+        'digestImageContent',
         'findEqualImage',
         'readSettings',
         'readFile',

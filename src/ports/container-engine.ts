@@ -183,8 +183,11 @@ export interface ContainerEngine {
   listImageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Returns what a container of a local image has, unless it sets its own. */
   readImageDefaults(image: string, signal: AbortSignal): Promise<ImageDefaults>;
-  /** Identifies an image's layers and settings, without the labels that Windlass and Compose add. Null if it does not exist. */
-  digestImageContent(id: string, signal: AbortSignal): Promise<string | null>;
+  /**
+   * Identifies an image's layers and settings, without the labels that Windlass and Compose add. Null if it does not
+   * exist. `platform` selects among the platforms of an image in the containerd store, and defaults to the engine's.
+   */
+  digestImageContent(id: string, signal: AbortSignal, platform?: string): Promise<string | null>;
   /**
    * Returns the ID of a local image with exactly the layers and settings of a container's image, or null if none is
    * known. In the containerd store, a build from the cache replaces an image with an equal one under another ID.

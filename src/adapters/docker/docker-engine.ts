@@ -348,7 +348,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       ),
     listImageVolumes: (image, signal) => listImageVolumes(client, image, signal),
     readImageDefaults: (image, signal) => readImageDefaults(client, image, signal),
-    digestImageContent: (id, signal) => digestImageContent(client, id, signal),
+    digestImageContent: (id, signal, platform) => digestImageContent(client, id, signal, platform),
     findEqualImage: (container, signal) => findEqualImage(client, container, signal),
     digestImageFiles: (input, signal) => digestImageFiles(client, input, signal),
     digestFile: (id, path, signal) => digestFile(client, id, path, signal),

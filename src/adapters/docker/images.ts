@@ -31,9 +31,16 @@ interface ApiImageInspect {
   readonly Config?: { readonly Image?: string; readonly Labels?: Readonly<Record<string, string>> | null };
 }
 
-export async function digestImageContent(client: ApiClient, id: string, signal: AbortSignal): Promise<string | null> {
+export async function digestImageContent(
+  client: ApiClient,
+  id: string,
+  signal: AbortSignal,
+  platform = '',
+): Promise<string | null> {
   const path = `/images/${encodeURIComponent(id)}/json`;
-  const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
+  const [os, architecture, variant] = platform.split('/');
+  const query = architecture ? { platform: JSON.stringify({ os, architecture, variant }) } : {};
+  const { status, body } = await client.send({ method: 'GET', path, query, accept: [404], signal });
   if (status === 404) return null;
   const { Os, Architecture, Variant, RootFS, Config }: ApiImageInspect = JSON.parse(body.toString('utf8'));
   // `Config.Image` is left out of the digest. The classic builder notes the parent image there, which differs with each

@@ -1,7 +1,7 @@
 // Checks the registry for moved tags, on a stack's schedule or on request. It only stores what it finds, and a normal
 // deploy does the rest.
 
-import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { asFault, type Fault } from '../../core/fault.ts';
 import { getRepository, isSameReference, readAppliedImages } from '../../core/images/pins.ts';
@@ -13,6 +13,7 @@ import { isDue } from '../../core/status/schedule.ts';
 import { hasElapsed } from '../../core/status/stored-times.ts';
 import { createDigestPin } from '../../core/swarm/images.ts';
 import type { OperationContext } from '../context.ts';
+import { findSameContent } from './equal-images.ts';
 import { pullImage } from './fetched-images.ts';
 import { isFromRegistry } from './pulled-images.ts';
 
@@ -75,7 +76,9 @@ export async function checkRegistry(
   const isSwarm = applied?.runtime === 'swarm';
   const last = state.stack.imageChecks.get(stack);
   const begun = store.attempt(stack)?.imageUpdates;
-  const deployed = applied ? readAppliedImages(applied, await ctx.observer.observeFor(applied)) : {};
+  const index = applied && (await ctx.observer.observeFor(applied));
+  const deployed = applied && index ? readAppliedImages(applied, index) : {};
+  const rejected = state.stack.rejectedImages.get(stack) ?? [];
   const updates: Record<string, RegistryUpdate> = {};
   const found: { from: ImagePin; to: ImagePin }[] = [];
   const failures = new Map<string, Fault>();
@@ -110,9 +113,11 @@ export async function checkRegistry(
       const newest = await readDigest(service.image);
       const digest = `${getRepository(service.image)}@${newest}`;
       if (isSameReference(digest, current.digest ?? '')) continue;
-      // Pull the new image, except on Swarm, where each node pulls for itself.
-      const pin = isSwarm ? createDigestPin(service.image, newest) : await pullByDigest(ctx, service, digest, signal);
-      // The digest of a multi-platform image also changes when only another platform was rebuilt.
+      const known = [current.id, ...rejected, ...(earlier ? [earlier.pin.id] : [])];
+      const pin =
+        isSwarm && index
+          ? await pinSwarmImage(ctx, index, service, newest, known, signal)
+          : await pinPulledImage(ctx, service, digest, known, signal);
       if (pin.id === current.id) continue;
       const isKnown = earlier?.pin.id === pin.id && earlier.replaces === current.id;
       const follows = begun?.[service.name]?.id;
@@ -121,7 +126,7 @@ export async function checkRegistry(
         ...(follows !== undefined && follows !== pin.id && { follows }),
         ...(isRequested && !declared.onlyNotifiesOfImages && { isRequested }),
       };
-      const isRejected = state.stack.rejectedImages.get(stack)?.includes(pin.id);
+      const isRejected = rejected.includes(pin.id);
       if (!isKnown && !isRejected && !found.some(({ to }) => to.id === pin.id)) found.push({ from: current, to: pin });
     } catch (error) {
       signal.throwIfAborted();
@@ -155,6 +160,42 @@ export async function checkRegistry(
     newUnfollowed: [...unfollowed.values()].filter(({ id }) => isRequested || !last?.unfollowed?.includes(id)),
     hasRecovered: wasFailing.length > 0 && failures.size === 0,
   };
+}
+
+/** A rebuild for another platform gets the ID of the known image that it equals, as it does in the classic store. */
+async function pinPulledImage(
+  ctx: OperationContext,
+  service: DesiredService,
+  digest: string,
+  knownIds: readonly string[],
+  signal: AbortSignal,
+): Promise<ImagePin> {
+  const pin = await pullByDigest(ctx, service, digest, signal);
+  return { ...pin, id: (await findSameContent(ctx.deps, pin.id, knownIds, readPlatform(service))) ?? pin.id };
+}
+
+/**
+ * The nodes of a Swarm pull for themselves. The manager's engine can still recognise a rebuild for another platform,
+ * if it has an image to compare with and all nodes have its platform. The pin then keeps the known digest.
+ */
+async function pinSwarmImage(
+  ctx: OperationContext,
+  index: ObservedIndex,
+  service: DesiredService,
+  newest: string,
+  knownDigests: readonly string[],
+  signal: AbortSignal,
+): Promise<ImagePin> {
+  const toReference = (digest: string): string => `${getRepository(service.image)}@${digest}`;
+  const platforms = new Set(
+    index.observed.swarm?.nodes.map(({ Description }) => JSON.stringify(Description?.Platform)),
+  );
+  const findId = (digest: string) => findObservedImage(index, toReference(digest))?.id;
+  const localIds = knownDigests.flatMap((digest) => findId(digest) ?? []);
+  if (platforms.size > 1 || localIds.length === 0 || knownDigests.includes(newest))
+    return createDigestPin(service.image, newest);
+  const { id } = await pinPulledImage(ctx, service, toReference(newest), localIds, signal);
+  return createDigestPin(service.image, knownDigests.find((digest) => findId(digest) === id) ?? newest);
 }
 
 /** A pull by digest moves no tag, so nothing else on the engine is affected before the update is deployed. */

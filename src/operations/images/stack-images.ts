@@ -12,6 +12,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { EngineObserver } from '../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { readFindings } from './available-updates.ts';
+import { dropEqualUpdates } from './equal-images.ts';
 
 const MAX_REJECTED_IMAGES = 100;
 
@@ -43,6 +44,21 @@ export function selectStackImages(
   // A restore brings back the data of its images, and with `drift: warn` or `off`, only a command repairs drift.
   const isUnhealed = stack.drift !== 'heal' && options.updates !== 'manual' && isDeployed;
   return 'archived' in options || isUnhealed ? selection : { ...selection, outside: {} };
+}
+
+/** Like `selectStackImages`, but a tag that was pulled by hand is no update if the service would run the same content. */
+export async function selectChangedImages(
+  deps: Dependencies,
+  stack: LoadedStack,
+  desired: Desired,
+  index: ObservedIndex,
+  options: ImageOptions,
+): Promise<ImageSelection> {
+  const selection = selectStackImages(deps, stack, desired, index, options);
+  const applied = deps.store.applied(stack.name);
+  const followsTags = options.updates === 'manual' && !options.rollback && !options.archived && !desired.swarm;
+  if (!applied || !followsTags) return selection;
+  return dropEqualUpdates(deps, desired, readAppliedImages(applied, index), selection);
 }
 
 /** A deploy keeps the images that it was planned with, but they stop being updates once it has recorded them. */

@@ -27,7 +27,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { findStackSafeguards } from '../hooks/stack-safeguards.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
 import { pinResolved } from '../images/pin-model.ts';
-import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.ts';
+import { dropRecordedUpdates, selectChangedImages, selectStackImages } from '../images/stack-images.ts';
 import { listLostSources } from '../mounted-files/lost-sources.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
@@ -331,7 +331,7 @@ export class StackEvaluator {
       await recordLostOverlayFolder(this.#deps, { name, stack, snapshot }, fault);
       return { kind: 'refused', name, stack, fault, evaluated: null };
     }
-    const images = selectStackImages(this.#deps, stack, resolved.desired, index, imageOptions);
+    const images = await selectChangedImages(this.#deps, stack, resolved.desired, index, imageOptions);
     return { ...(await this.#compare(stack, snapshot, resolved, images, index)), name };
   }
 

@@ -1,5 +1,6 @@
 // Keeps a heal from putting an older image back on data that another image has run on. A newer image of the same tag
 // becomes the recorded one. Any other is remembered, even once its container is gone, and the start check holds the service.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import { findBuildTime, listStartedImages, type StartedImage, worksOnData } from '../../core/images/outside-images.ts';
@@ -12,11 +13,10 @@ import { publishEvent } from '../../state/event-bus.ts';
 import type { OutsideImage } from '../../state/records/images.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { findSameContent } from '../images/equal-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listDataUses } from '../storage/data-uses.ts';
 import { listDeployedVersions, toDeployedVersion } from './list-versions.ts';
-
-const INSPECT_TIMEOUT_MS = 10_000;
 
 /** Brings the records up to date with the observation. It calls the engine only if a service runs an unknown image. */
 export async function trackOutsideImages(deps: Dependencies, stack: string, index: ObservedIndex): Promise<void> {
@@ -79,7 +79,8 @@ async function judgeImage(
   const { rollbacks, rejectedImages } = deps.state.stack;
   if (!worksOnData(desired, service, new Set(listDataUses(deps, applied, index).map((use) => use.service))))
     return 'heal';
-  if (recorded && !desired.swarm && (await haveSameContent(deps, recorded, started))) return 'heal';
+  // A build of unchanged files in the old checkout differs from the recorded image only by its labels.
+  if (recorded && !desired.swarm && (await findSameContent(deps, started.id, [recorded.id]))) return 'heal';
   const ageMs = (findBuildTime(index, recorded) ?? Number.NaN) - (findBuildTime(index, started) ?? Number.NaN);
   const isSameTag = isSameReference(started.reference, service.image) && recorded?.build === undefined;
   // Across tags, the build time alone says nothing, because an old version may have been built again.
@@ -88,15 +89,6 @@ async function judgeImage(
   // A rollback is a decision for certain images, which only a person or a commit may end.
   const isRolledBack = rollbacks.get(stack)?.images !== undefined || rejectedImages.get(stack)?.includes(started.id);
   return ageMs < 0 && isSameTag && !isRolledBack ? 'record' : 'hold';
-}
-
-/** A build of unchanged files in the old checkout differs from the recorded image only by its labels. */
-async function haveSameContent({ engine }: Dependencies, a: ImagePin, b: ImagePin): Promise<boolean> {
-  const signal = AbortSignal.timeout(INSPECT_TIMEOUT_MS);
-  const [first, second] = await Promise.all(
-    [a, b].map(({ id }) => engine.digestImageContent(id, signal).catch(ignoreFault)),
-  );
-  return Boolean(first) && first === second;
 }
 
 /** The former images stay a version of their own, so that `windlass rollback` returns to them. */

@@ -332,6 +332,50 @@ describe('a tag that moved in the registry', () => {
   });
 });
 
+describe('a rebuild for another platform on the containerd image store', () => {
+  beforeEach(() => {
+    sim.world.hasContainerdStore = true;
+  });
+
+  function publishRebuild(name: string): void {
+    sim.world.builtContents.set(version(`${name}-rebuilt`), version(name));
+    sim.world.publish(IMAGE, `${name}-rebuilt`);
+  }
+
+  it('is no update, but a later release is', async () => {
+    await install(SCHEDULE);
+    await startController();
+    publishRebuild('1');
+    await pass(7 * MINUTE);
+    expect(listEvents('ImageFound')).toEqual([]);
+    expect(listRuns()).toHaveLength(1);
+    sim.world.publish(IMAGE, '2');
+    await waitUntilRunning('2');
+  });
+
+  it('is not applied after a pull by hand', async () => {
+    await install();
+    publishRebuild('1');
+    await sim.run(sim.deps.engine.pull(IMAGE, new AbortController().signal));
+    expect(sim.world.engine.imageId(IMAGE)).toBe(version('1-rebuilt'));
+    await apply();
+    expect(listImages()).toEqual([version('1')]);
+    expect(listRuns()).toHaveLength(1);
+  });
+
+  it('does not bring back an image that was rolled back', async () => {
+    await install(`${SCHEDULE}onFailure: rollback\n`);
+    await startController();
+    breakVersion('2');
+    sim.world.publish(IMAGE, '2');
+    await pass(20 * MINUTE, () => listRuns()[0]?.operation === 'rollback');
+    publishRebuild('2');
+    await pass(12 * MINUTE);
+    expect(listImages()).toEqual([version('1')]);
+    expect(listEvents('ImageFound')).toHaveLength(1);
+  });
+});
+
 describe('the containerd image store', () => {
   beforeEach(() => {
     sim.world.hasContainerdStore = true;

@@ -1,7 +1,9 @@
 // Plans and deploys of a Swarm stack change only what differs, and succeed only once the tasks are up.
+
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { NAMESPACE_LABEL } from '../../../src/core/swarm/objects.ts';
 import { checkRegistry } from '../../../src/operations/images/check-registry.ts';
+import { computeSimImageId } from '../../sim/docker/world.ts';
 import { CRASHING, SwarmFixture, WEB } from './swarm-fixture.ts';
 
 let shop: SwarmFixture;
@@ -230,4 +232,23 @@ it('pins the digest, keeps it when the tag moves, and takes what a registry chec
   expect(await shop.apply()).toBeUndefined();
   expect(shop.readContainer('web').Image).not.toBe(first);
   expect(await shop.listChanges()).toEqual([]);
+});
+
+it('restarts no task for a rebuild that leaves the platform of the nodes as it is', async () => {
+  const image = 'registry.test/app:1';
+  const { world, sim } = shop;
+  const { signal } = new AbortController();
+  const check = () =>
+    checkRegistry(sim.ctx, { name: 'shop', imageSchedule: '0 4 * * *' }, new Map(), signal, { isRequested: true });
+  world.hasContainerdStore = true;
+  world.publish(image, '1');
+  await deploy({ web: { image } }, 'imageUpdates: { schedule: "0 4 * * *" }');
+  await sim.run(sim.deps.engine.pull(image, signal));
+  world.builtContents.set(computeSimImageId(image, 'rebuilt'), computeSimImageId(image, '1'));
+  world.publish(image, 'rebuilt');
+  expect(await sim.run(check())).toMatchObject({ found: [], failure: undefined });
+  expect(await shop.listChanges()).toEqual([]);
+  world.publish(image, '2');
+  await sim.run(check());
+  expect(await shop.listChanges()).toEqual(['update web image-moved']);
 });
