@@ -50,6 +50,23 @@ it('keeps the rights of an application account from 14 to 18, on plain settings'
   expect(docker('volume', 'ls', '-q')).not.toContain(sockets);
 });
 
+it('carries over the column options that a user has set, whichever minor releases meet', async () => {
+  const stack = openStack({ settings: PLAIN });
+  const databases = { db: 'postgres' };
+  stack.declare({ image: OLD, volumes: [`data:${HOME}/data`] }, { databases });
+  expect(await stack.apply()).toMatchObject({ code: 0 });
+  stack.query('create type price as (cents int, currency text)');
+  stack.query("create table orders as select 1 as id, (7, 'EUR')::price as price");
+  stack.query('alter table orders alter id set (n_distinct = 5)');
+  stack.query('create materialized view totals as select sum((price).cents) from orders');
+  stack.declare({ image: NEW, volumes: [`data:${HOME}`] }, { databases });
+  expect(await stack.execute(await stack.expectHold())).toMatch(/^upgraded/);
+  expect(stack.query('select price from orders')).toBe('(7,EUR)');
+  expect(stack.query('select sum from totals')).toBe('7');
+  const options = "select attoptions from pg_attribute where attrelid = 'orders'::regclass and attname = 'id'";
+  expect(stack.query(options)).toContain('n_distinct=5');
+});
+
 it('rehearses the upgrade of a server that has only roles, unless it has got a table since its backup', async () => {
   const stack = openStack();
   stack.declare({ image: OLD, volumes: [`data:${HOME}/data`] });

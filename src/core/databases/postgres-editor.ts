@@ -11,6 +11,21 @@ const CREATE_TABLE = /^CREATE (?:UNLOGGED )?TABLE /;
 const DERIVED = new RegExp(
   `^(?:CREATE (?:UNIQUE )?INDEX|ALTER INDEX|COMMENT ON (?:INDEX|CONSTRAINT)|REFRESH MATERIALIZED VIEW|ALTER (?:TABLE|DOMAIN) (?:ONLY )?${QUALIFIED_NAME}\\s+(?:ADD CONSTRAINT|CLUSTER ON|REPLICA IDENTITY USING INDEX)) `,
 );
+const COLUMN_OPTIONS = new RegExp(
+  `^(ALTER (?:FOREIGN )?TABLE ONLY ${QUALIFIED_NAME} ALTER COLUMN "(?:[^"]|"")+" SET )\\((.*)\\);\\n$`,
+);
+
+/**
+ * Leaves out `pg_attver`, in which a server keeps a position in its own write-ahead log as the version of a column. A
+ * `pg_dump` that is older than this option writes it as if a user had set it, and the server of that release rejects
+ * it. A newer server ignores it, and gives each new column a version itself. See PostgreSQL's README.attver.md.
+ */
+function dropColumnVersion(statement: string): string {
+  const [, start, list = ''] = COLUMN_OPTIONS.exec(statement) ?? [];
+  if (start === undefined) return statement;
+  const options = list.split(', ').filter((option) => !option.startsWith('pg_attver='));
+  return options.length === 0 ? '' : `${start}(${options.join(', ')});\n`;
+}
 
 const call = (helper: string, argument: string | boolean): string =>
   `SELECT pg_temp.windlass_${helper}(${argument});\n`;
@@ -55,7 +70,7 @@ export class PostgresEditor implements DumpEditor {
     // The server inlines the functions of generated columns and partition keys when it creates the table.
     if (CREATE_TABLE.test(statement) && / GENERATED ALWAYS AS \(|\nPARTITION BY /.test(statement))
       return this.#prepare() + call('run', quoteStatement(statement));
-    return statement;
+    return dropColumnVersion(statement);
   }
 
   /** Defines the helpers, and gives a search path to the functions that lack one. */
