@@ -24,6 +24,9 @@ import { type ControllerScope, RETRY_MS } from './scope.ts';
  */
 const SUBMODULE_WAIT_MS = 20_000;
 
+/** Finding deleted tags takes another request to the git server, so it does not follow every fetch. */
+const PRUNE_TAGS_MS = 60_000;
+
 export interface SourceReconcilerParts {
   readonly fleetStatus: FleetStatus;
   readonly deploys: ActiveDeploys;
@@ -46,6 +49,7 @@ export class SourceReconciler {
   #onFetchAgain: (() => void) | null = null;
   #isReachable = false;
   #fetchedAtMs: number | null = null;
+  #prunedTagsAtMs = Number.NEGATIVE_INFINITY;
   /** Whether the last fetch succeeded and its tip was accepted. */
   #isSourceCurrent = false;
 
@@ -77,6 +81,7 @@ export class SourceReconciler {
         do {
           await this.#lock.run(() => this.#fetchAndResync(trigger)).finally(() => this.#parts.nodes.endWaitForSource());
           await this.#parts.nodes.reconcileHostChanges();
+          await this.#pruneTags();
           await this.requests.start(trigger);
         } while (this.#fetchAgain && !this.#scope.stop.aborted);
       } catch (error) {
@@ -127,6 +132,20 @@ export class SourceReconciler {
       if (!mayFetchAgain || (await Promise.race([resynced, asked])) === 'resynced' || stop.aborted)
         return void (await resynced);
     }
+  }
+
+  /** Runs even if the tip was not accepted, because too many tags can be the reason for that. */
+  async #pruneTags(): Promise<void> {
+    const { deps, reporter, stop } = this.#scope;
+    if (!deps.trust?.anchor || !this.#isReachable || stop.aborted) return;
+    if (Math.abs(deps.clock.nowMs() - this.#prunedTagsAtMs) < PRUNE_TAGS_MS) return;
+    this.#prunedTagsAtMs = deps.clock.nowMs();
+    const { pruneTags } = await import('../operations/trust/prune-tags.ts');
+    await pruneTags(deps, stop).catch((error: unknown) => {
+      if (stop.aborted) return;
+      const { message } = asFault(error, 'GIT_UNREACHABLE');
+      reporter.log(`cannot drop deleted tags from the mirror: ${message}`, { level: 'warning' });
+    });
   }
 
   /** Returns whether the stacks need a resync. */

@@ -41,6 +41,17 @@ export interface ListedTag {
   readonly ref?: string;
 }
 
+/** A ref below `refs/tags/windlass/` that a fetch has brought into the mirror. It may be a lightweight tag. */
+export interface MirroredTag {
+  /** The ref without `refs/tags/`. */
+  readonly name: string;
+  readonly oid: string;
+  /** Whether the repository no longer has a tag of this name. */
+  readonly isDeleted: boolean;
+}
+
+export type SelectTags = (tags: readonly MirroredTag[]) => Promise<readonly MirroredTag[]>;
+
 export interface SubmodulePin {
   readonly path: string;
   /** As written in `.gitmodules`. */
@@ -80,6 +91,11 @@ export interface Source {
    * fetched.
    */
   tags(): Promise<readonly ListedTag[]>;
+  /**
+   * Asks the repository which tags it still has, because a fetch removes none from the mirror. If some were deleted,
+   * `select` gets all the mirror's tags, and returns those to drop.
+   */
+  dropDeletedTags(select: SelectTags, signal: AbortSignal): Promise<void>;
   /** Protects a commit from garbage collection while a stack uses it. `name` identifies the pin. */
   pin(name: string, commit: string): Promise<void>;
   /** Returns the render overrides of a synthetic commit that was built from an archive, or null if it has none. */

@@ -98,6 +98,9 @@ export class MemorySource implements Source {
     return [];
   }
 
+  /** This source has no tags. */
+  async dropDeletedTags(): Promise<void> {}
+
   async exportTo(): Promise<void> {
     throw new Fault('USAGE', 'this source is not a git repository that can be copied');
   }

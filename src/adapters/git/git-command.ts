@@ -261,6 +261,8 @@ export function buildListRefsArguments(
     ...buildNetworkArguments(mirrorDir, address),
     'ls-remote',
     '--symref',
+    // The patterns are matched by the client, so without this flag the server would also send every pull request.
+    ...(patterns.every((pattern) => pattern.startsWith('refs/tags/')) ? ['--tags'] : []),
     '--end-of-options',
     addressArgument(address),
     ...patterns,

@@ -4,7 +4,15 @@ import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec, SubmodulePin } from '../../ports/source.ts';
+import type {
+  CommitFacts,
+  ListedTag,
+  SelectTags,
+  SignedObject,
+  Source,
+  SourceSpec,
+  SubmodulePin,
+} from '../../ports/source.ts';
 import { ProcessError, type Programs, run, spawnStream } from '../process/run.ts';
 import { listUncommitted, snapshotWorktree } from './clone/worktree.ts';
 import { exportMirror } from './export-mirror.ts';
@@ -14,7 +22,7 @@ import { fetchInProcess, type InProcessFetchInput, listRefsInProcess } from './f
 import { Remote } from './fetch/remote.ts';
 import { buildGitEnvironment, buildListRefsArguments, type Credentials, writeGlobalConfig } from './git-command.ts';
 import { toFetchFault, toGitProcessFault } from './git-fault.ts';
-import { MAX_COMMIT_BYTES, MirrorHistory } from './history.ts';
+import { MAX_COMMIT_BYTES, MAX_OUTPUT_BYTES, MirrorHistory } from './history.ts';
 import { FETCHED_REF, Mirror, PIN_REFS, PREVIOUS_REF, TIP_REF } from './mirror.ts';
 import { CatFileReader } from './objects/cat-file-reader.ts';
 import { InProcessReader } from './objects/in-process-reader.ts';
@@ -229,6 +237,18 @@ class GitSource implements Source {
     return this.#options.tags ? (await this.#open()).history.listStatementTags() : [];
   }
 
+  async dropDeletedTags(select: SelectTags, signal: AbortSignal): Promise<void> {
+    const { hasClient, history } = await this.#open();
+    if (!this.#options.tags || !hasClient) return;
+    // The mirror is listed first. Otherwise, a tag that another process fetches meanwhile would look deleted.
+    const mirrored = await history.listTagRefs();
+    if (mirrored.length === 0) return;
+    const stop = AbortSignal.any([signal, this.#closing.signal]);
+    const present = new Set((await this.#listRefs(['refs/tags/windlass/*'], stop)).names);
+    const tags = mirrored.map((tag) => ({ ...tag, isDeleted: !present.has(`refs/tags/${tag.name}`) }));
+    if (tags.some(({ isDeleted }) => isDeleted)) await history.deleteTagRefs(await select(tags));
+  }
+
   async pin(name: string, commit: string): Promise<void> {
     if (!PIN_NAME.test(name)) throw new Error(`invalid pin name ${JSON.stringify(name)}`);
     await this.commit(commit);
@@ -351,7 +371,7 @@ class GitSource implements Source {
     const { exitCode, stdout, stderr } = await this.#remote
       .run((address) => buildListRefsArguments(this.#mirror.dir, address, patterns), {
         deadlineMs: this.#limits.fetchMs,
-        maxOutputBytes: 1024 * 1024,
+        maxOutputBytes: MAX_OUTPUT_BYTES,
         signal,
         onStart: (pid) => void this.#mirror.recordChild(pid).catch(() => {}),
       })

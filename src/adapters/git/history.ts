@@ -1,7 +1,7 @@
 // Answers questions about the mirror's commits, ancestry and tags. Long history walks are left to the git client.
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { FileChange } from '../../ports/clone.ts';
-import type { CommitFacts, ListedTag } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, MirroredTag } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from './folder-history.ts';
 import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
@@ -14,10 +14,12 @@ import { parseTagListing, TAG_LISTING_FORMAT } from './tag-listing.ts';
 export const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
 const MAX_TAGS = 10_000;
 const MAX_CACHED_HISTORIES = 8;
-const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 /** The number of ancestors to walk in process before asking git. A push rarely adds more than a few commits. */
 const MAX_WALK_WITH_CLIENT = 300;
 const MAX_WALK_WITHOUT_CLIENT = 500_000;
+
+type TagRef = Pick<MirroredTag, 'name' | 'oid'>;
 
 export interface HistoryOptions {
   /** The source's name, for messages. */
@@ -108,9 +110,26 @@ export class MirrorHistory {
     if (listed.length > MAX_TAGS)
       throw new Fault(
         'GIT_TOO_LARGE',
-        `${this.#options.name}: there are more than ${MAX_TAGS} tags under refs/tags/windlass/; delete those of finished requests`,
+        `${this.#options.name}: there are more than ${MAX_TAGS} tags under refs/tags/windlass/; delete those of finished requests from the repository`,
       );
     return parseTagListing(listed, (ref) => `refs/tags/windlass/${ref.slice(TAG_REFS.length)}`);
+  }
+
+  /** Lists the refs of all fetched tags, even if there are too many for `listStatementTags`. */
+  async listTagRefs(): Promise<readonly TagRef[]> {
+    const listed = await this.#queryGit(['for-each-ref', '--format=%(objectname) %(refname)', '--', TAG_REFS]);
+    return listed.map((line) => ({ oid: line.slice(0, 40), name: `windlass/${line.slice(41 + TAG_REFS.length)}` }));
+  }
+
+  /** Deletes all the refs, or none if a fetch has moved one of them since it was listed. */
+  async deleteTagRefs(tags: readonly TagRef[]): Promise<void> {
+    // A name that is not UTF-8 was changed by its decoding, and would fail the deletion of all the others.
+    const commands = tags
+      .filter(({ name }) => !name.includes('\uFFFD'))
+      .map(({ name, oid }) => `delete ${TAG_REFS}${name.slice('windlass/'.length)} ${oid}\n`);
+    if (commands.length === 0) return;
+    const { exitCode, stderr } = await this.#runGit(['update-ref', '--stdin'], commands.join(''));
+    if (exitCode !== 0) throw new Fault('FILES_FAILED', `${this.#options.name}: ${stderr.split('\n')[0] ?? ''}`);
   }
 
   async #readCommit(id: string): Promise<CommitFacts> {
@@ -196,13 +215,14 @@ export class MirrorHistory {
     return result.stdout.split('\n').filter((line) => line !== '');
   }
 
-  #runGit(args: readonly string[]): Promise<RunOutput> {
+  #runGit(args: readonly string[], input = ''): Promise<RunOutput> {
     const { name, mirrorDir, run, deadlineMs, signal } = this.#options;
     return run({
       program: 'git',
       args: [...buildMirrorArguments(mirrorDir), ...args],
       cwd: mirrorDir,
       env: buildGitEnvironment(mirrorDir),
+      input,
       deadlineMs,
       maxOutputBytes: MAX_OUTPUT_BYTES,
       signal,

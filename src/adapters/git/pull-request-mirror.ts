@@ -110,6 +110,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
       streamBlobs: () => null,
       variant: () => null,
       listUncommitted: async () => [],
+      dropDeletedTags: refuse,
       exportTo: refuse,
       close: async () => {},
     };

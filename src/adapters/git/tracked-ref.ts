@@ -54,7 +54,7 @@ export function withChosenRef(spec: SourceSpec, fullRef: string): SourceSpec {
 /** Parses the output of `git ls-remote --symref`. */
 export function parseRemoteRefs(output: string): RemoteRefs {
   return {
-    names: output.split('\n').flatMap((line) => /^[0-9a-f]+\t(.+)$/.exec(line)?.[1] ?? []),
+    names: output.split('\n').flatMap((line) => /^[0-9a-f]+\t(.+)$/s.exec(line)?.[1] ?? []),
     defaultBranch: /^ref: (refs\/heads\/\S+)\tHEAD$/m.exec(output)?.[1] ?? null,
   };
 }

@@ -5,7 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import type { CommitFacts, ListedTag, SignedObject, Source, SubmodulePin } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, SelectTags, SignedObject, Source, SubmodulePin } from '../../ports/source.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { PackReader } from './packed-files.ts';
@@ -146,6 +146,10 @@ export class ArchiveSource implements Source {
 
   tags(): Promise<readonly ListedTag[]> {
     return this.#upstream.tags();
+  }
+
+  dropDeletedTags(select: SelectTags, signal: AbortSignal): Promise<void> {
+    return this.#upstream.dropDeletedTags(select, signal);
   }
 
   /**

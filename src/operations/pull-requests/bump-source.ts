@@ -70,6 +70,7 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
     streamBlobs: () => null,
     variant: () => null,
     listUncommitted: async () => [],
+    dropDeletedTags: refuse,
     exportTo: refuse,
     close: async () => {},
   };

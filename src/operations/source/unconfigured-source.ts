@@ -20,6 +20,7 @@ export function createUnconfiguredSource(name: string): Source {
     commitsSince: refuse,
     history: refuse,
     tags: refuse,
+    dropDeletedTags: refuse,
     pin: refuse,
     submodule: async () => null,
     streamBlobs: () => null,

@@ -111,7 +111,8 @@ export async function placeStatements(
   const recorded = recordedRemovals.get(hashFileBytes(bytes));
   const placed: SeenStatement[] = [];
   for (const { object, reading, firstSeenMs } of statements) {
-    if (reading.kind !== 'statement') {
+    // A rejection or withdrawal counts wherever it is in history. Once its tag is deleted, git may discard its commit.
+    if (reading.kind !== 'statement' || reading.statement.type === 'reject' || reading.statement.type === 'withdraw') {
       placed.push({ reading, firstSeenMs, isAfterBeginning: false });
       continue;
     }
