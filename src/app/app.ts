@@ -43,6 +43,7 @@ import type { checkRequest } from './requests/check.ts';
 import { countRequests } from './requests/count.ts';
 import { followRequest } from './requests/follow.ts';
 import { listRequests } from './requests/list.ts';
+import type { offerRestore } from './requests/offer-restore.ts';
 import type { describeParts, listParts, reviewSecrets } from './requests/parts.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
@@ -212,6 +213,9 @@ export class App {
         (await import('./requests/check.ts')).checkRequest(...args),
       ),
       // Loaded on first use, because it needs the signature libraries.
+      offerRestore: expose(ctx, async (...args: Parameters<typeof offerRestore>) =>
+        (await import('./requests/offer-restore.ts')).offerRestore(...args),
+      ),
       review: expose(ctx, async (...args: Parameters<typeof reviewRequests>) =>
         (await import('./requests/review.ts')).reviewRequests(...args),
       ),

@@ -127,6 +127,7 @@ const KEYS = {
     reasons: 'archive-reason/',
     verifiedAtMs: 'archive-verified/',
     drilledAtMs: 'archive-drilled/',
+    failedDrills: 'last-drill-failed/',
     formerProofs: 'archive-former-proofs/',
     damagedAtMs: 'archive-damaged/',
     imageIds: 'archive-images/',

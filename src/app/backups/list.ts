@@ -1,5 +1,6 @@
 // Lists archives and reads their manifests.
 
+import type { FailedDrill } from '../../core/archive/failed-drill.ts';
 import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
 import { isNodePayload, type PayloadRecord, STREAM_FILE } from '../../core/archive/payload.ts';
 import { markPartial } from '../../core/archive/wholeness.ts';
@@ -9,6 +10,7 @@ import { type LocatedArchive, listInAllStores } from '../../operations/archive/a
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { TREE_ROOT } from '../../ports/trees.ts';
+import { findFailedDrill } from '../../state/failed-drills.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { Detailed } from '../call.ts';
 
@@ -53,6 +55,8 @@ export interface ArchiveDescription {
   readonly signedBy: string;
   /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
   readonly partial?: true;
+  /** Set if the last drill of the archive, or of a member of the group, has failed. */
+  readonly failedDrill?: FailedDrill;
   /** The payloads that were found in the restic repository of a node. Absent if there are none. */
   readonly snapshots?: readonly SnapshotDescription[];
   /** Set if the stack ran the version of a restore. The manifest's commit is then none of the repository. */
@@ -83,15 +87,18 @@ export async function showArchive(
 ): Promise<Detailed<ArchiveDescription, ParsedArchive | ParsedGroup>> {
   const catalog = new ArchiveCatalog(ctx.deps, store);
   const { read, signedBy } = await catalog.show(await catalog.find(id));
-  const { partial } =
+  const { partial, failedDrill } =
     read.kind === 'archive'
-      ? markPartial(read.manifest)
+      ? { ...markPartial(read.manifest), failedDrill: findFailedDrill(ctx.deps.state, read.manifest.stack, read.id) }
       : ((await catalog.list()).find(({ listed }) => listed.id === read.id) ?? {});
   const manifest = allFiles && read.kind === 'archive' ? await catalog.listPackedFiles(read.manifest) : read.manifest;
   const snapshots = read.kind === 'archive' ? await locateSnapshots(catalog, read.manifest.payloads) : [];
   const result = { id: read.id, signedBy, ...(partial ? { partial } : {}), ...(snapshots.length > 0 && { snapshots }) };
   const restored = read.kind === 'archive' && findRestoredVersion(ctx.deps.state, read.manifest.revision?.commit);
-  return { result: { ...result, ...(restored && { restored }), manifest }, details: read };
+  return {
+    result: { ...result, ...(failedDrill && { failedDrill }), ...(restored && { restored }), manifest },
+    details: read,
+  };
 }
 
 /**

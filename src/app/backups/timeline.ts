@@ -25,9 +25,13 @@ export interface StackTimeline {
   readonly stack: string;
   /** False if only archives of the stack are left. */
   readonly isDeployed: boolean;
-  /** Null if the stack is not deployed, or if another one has replaced it. */
+  /** Null if the stack is not deployed, or if another one has replaced it. A failed manual backup counts here too. */
   readonly protection: Protection | null;
   readonly status: BackupStatus | null;
+  /** When the last backup was taken. A safety archive is none. */
+  readonly lastBackupMs: number | null;
+  /** The error of the last backup, if it has failed. */
+  readonly failure: string | null;
   readonly lastDrill: LastDrill | null;
   /** A cron expression. */
   readonly drillSchedule: string | null;
@@ -77,8 +81,7 @@ export async function listTimelines(
   const stacks = [...names].sort().map((stack) => ({
     stack,
     isDeployed: deployed.has(stack),
-    protection: getProtection(ctx.deps, stack),
-    status: getBackupStatus(ctx, stack),
+    ...describeBackups(ctx, stack, archives.get(stack) ?? [], runs.get(stack) ?? []),
     lastDrill: state.stack.lastDrills.get(stack),
     ...describeDrills(ctx, stack),
     archives: archives.get(stack)?.slice(0, limit) ?? [],
@@ -86,6 +89,32 @@ export async function listTimelines(
     runs: (runs.get(stack) ?? []).flatMap((run) => toBackupRun(run, archives.get(stack) ?? [])).slice(0, limit),
   }));
   return { stacks, otherArchives: archives.get(null)?.slice(0, MAX_ENTRIES.oneStack) ?? [], fault };
+}
+
+function describeBackups(
+  ctx: OperationContext,
+  stack: string,
+  archives: readonly ArchiveSummary[],
+  runs: readonly RunRecord[],
+): Pick<StackTimeline, 'protection' | 'status' | 'lastBackupMs' | 'failure'> {
+  const protection = getProtection(ctx.deps, stack);
+  const status = getBackupStatus(ctx, stack);
+  const [newestMs] = archives.flatMap((one) =>
+    one.kind === 'archive' && one.purpose === 'backup' ? one.madeAtMs : [],
+  );
+  const lastBackupMs = status?.last?.atMs ?? newestMs ?? null;
+  const known = { protection, status, lastBackupMs, failure: status?.failing?.message ?? null };
+  // The stored status covers only scheduled backups, so any other failure is taken from the history.
+  const failed = runs.find(({ operation, outcome }) => operation === 'backup' && outcome === 'failed');
+  if (status?.failing || !failed || failed.startedAtMs < (lastBackupMs ?? 0)) return known;
+  const { message: failure, startedAtMs: sinceMs } = failed;
+  const help = `fix the cause, then run \`windlass backup ${stack}\``;
+  const warning = { kind: 'failing', message: `the last backup failed: ${failure}`, help, sinceMs } as const;
+  return {
+    ...known,
+    failure,
+    protection: protection && { state: 'failing', warnings: [warning, ...protection.warnings] },
+  };
 }
 
 function describeDrills(ctx: OperationContext, stack: string): Pick<StackTimeline, 'drillSchedule' | 'drillTimezone'> {

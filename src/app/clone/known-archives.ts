@@ -1,10 +1,12 @@
 // Resolves and checks the archive that a new request names, using what a controller is known to have.
 
 import { formatRestoreCaveat } from '../../core/archive/caveats.ts';
+import { describeFailedDrill } from '../../core/archive/failed-drill.ts';
 import { compareNewestFirst } from '../../core/archive/order.ts';
 import { describeOtherChoice, isNewerThanGroup } from '../../core/archive/recovery-choice.ts';
 import { isArchiveIdPrefix, LATEST, selectArchive } from '../../core/archive/select-archive.ts';
 import { isChoosable } from '../../core/archive/wholeness.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive, SharedServer } from '../../core/published/document.ts';
 import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
@@ -55,21 +57,31 @@ export function describeKnownCaveats(request: Request, archives: readonly Publis
       .filter(({ kind }) => request.kind !== 'Move' || kind !== 'subscription')
       .map(({ message }) => `as of the last backup, ${message}; the request's outcome will give the cure`);
   }
+  const lines = listUsedArchives(request, archives).flatMap(({ stack, caveats = [] }) =>
+    caveats.map((caveat) => `in the archive of ${stack}, ${formatRestoreCaveat(caveat)}`),
+  );
+  return [...lines, ...describeOtherChoice(request, archives)];
+}
+
+export const describeFailedDrills = (request: Request, archives: readonly PublishedArchive[]): readonly string[] =>
+  listUsedArchives(request, archives).flatMap(({ id, failedDrill }) =>
+    failedDrill ? oneLine(describeFailedDrill(id, failedDrill)) : [],
+  );
+
+type StackArchive = Extract<PublishedArchive, { kind: 'archive' }>;
+
+function listUsedArchives(request: Request, archives: readonly PublishedArchive[]): readonly StackArchive[] {
+  if (isInPlaceRequest(request)) return [];
   const { stacks = [], from = {}, moreArchives = [] } = request.kind === 'Recover' ? request : {};
   const named = [request.archive, ...moreArchives];
   const members = archives.flatMap((group) =>
     group.kind === 'group' && named.includes(group.id) ? group.members : [],
   );
   const isNamed = (id: string): boolean => named.includes(id) || members.some(({ archive }) => archive === id);
-  const isUsed = ({ id, stack }: (typeof own)[number]): boolean =>
+  const isUsed = ({ id, stack }: StackArchive): boolean =>
     Object.values(from).some(({ archive }) => archive === id) ||
     (isNamed(id) && (request.kind !== 'Recover' || (stacks.includes(stack) && !Object.hasOwn(from, stack))));
-  const lines = own
-    .filter(isUsed)
-    .flatMap(({ stack, caveats = [] }) =>
-      caveats.map((caveat) => `in the archive of ${stack}, ${formatRestoreCaveat(caveat)}`),
-    );
-  return [...lines, ...describeOtherChoice(request, archives)];
+  return archives.filter((archive) => archive.kind === 'archive').filter(isUsed);
 }
 
 export interface ArchiveNeed {

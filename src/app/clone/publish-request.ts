@@ -30,7 +30,7 @@ export const markPending = ({ clone }: CloneService, id: string, commit: string 
 
 /**
  * A new branch and the tracked branch start from the remote's tip, so that no local commit is deployed along with the
- * request. Any other checked-out branch is pushed as it is.
+ * request. Any other checked-out branch is pushed as it is, unless it is only behind the remote's.
  */
 export async function chooseDestination(
   local: CloneService,
@@ -41,7 +41,8 @@ export async function chooseDestination(
     const { branch, commit } = await local.clone.head();
     const name = branch?.replace(/^refs\/heads\//, '') ?? tracked;
     if (name === tracked || commit === null) return { branch: tracked, parent: authority.commit };
-    return { branch: name, parent: commit };
+    const tip = refs.find((ref) => ref.kind === 'branch' && ref.name === name)?.commit;
+    return { branch: name, parent: tip !== undefined && (await local.clone.descends(tip, commit)) ? tip : commit };
   }
   const existing = refs.find(({ kind, name }) => kind === 'branch' && name === newBranch);
   if (existing === undefined && !(await local.clone.canBranch(newBranch)))

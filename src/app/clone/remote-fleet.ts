@@ -42,6 +42,7 @@ export interface RequestVersion {
   readonly places: readonly string[];
   /** False if no remote branch has this version, but only tags, pull request refs or the local checkout. */
   readonly isOnBranch: boolean;
+  readonly isInPullRequest: boolean;
 }
 
 export async function fetchFleet(local: CloneService, remote: CloneRemote): Promise<RemoteFleet> {
@@ -120,6 +121,7 @@ export async function findRequestVersions(
       commits,
       places: [...new Set(same.map(({ place }) => place))],
       isOnBranch: same.some(({ kind }) => kind === 'branch'),
+      isInPullRequest: same.some(({ kind }) => kind === 'pull'),
     });
   }
   return versions;

@@ -1,8 +1,13 @@
 // Describes requests as their pull request comments do, including those that are not merged yet.
 import { Fault } from '../../core/fault.ts';
-import { decideRequestVerdict } from '../../core/markdown/request.ts';
+import { decideRequestVerdict, isRequestBlocked, isRequestLive } from '../../core/markdown/request.ts';
 import type { RequestActivity } from '../../core/request/activity.ts';
-import { formatApproveCommand, formatRejectCommand, getHelpForAnyClone } from '../../core/request/commands.ts';
+import {
+  formatApproveCommand,
+  formatRejectCommand,
+  formatSigningCommand,
+  getHelpForAnyClone,
+} from '../../core/request/commands.ts';
 import { listRequestFields, type RequestField } from '../../core/request/fields.ts';
 import { hasRun } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
@@ -15,6 +20,7 @@ import { listRequestProgress } from '../../operations/requests/request-progress.
 import { selectRequests } from '../../operations/requests/select-requests.ts';
 import { createSummaryCache, type Summarise } from '../../operations/requests/summary-cache.ts';
 import { loadAcceptedTrust } from '../../operations/trust/accepted-trust.ts';
+import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
 import type { Call } from '../call.ts';
 import { findRequestActivity } from './activity.ts';
 
@@ -35,8 +41,14 @@ export interface RequestReview extends RequestSummary {
   readonly ignored: readonly IgnoredStatement[];
   /** Set while this version of the request is only in an open pull request. */
   readonly pullRequest: { readonly number: number; readonly url: string | null } | null;
-  /** What an approver runs in their own clone. Null unless the request lacks approvals. */
+  /** What an approver runs in their own clone. Null unless the request lacks approvals, and could run with them. */
   readonly commands: { readonly approve: string; readonly reject: string } | null;
+  /** Whether something other than signatures or its time keeps the request from starting. */
+  readonly isBlocked: boolean;
+  /** What the requester runs in their own clone to withdraw it. Null once the request has started or ended. */
+  readonly withdrawCommand: string | null;
+  /** Set if a signer has ended the request. In a query by ID, `detail` also has their reason. */
+  readonly cancellation?: { readonly type: 'reject' | 'withdraw'; readonly principal: string };
 }
 
 export interface RequestReviews {
@@ -81,7 +93,8 @@ export async function reviewRequests(
     const ignored =
       receipt || hasRun(summary.snapshot) ? [] : (evaluation?.ignored.slice(0, MAX_IGNORED_STATEMENTS) ?? []);
     const items = listRequestProgress(deps, id).map(({ item, state }) => ({ item, state }));
-    const review = toReview({ ...summary, items }, { fields, ignored, pullRequest: null });
+    const said = only !== undefined && trust && findCancellation(summary) ? await listSignerComments(trust, id) : [];
+    const review = toReview({ ...summary, items }, { fields, ignored, pullRequest: null }, said);
     const activity = findRequestActivity(deps, id, evaluation?.state === 'ready');
     merged.push(activity ? { ...review, activity } : review);
   }
@@ -97,9 +110,25 @@ export async function reviewRequests(
   return { hasAnchor: true, requests: [...unmerged, ...merged], omitted, problems };
 }
 
+/** The evaluation's detail of a rejected or withdrawn request is the name of the signer who ended it. */
+function findCancellation({ reason, detail: principal }: RequestSummary): RequestReview['cancellation'] {
+  if (reason === 'rejected-by-approver') return { type: 'reject', principal };
+  return reason === 'withdrawn-by-requester' ? { type: 'withdraw', principal } : undefined;
+}
+
+function describeCancellation(summary: RequestSummary, said: readonly SignerComment[]): Partial<RequestReview> {
+  const cancellation = findCancellation(summary);
+  if (!cancellation) return {};
+  const { type, principal } = cancellation;
+  const comment = said.findLast((one) => one.type === type && one.principal === principal);
+  const outcome = `${principal} ${type === 'reject' ? 'rejected' : 'withdrew'} the request`;
+  return { cancellation, detail: comment ? `${outcome}: ${comment.reason}` : outcome };
+}
+
 function toReview(
   summary: RequestSummary,
   facts: Pick<RequestReview, 'fields' | 'ignored' | 'pullRequest'>,
+  said: readonly SignerComment[] = [],
 ): RequestReview {
   const { id, state, reason } = summary;
   const verdict = decideRequestVerdict(summary, facts.pullRequest === null);
@@ -108,10 +137,14 @@ function toReview(
   return {
     ...summary,
     ...facts,
+    ...describeCancellation(summary, said),
     headline: verdict.headline,
+    isBlocked: isRequestBlocked(summary),
+    withdrawCommand: isRequestLive(summary) ? formatSigningCommand('withdraw', summary) : null,
     help: needsHelp ? getHelpForAnyClone(reason as AuthorisationCode, summary) : null,
-    commands: lacksApprovals
-      ? { approve: formatApproveCommand(summary), reject: formatRejectCommand(id, summary.subject) }
-      : null,
+    commands:
+      lacksApprovals && !summary.obstacles
+        ? { approve: formatApproveCommand(summary), reject: formatRejectCommand(id, summary.subject) }
+        : null,
   };
 }

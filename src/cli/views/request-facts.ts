@@ -25,7 +25,7 @@ export const formatArchiveChoice = (archive: ReadableArchive, nowMs: number): st
     archive.kind === 'group' ? `group ${archive.group}` : `${formatSize(archive.sizeBytes)}  ${archive.purpose}`,
     ...(archive.partial ? ['partial'] : []),
     ...(archive.kind === 'archive' && archive.only ? [describeOnly(archive.only)] : []),
-    archive.verifiedAtMs === null ? 'never drilled' : 'drilled',
+    describeDrill(toArchiveFacts(archive), nowMs),
     ...(archive.store ? [`only in ${archive.store}`] : []),
   ].join('  ');
 
@@ -41,17 +41,23 @@ export function toArchiveFacts(archive: ReadableArchive): ArchiveFacts {
     uncovered: archive.partial && uncovered.length === 0 ? ["some of the stack's data"] : uncovered,
     ...(archive.kind === 'archive' && archive.only && { only: archive.only }),
     drilledAtMs: archive.verifiedAtMs,
+    ...(archive.failedDrill && { failedDrill: archive.failedDrill }),
     isDamaged: archive.damagedAtMs !== null,
   };
 }
 
+function describeDrill({ failedDrill, drilledAtMs }: ArchiveFacts, nowMs: number): string {
+  if (failedDrill) return `FAILED its drill ${formatAge(Math.max(0, nowMs - failedDrill.atMs))} ago`;
+  return drilledAtMs === null ? 'never drilled' : `drilled ${formatAge(Math.max(0, nowMs - drilledAtMs))} ago`;
+}
+
 export function formatArchiveFacts(archive: ArchiveFacts, nowMs: number): readonly string[] {
-  const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, isDamaged } = archive;
+  const { id, stacks, madeAtMs, sizeBytes, uncovered, isDamaged } = archive;
   const facts = [`made ${formatTime(madeAtMs, nowMs)}`];
   if (sizeBytes !== null) facts.push(`${formatSize(sizeBytes)} of data and configuration`);
   if (archive.only) facts.push(describeOnly(archive.only));
   else if (uncovered.length === 0) facts.push('complete');
-  facts.push(drilledAtMs === null ? 'never drilled' : `drilled ${formatAge(Math.max(0, nowMs - drilledAtMs))} ago`);
+  facts.push(describeDrill(archive, nowMs));
   const headline = `archive ${id.slice(0, 12)} of ${stacks.join(', ')}${isDamaged ? ', which is DAMAGED' : ''}: ${facts.join(', ')}`;
   if (uncovered.length === 0) return [headline];
   return [headline, formatDetailRow('coverage', `PARTIAL, lacks ${uncovered.join(', ')}`)];

@@ -50,7 +50,8 @@ export function formatSummary(io: Painter, summary: RequestSummary, nowMs: numbe
 }
 
 function listArchiveRows(archive: RequestedArchive, nowMs: number): readonly Row[] {
-  const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs } = archive;
+  const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, failedDrill } = archive;
+  const passed = drilledAtMs === null ? 'never passed' : `passed ${formatAge(nowMs - drilledAtMs)} ago`;
   const scope = archive.only ? `only ${archive.only.join(', ')}` : 'complete';
   const created = `${formatUtcMinute(madeAtMs)} UTC (${formatAge(nowMs - madeAtMs)} ago)`;
   return [
@@ -59,7 +60,7 @@ function listArchiveRows(archive: RequestedArchive, nowMs: number): readonly Row
       `${id.slice(0, 12)} of ${stacks.join(', ')}, ${created}, ${formatSize(sizeBytes)} of data and configuration`,
     ],
     ['coverage', uncovered.length === 0 ? scope : `partial: ${uncovered.join('; ')}`],
-    ['drill', drilledAtMs === null ? 'never passed' : `passed ${formatAge(nowMs - drilledAtMs)} ago`],
+    ['drill', failedDrill ? `FAILED ${formatAge(nowMs - failedDrill.atMs)} ago` : passed],
   ];
 }
 

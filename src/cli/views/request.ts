@@ -3,9 +3,10 @@
 import type { RequestView } from '../../app/requests/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatRequestActivity } from '../../core/request/activity.ts';
+import { formatSigningCommand } from '../../core/request/commands.ts';
 import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
 import { formatItemName } from '../../core/request/item-name.ts';
-import { hasRun } from '../../core/request/lifecycle.ts';
+import { hasRun, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import { getRequestHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
@@ -149,6 +150,10 @@ export function formatRequest(io: Painter, view: RequestView): string {
   ];
   const hasStarted = claimed !== null || hasRun(snapshot);
   if (view.activity) lines.push(`  step       ${oneLine(formatRequestActivity(view.activity))}`);
+  if (!hasStarted && status.reason === WAITING_REASON)
+    lines.push(
+      `  withdraw   ${formatSigningCommand('withdraw', { id: view.id, subject: evaluation?.subject ?? null })}`,
+    );
   if (hasStarted && claimed === null) lines.push('  receipt    none; it ran before the controller was restored');
   if (view.isUnmerged) lines.push('  merged     not yet; it runs only once its file is on the deployed branch');
   const subject = (claimed === null ? evaluation?.subject : null) ?? snapshot?.subject ?? '';

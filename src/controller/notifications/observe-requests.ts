@@ -64,7 +64,7 @@ export class RequestObserver {
         const content = this.#describe(
           id,
           'waits for approval',
-          `${reason}: ${detail}\nrun \`windlass approve ${id}\` in a clone`,
+          `${reason}: ${detail}\nrun \`windlass approve ${id} --push\` in a clone`,
         );
         const finding = failing({ ...content, level: 'warning', reason: 'RequestAwaitsApproval' });
         findings.set(key, { ...finding, stage: 'approval' });

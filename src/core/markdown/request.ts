@@ -65,6 +65,7 @@ export function decideRequestVerdict(summary: RequestSummary, isMerged: boolean)
   if (state === 'succeeded') return { state: 'success', headline: 'Succeeded' };
   if (state === 'claimed' || state === 'executing') return { state: 'success', headline: 'Running' };
   if (summary.obstacles?.length) return { state: 'failure', headline: 'Cannot run' };
+  if (isRequestBlocked(summary)) return { state: 'pending', headline: 'Approved, but blocked' };
   if (state === 'ready' || state === 'scheduled')
     return { state: 'success', headline: isMerged ? 'Approved, waiting to run' : 'Approved, ready to merge' };
   if (state === 'awaitingApprovals') return { state: 'pending', headline: `Needs ${plural(missing, 'more approval')}` };
@@ -72,8 +73,12 @@ export function decideRequestVerdict(summary: RequestSummary, isMerged: boolean)
   return { state: 'failure', headline: ENDINGS[state] ?? 'Refused' };
 }
 
+/** Whether something other than signatures or its time keeps the request from starting. */
+export const isRequestBlocked = (summary: RequestSummary): boolean =>
+  isRequestLive(summary) && (summary.reason === WAITING_REASON || Boolean(summary.obstacles?.length));
+
 /** Whether a requester has signed it, and it could still run. */
-const isRequestLive = ({ requester, isFinished, state }: RequestSummary): boolean =>
+export const isRequestLive = ({ requester, isFinished, state }: RequestSummary): boolean =>
   requester !== null && !isFinished && !['claimed', 'executing', 'gone'].includes(state);
 
 export function formatRequest(view: RequestView): string {
@@ -137,7 +142,8 @@ function listRows(view: RequestView): readonly (readonly string[])[] {
 }
 
 function listArchiveRows(archive: RequestedArchive, nowMs: number | null): (readonly [string, string])[] {
-  const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs } = archive;
+  const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, failedDrill } = archive;
+  const passed = drilledAtMs === null ? 'never passed one' : `passed ${formatUtcMinute(drilledAtMs)} UTC`;
   const scope = archive.only ? text(`only ${archive.only.join(', ')}`) : 'complete';
   const age = nowMs === null ? '' : ` (${formatRoughAge(nowMs - madeAtMs)} old)`;
   return [
@@ -145,7 +151,7 @@ function listArchiveRows(archive: RequestedArchive, nowMs: number | null): (read
     ['Created', `${formatUtcMinute(madeAtMs)} UTC${age}`],
     ['Size', `${formatSize(sizeBytes)} of data and configuration`],
     ['Coverage', uncovered.length === 0 ? scope : `**partial:** ${text(uncovered.join('; '))}`],
-    ['Last drill', drilledAtMs === null ? 'never passed one' : `passed ${formatUtcMinute(drilledAtMs)} UTC`],
+    ['Last drill', failedDrill ? `**failed** ${formatUtcMinute(failedDrill.atMs)} UTC` : passed],
   ];
 }
 
@@ -209,6 +215,9 @@ function formatCommands(summary: RequestSummary): string | null {
   const signing = ['Sign in your own clone. A review on this page does not count.', formatCommand('approve', summary)];
   return joinBlocks([
     ...(summary.state === 'awaitingApprovals' && !summary.obstacles ? signing : []),
+    ...(isRequestBlocked(summary)
+      ? [`${code(summary.requester ?? '')} can withdraw it:`, formatCommand('withdraw', summary)]
+      : []),
     `To stop the request, run ${code(formatSigningCommand('reject', summary))}.`,
   ]);
 }

@@ -1,5 +1,6 @@
 // Defines the status document that the controller publishes to git. It informs people and never authorises anything.
 import type { RestoreCaveat } from '../archive/caveats.ts';
+import type { FailedDrill } from '../archive/failed-drill.ts';
 import type { ArchiveReason } from '../archive/reason.ts';
 import type { RequestSummary } from '../request/summary.ts';
 import type { SharedPlace } from '../storage/shared-places.ts';
@@ -18,6 +19,8 @@ interface ArchiveFacts {
   readonly readAtMs: number | null;
   /** When the archive last passed a drill. */
   readonly verifiedAtMs: number | null;
+  /** Set if the last drill of the archive, or of a member of the group, has failed. */
+  readonly failedDrill?: FailedDrill;
   readonly damagedAtMs: number | null;
   readonly durationMs: number | null;
   readonly replicas: readonly string[];

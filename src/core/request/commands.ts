@@ -47,17 +47,24 @@ export const formatRejectCommand = (id: string, subject: string | null = null): 
 export const getHelpForAnyClone = (code: AuthorisationCode | ReasonCode, file: SignedFile): string =>
   getRequestHelp(code, file.id, (action) => formatSigningCommand(action, file));
 
+export type PublishFlag = '--pr' | '--push';
+
 export interface RestoreCommand {
   readonly archive: string;
   /** The stack of an archive, or the members of a group archive. */
   readonly target: { readonly stack: string } | { readonly stacks: readonly string[] };
-  readonly reason: string;
-  readonly publish: '--pr' | '--push';
+  /** Without a reason, the command asks for one. */
+  readonly reason?: string | undefined;
+  /** Whether the requester signs an approval too. */
+  readonly approves?: boolean;
+  /** Null if the controller follows a checkout, so that nothing has to be pushed. */
+  readonly publish: PublishFlag | null;
 }
 
-export function formatRestoreCommand({ archive, target, reason, publish }: RestoreCommand): string {
+export function formatRestoreCommand({ archive, target, reason, approves, publish }: RestoreCommand): string {
   const operation = 'stack' in target ? ['restore', target.stack] : ['recover', '--stacks', target.stacks.join(',')];
   // As a word of its own, a value that starts with a dash would be read as a flag.
-  const reasonFlag = reason.startsWith('-') ? [`--reason=${reason}`] : ['--reason', reason];
-  return formatCommand('request', ...operation, '--archive', archive, ...reasonFlag, publish);
+  const reasonFlag = reason === undefined ? [] : reason.startsWith('-') ? [`--reason=${reason}`] : ['--reason', reason];
+  const route = [...(approves ? ['--approve'] : []), ...(publish ? [publish] : [])];
+  return formatCommand('request', ...operation, '--archive', archive, ...reasonFlag, ...route);
 }

@@ -1,20 +1,20 @@
 // Builds the command that repeats a recovery for some of its stacks, with the same archives and settings.
 import type { Recover } from '../spec/kinds/request.ts';
 import { formatStackAddress } from '../state/stack-address.ts';
-import { formatRequestCommand } from './commands.ts';
+import { formatRequestCommand, type PublishFlag } from './commands.ts';
 
 interface CommandOptions {
   /** Set it in a fleet with several nodes, because a bare name may match several stacks there. */
   readonly namesNodes: boolean;
   readonly nowMs: number;
   readonly reason?: string;
-  readonly pushes?: boolean;
+  readonly publish?: PublishFlag | null;
 }
 
 export function formatRecoverCommand(
   request: Recover,
   stacks: readonly string[],
-  { namesNodes, nowMs, reason = 'recover the remaining stacks', pushes = true }: CommandOptions,
+  { namesNodes, nowMs, reason = 'recover the remaining stacks', publish = '--push' }: CommandOptions,
 ): string {
   const address = (stack: string): string => (namesNodes ? formatStackAddress(stack) : stack);
   const select = <T>(byStack: Readonly<Record<string, T>> = {}): (readonly [string, T])[] =>
@@ -47,6 +47,7 @@ export function formatRecoverCommand(
     'not-before': Date.parse(request.notBefore ?? '') > nowMs ? request.notBefore : undefined,
     hooks: request.hooks,
     reason,
-    push: pushes,
+    pr: publish === '--pr',
+    push: publish === '--push',
   });
 }

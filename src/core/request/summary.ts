@@ -1,6 +1,7 @@
 // Describes a request for the people who decide on it. The status document and pull request comments both show this.
 // It is for display only, and all of its text may come from anyone who can push.
 
+import type { FailedDrill } from '../archive/failed-drill.ts';
 import type { RequestKind } from '../spec/kinds/request.ts';
 import type { RequestAccount } from './account.ts';
 import type { Discard } from './discard.ts';
@@ -19,6 +20,8 @@ export interface RequestedArchive {
   readonly only?: readonly string[];
   /** When this archive last passed a drill, or null if it never has. */
   readonly drilledAtMs: number | null;
+  /** Set if the last drill of the archive, or of a member of the group, has failed. */
+  readonly failedDrill?: FailedDrill;
   readonly isDamaged: boolean;
 }
 

@@ -11,12 +11,15 @@ const Digest = Type.String({ pattern: '^[0-9a-f]{64}$' });
 const Texts = Type.Array(Text);
 const nullable = (schema: TSchema) => Type.Union([Type.Null(), schema]);
 
+const failedDrill = Type.Optional(Type.Object({ atMs: Time, code: Text, message: Text }));
+
 const archiveFacts = {
   id: Digest,
   partial: Type.Optional(Type.Literal(true)),
   vanished: Type.Optional(Type.Literal(true)),
   readAtMs: nullable(Time),
   verifiedAtMs: nullable(Time),
+  failedDrill,
   damagedAtMs: nullable(Time),
   durationMs: nullable(Type.Number()),
   replicas: Texts,
@@ -76,6 +79,7 @@ const Request = Type.Object({
       uncovered: Texts,
       only: Type.Optional(Texts),
       drilledAtMs: nullable(Time),
+      failedDrill,
       isDamaged: Type.Boolean(),
     }),
   ),

@@ -5,6 +5,7 @@ import { compareNewestFirst, type Ordered } from '../../core/archive/order.ts';
 import { mergeMarks } from '../../core/archive/wholeness.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { type ArchiveOrigin, createOriginFinder } from '../../state/archive-reasons.ts';
+import { markFailedDrill } from '../../state/failed-drills.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ArchiveCatalog, type ListedArchive } from './catalog.ts';
@@ -61,6 +62,7 @@ function describeCopies({ state }: Dependencies, copies: readonly Copy[]): Omit<
     ...marks,
     readAtMs: verifiedAtMs.get(listed.id),
     verifiedAtMs: marks.partial ? null : drilledAtMs.get(listed.id),
+    ...markFailedDrill(state, listed),
     damagedAtMs: findDamage(state, listed.id, replica),
     durationMs: backupDurationMs.get(listed.id),
     replicas: intact.map((copy) => copy.replica),

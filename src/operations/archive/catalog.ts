@@ -1,5 +1,6 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
 
+import type { FailedDrill } from '../../core/archive/failed-drill.ts';
 import {
   listManifestBlobs,
   type Manifest,
@@ -18,6 +19,7 @@ import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, OnBlobBytes } f
 import { type ArchiveOrigin, createOriginFinder } from '../../state/archive-reasons.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { markFailedDrill } from '../../state/failed-drills.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { forgetArchivedImages } from '../images/archive-needs.ts';
@@ -60,6 +62,8 @@ export interface ListedArchive extends ArchiveOrigin {
   readonly readAtMs: number | null;
   /** When the archive last passed a drill, or null if it never has. */
   readonly verifiedAtMs: number | null;
+  /** Set if the last drill of the archive, or of a member of the group, has failed. */
+  readonly failedDrill?: FailedDrill;
   /** When the archive was found damaged in this store, or null if it is not marked as damaged. */
   readonly damagedAtMs: number | null;
   /** How long the backup took, or null if that was not recorded. */
@@ -125,6 +129,7 @@ export class ArchiveCatalog {
         ...mark(listed),
         // A partial archive never counts as having passed a drill, even if the state records such a drill.
         verifiedAtMs: mark(listed).partial ? null : this.#deps.state.archive.drilledAtMs.get(listed.id),
+        ...markFailedDrill(this.#deps.state, listed),
         damagedAtMs: findDamage(this.#deps.state, listed.id, this.#replica),
         durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
@@ -380,7 +385,8 @@ export class ArchiveCatalog {
       this.#deps.archives?.replicas?.some(
         ({ name }) => name !== this.#replica && replicaCopies.get(toCopyId(name, id)),
       );
-    for (const marks of [takenForClients, reasons]) if (marks.get(id) && !isElsewhere) marks.delete(id);
+    for (const marks of [takenForClients, reasons, state.archive.failedDrills])
+      if (marks.get(id) && !isElsewhere) marks.delete(id);
     if (this.#isReplica) return;
     clearVerification(state, id);
     state.archive.backupDurationMs.delete(id);

@@ -22,6 +22,7 @@ import { LABELS } from '../../core/state/labels.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { withPublishFlag } from '../requests/publish-flag.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
@@ -266,19 +267,18 @@ export function describeRemedy(
 ): string {
   if (to < from) {
     const archive = listUpgrades(deps, name).find(({ plan }) => plan.upgrade?.from === to)?.safetyArchive;
-    const restore = archive
-      ? `: \`windlass request restore ${name} --archive ${archive} --reason "undo the upgrade"\``
-      : '';
+    const command = `windlass request restore ${name} --archive ${archive} --reason "undo the upgrade"`;
+    const restore = archive ? `: \`${withPublishFlag(deps, command)}\`` : '';
     return `an upgrade only goes forward, so keep version ${from}, or restore an archive from before it${restore}`;
   }
   if (desired.swarm) return describeManualUpgrade(name);
   if (server && !server.mount) {
     const target = server.dataDirectory.replace(/\/\d+\/docker$/, '');
-    return `the new image keeps its files in ${server.dataDirectory}, so mount the database's volume or folder at ${target}, and then run \`${formatUpgradeCommand(name, to)}\``;
+    return `the new image keeps its files in ${server.dataDirectory}, so mount the database's volume or folder at ${target}, and then run \`${withPublishFlag(deps, formatUpgradeCommand(name, to))}\``;
   }
   const tree = getTreeDir(deps.settings.stateDir, name);
   const target = server?.mount
     ? { service, image: formatExactImage(server.image), mounts: [formatMount(server.mount, desired, tree)] }
     : undefined;
-  return `to upgrade them, run \`${formatUpgradeCommand(name, to, target)}\``;
+  return `to upgrade them, run \`${withPublishFlag(deps, formatUpgradeCommand(name, to, target))}\``;
 }

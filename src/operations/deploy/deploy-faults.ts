@@ -6,6 +6,7 @@ import { type Attempt, listStoppedServices } from '../../core/state/applied.ts';
 import { DeadlineError } from '../../engine/deadline.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
+import { type PublishSources, withPublishFlag } from '../requests/publish-flag.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { withRollbackHint } from './failed-one-shots.ts';
@@ -28,7 +29,7 @@ export function describeFailure(
   const attempt = deps.store.attempt(stack);
   if (signal?.aborted || stop?.aborted || error instanceof CancelledError)
     return { outcome: 'cancelled', fault: new Fault('CANCELLED', describeCancellation(attempt), { cause: error }) };
-  return { outcome: 'failed', fault: withRestoreHint(withRollbackHint(deps, stacks.get(stack), fault), attempt) };
+  return { outcome: 'failed', fault: withRestoreHint(deps, withRollbackHint(deps, stacks.get(stack), fault), attempt) };
 }
 
 function describeCancellation(attempt: Attempt | null): string {
@@ -40,7 +41,7 @@ function describeCancellation(attempt: Attempt | null): string {
  * Adds to a failed update's error how to restore the backup from before it, because a rollback cannot undo what a
  * migration did to the data.
  */
-function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
+function withRestoreHint(deps: PublishSources, fault: Fault, attempt: Attempt | null): Fault {
   if (!attempt || listOwedPhases(attempt).length === 0) return fault;
   const { uncovered = [], excluded: ownExcluded = [], isEmpty } = attempt.backupGaps ?? {};
   const databases = Object.entries(attempt.databaseBackups ?? {});
@@ -62,7 +63,7 @@ function withRestoreHint(fault: Fault, attempt: Attempt | null): Fault {
   const hint =
     uncovered.length > 0
       ? `the backup from before the update lacks ${uncovered.join(', ')}, so it cannot undo the update`
-      : `to get the data from before the update back,${exception}${rollback} run \`${command}\``;
+      : `to get the data from before the update back,${exception}${rollback} run \`${withPublishFlag(deps, command)}\``;
   const message = `${fault.message.trimEnd()}; ${hint}`;
   return new Fault(fault.code, message, { data: fault.data, cause: fault });
 }

@@ -38,7 +38,7 @@ export function describeRestoreWait(deps: Dependencies, record: RestoreRecord): 
     if (outage) return outage;
   }
   const node = getNodeName(target);
-  if (isConfigured(deps, node)) return describeStuckRollback(record);
+  if (isConfigured(deps, node)) return describeStuckRollback(deps, record);
   return {
     why: `node ${node} is not in windlass.yaml`,
     cure: `add the node again; if it is gone for good, remove ${target} from git and run \`windlass prune ${target}\``,
@@ -51,5 +51,7 @@ export function describeRequestWait(deps: Dependencies, id: string): Wait | null
   // A failed move restores the writes of its target to its source.
   const stacks = work ? [...listRestoreTargets(work), ...(work.operation === 'move' ? [work.plan.stack] : [])] : [];
   const restores = stacks.flatMap((stack) => findUnfinishedRestore(deps, stack) ?? []);
-  return describeOutage(deps, id) ?? restores.map(describeStuckRollback).find(Boolean) ?? null;
+  return (
+    describeOutage(deps, id) ?? restores.map((record) => describeStuckRollback(deps, record)).find(Boolean) ?? null
+  );
 }

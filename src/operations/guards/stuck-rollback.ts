@@ -5,6 +5,7 @@ import { isInPlaceRequest, listRequestTargets, type Request } from '../../core/s
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { type PublishSources, withPublishFlag } from '../requests/publish-flag.ts';
 
 /**
  * Whether a whole restore may take the place of this rollback, which has not put the previous data back. A rescue
@@ -14,7 +15,10 @@ export const isReplaceable = ({ phase, switch: moves, rescue }: RestoreRecord): 
   phase === 'back' && moves !== undefined && !moves.isUndone && rescue !== 'due';
 
 /** Returns null unless an attempt at the restore's rollback has failed. */
-export function describeStuckRollback(record: RestoreRecord): { readonly why: string; readonly cure: string } | null {
+export function describeStuckRollback(
+  deps: PublishSources,
+  record: RestoreRecord,
+): { readonly why: string; readonly cure: string } | null {
   const why = record.phase === 'back' ? record.items['going back'] : undefined;
   if (why === undefined) return null;
   const retry = 'remove the cause and keep the controller running, which tries again';
@@ -23,8 +27,8 @@ export function describeStuckRollback(record: RestoreRecord): { readonly why: st
   // The safety archive holds the hooks of the deployed version, which are usually those that have just failed.
   const hooks = plan.skipsHooks || fault?.code === 'HOOK_FAILED' ? 'skip' : undefined;
   const flags = { archive: safetyArchive ?? '', safety: 'none', hooks, reason: 'recovery' };
-  const ofSafetyArchive =
-    safetyArchive === null || plan.only ? '' : `run \`${formatRequestCommand(['restore', plan.target], flags)}\`, or `;
+  const command = withPublishFlag(deps, formatRequestCommand(['restore', plan.target], flags));
+  const ofSafetyArchive = safetyArchive === null || plan.only ? '' : `run \`${command}\`, or `;
   const ofOtherArchive = `restore another archive from \`windlass backups list ${plan.target}\` with \`--safety none\``;
   return { why, cure: `${retry}; if the previous data is lost, ${ofSafetyArchive}${ofOtherArchive}` };
 }
@@ -41,7 +45,7 @@ export function findRollbackInTheWay(deps: Dependencies, request: Request): stri
     ...(needsLiveStack && 'stack' in request ? [request.stack] : []),
   ]) {
     const record = findUnfinishedRestore(deps, stack);
-    const stuck = record && describeStuckRollback(record);
+    const stuck = record && describeStuckRollback(deps, record);
     if (!stuck || (isWhole && request.safety === 'none' && isReplaceable(record))) continue;
     return `the restore ${record.id} of ${stack} is not finished: ${stuck.why}; ${stuck.cure}`;
   }

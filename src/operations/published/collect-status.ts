@@ -114,8 +114,17 @@ const lastListings = new WeakMap<
 /** The document is renewed far more often than archives change, and a provider may charge for each listing. */
 async function listArchivesIfChanged(deps: Dependencies): Promise<readonly PublishedArchive[]> {
   if (!deps.archives?.isRemote) return await listArchives(deps);
-  const { storeArchives, backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs, replicaCopies } = deps.state.archive;
-  const sources = [storeArchives, backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs, replicaCopies];
+  const { storeArchives, backupDurationMs, verifiedAtMs, drilledAtMs, failedDrills, damagedAtMs, replicaCopies } =
+    deps.state.archive;
+  const sources = [
+    storeArchives,
+    backupDurationMs,
+    verifiedAtMs,
+    drilledAtMs,
+    failedDrills,
+    damagedAtMs,
+    replicaCopies,
+  ];
   const mark = sha256(
     JSON.stringify([
       sources.map((records) => [...records.entries()]),

@@ -128,14 +128,14 @@ function recordFailure(deps: Dependencies, publication: StatusPublication, fault
  * every few seconds. Pushing the document changes none of that state, so one push never causes another.
  */
 async function digestInputs(deps: Dependencies, commit: string): Promise<string> {
-  const { backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs } = deps.state.archive;
+  const { backupDurationMs, verifiedAtMs, drilledAtMs, failedDrills, damagedAtMs } = deps.state.archive;
   const ledger = deps.trust?.ledger;
   return sha256(
     JSON.stringify([
       commit,
       getStatusIdentity(deps),
       [...deps.store.allConditions().keys()],
-      [backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs].map((records) => [...records.entries()]),
+      [backupDurationMs, verifiedAtMs, drilledAtMs, failedDrills, damagedAtMs].map((records) => [...records.entries()]),
       listReplicaStatuses(deps).map(({ name, has }) => [[...has], deps.state.archive.replicaOnlyIds.get(name)]),
       // The detail of a request that waits for free space changes on every poll.
       ledger?.snapshots().map(({ id, state, reason, detail, waitCode }) => [id, state, reason, waitCode ?? detail]),

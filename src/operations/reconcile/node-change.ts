@@ -9,6 +9,7 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { isCreatedByRequest, isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { isDeclared, listUndeclaredInventory } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { withPublishFlag } from '../requests/publish-flag.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listNodeData, type NodeLocator } from './node-data.ts';
 import { isMovedHold } from './request-holds.ts';
@@ -45,8 +46,10 @@ export async function checkNodeChange(
       `stack ${name} would start on node ${getNodeName(name)} without what ${from} has on node ${getNodeName(from)}: ${data.join(', ')}`,
       { data: { stack: name, from, cure: `${cure}; ${start}` } },
     );
-  const move = (from: string): string =>
-    `run \`windlass request move ${from} --node ${getNodeName(name)}${formatNewName(from, name)} --reason TEXT\``;
+  const move = (from: string): string => {
+    const destination = `--node ${getNodeName(name)}${formatNewName(from, name)}`;
+    return `run \`${withPublishFlag(deps, `windlass request move ${from} ${destination} --reason "new node"`)}\``;
+  };
   for (const former of listFormerCopies(deps, snapshot.fleet, resolved.desired)) {
     const data = await listNodeData(deps.state, locate, former).catch((fault: Fault) => fault);
     if (data instanceof Fault)

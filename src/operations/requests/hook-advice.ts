@@ -9,6 +9,7 @@ import type { RestoreRecord } from '../../state/records/restore.ts';
 import { listRecoverSteps } from '../../state/request-subjects.ts';
 import type { OperationContext } from '../context.ts';
 import { isReplaceable } from '../guards/stuck-rollback.ts';
+import { choosePublishFlag, withPublishFlag } from './publish-flag.ts';
 import { readReceiptRequest } from './read-receipt.ts';
 import { listAttempts } from './request-progress.ts';
 
@@ -28,7 +29,7 @@ export function adviseOnFailedHooks(ctx: OperationContext, id: string, work: Req
     { ...request, ...withoutSafetyIfStuck(record), hooks: 'skip', reason: `a hook failed in ${id}` },
     { namesNodes: ctx.nodeNames.length > 1 },
   );
-  return [`${describeCondition(record)}to restore without the hooks, run \`${command}\``];
+  return [`${describeCondition(record)}to restore without the hooks, run \`${withPublishFlag(ctx.deps, command)}\``];
 }
 
 function hasFailedOnHook(record: RestoreRecord | null | undefined): boolean {
@@ -97,12 +98,10 @@ function formatRetry(
     };
   };
   const integrate = Object.fromEntries(retried.map((step) => [step.stack, listPlugs(step)]));
-  const { url } = deps.source.spec;
   return formatRecoverCommand({ ...request, integrate }, Object.keys(integrate), {
     namesNodes: nodeNames.length > 1,
     nowMs: deps.clock.nowMs(),
     reason,
-    // A checkout that the controller follows may have no remote.
-    pushes: !url.startsWith('/') || /[^/]\.git\/?$/.test(url),
+    publish: choosePublishFlag(deps),
   });
 }

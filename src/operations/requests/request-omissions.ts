@@ -1,7 +1,9 @@
 // Finds the data that the archives of a request leave out, so that approvers know what it will not bring back.
 import { formatRestoreCaveat, listCaveats } from '../../core/archive/caveats.ts';
+import { describeFailedDrill } from '../../core/archive/failed-drill.ts';
 import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { isInPlaceRequest, type Request } from '../../core/spec/kinds/request.ts';
+import { findFailedDrill } from '../../state/failed-drills.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -13,7 +15,7 @@ export interface PartialArchive {
 
 export interface RequestOmissions {
   readonly partial: readonly PartialArchive[];
-  /** What the archives hold and a restore cannot bring back by itself, each with its cure. */
+  /** What the archives hold and a restore cannot bring back by itself, each with its cure, and their failed drills. */
   readonly caveats: readonly string[];
 }
 
@@ -31,6 +33,8 @@ export async function findRequestOmissions(deps: Dependencies, request: Request)
     const { manifest } = await readArchive(archives, archive);
     for (const caveat of listCaveats(manifest))
       caveats.push(`in the archive of ${stack}, ${formatRestoreCaveat(caveat)}`);
+    const failure = findFailedDrill(deps.state, manifest.stack, archive);
+    if (failure) caveats.push(describeFailedDrill(archive, failure));
     const uncovered = describeUncoveredData(manifest);
     if (uncovered.length > 0) partial.push({ stack, archive, uncovered });
   }

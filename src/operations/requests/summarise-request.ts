@@ -1,6 +1,7 @@
 // Collects what approvers need to know about a request. It changes nothing, so it also serves unmerged requests.
 
 import { formatRestoreCaveat, listCaveats } from '../../core/archive/caveats.ts';
+import { describeFailedDrill } from '../../core/archive/failed-drill.ts';
 import { readManifest } from '../../core/archive/manifest.ts';
 import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../core/archive/partial.ts';
 import { describeOtherChoice } from '../../core/archive/recovery-choice.ts';
@@ -17,6 +18,7 @@ import {
 } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { findFailedDrill } from '../../state/failed-drills.ts';
 import { listRememberedCopies } from '../archive/all-stores.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import { describeUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
@@ -165,6 +167,11 @@ async function describeArchive(
       ...listCaveats(manifest).map(formatRestoreCaveat),
     ])
       warnings.add(`in the archive of ${manifest.stack}, ${line}`);
+  const failures = manifests.flatMap(({ stack }, index) => {
+    const failure = findFailedDrill(deps.state, stack, ids[index]!);
+    if (failure) warnings.add(describeFailedDrill(ids[index]!, failure));
+    return failure ?? [];
+  });
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
   for (const line of manifests.flatMap((manifest) => describeUnfinishedDeploy(deps, manifest))) warnings.add(line);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
@@ -190,6 +197,7 @@ async function describeArchive(
     uncovered,
     ...(manifests[0]?.only && { only: manifests[0].only }),
     drilledAtMs: isDrilled ? Math.min(...drills) : null,
+    ...(failures[0] && { failedDrill: failures[0] }),
     isDamaged: [id, ...ids].some((member) => deps.state.archive.damagedAtMs.get(member) !== null),
   };
 }

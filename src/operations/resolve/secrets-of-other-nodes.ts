@@ -6,6 +6,7 @@ import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { Vault } from '../../ports/vault.ts';
 import { isInInventory } from '../../state/inventory.ts';
+import { withPublishFlag } from '../requests/publish-flag.ts';
 import { listDeployedStacks } from '../source/stack-names.ts';
 import type { Resolution } from './resolution.ts';
 
@@ -64,8 +65,9 @@ async function checkFormerScope(
       });
   }
   // This check comes before the one for data, so it must name the move as well.
+  const move = `windlass request move ${formatStackAddress(former)} --node ${getNodeName(id)} --reason "new node"`;
   const help = isInInventory(resolution.deps, former)
-    ? `to move the stack with its data and secrets, run \`windlass request move ${formatStackAddress(former)} --node ${getNodeName(id)} --reason TEXT\`; to copy only the secrets`
+    ? `to move the stack with its data and secrets, run \`${withPublishFlag(resolution.deps, move)}\`; to copy only the secrets`
     : 'if the stack has moved';
   if (missing.size > 0)
     throw new Fault(

@@ -79,7 +79,7 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
   const entry = { operation: 'restore', stack: plan.target, replacesRollback: mayReplaceRollback(plan) } as const;
   const stuck = findUnfinishedRestore(ctx.deps, plan.target);
   // A request that waited here would keep out the one that can replace that rollback.
-  if (stuck && !entry.replacesRollback && isReplaceable(stuck) && describeStuckRollback(stuck))
+  if (stuck && !entry.replacesRollback && isReplaceable(stuck) && describeStuckRollback(ctx.deps, stuck))
     throw new Fault('PLAN_STALE', `the restore ${stuck.id} has not put the previous data of ${plan.target} back`);
   assertUnblocked(ctx.deps, entry.operation, entry);
   const id = options.id ?? clock.id();

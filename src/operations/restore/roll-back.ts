@@ -71,7 +71,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     else if (applied) remarks.push(...(await tryPreviousVersion(journal, applied)));
     if (earlier) {
       returnToRollback(journal, earlier);
-      const { why = 'its rollback goes on', cure = '' } = describeStuckRollback(earlier) ?? {};
+      const { why = 'its rollback goes on', cure = '' } = describeStuckRollback(journal.ctx.deps, earlier) ?? {};
       remarks.push(`the restore ${earlier.id} is still not finished: ${why}${cure && `; ${cure}`}`);
     } else {
       await releaseUsers(journal, signal);
@@ -175,7 +175,7 @@ async function reportIncomplete(journal: RestoreJournal, fault: Fault): Promise<
   const message = `the restore of ${plan.target} failed (${record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`;
   return new Fault(
     'RESTORE_FAILED',
-    [message, ...retainUndoneData(journal), describeStuckRollback(journal.record)?.cure].join('; '),
+    [message, ...retainUndoneData(journal), describeStuckRollback(ctx.deps, journal.record)?.cure].join('; '),
     {
       data: { restore: record.id },
       cause: fault,

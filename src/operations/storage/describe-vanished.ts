@@ -22,6 +22,7 @@ import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import { findDamage, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { toTreeName } from '../overlay/paths.ts';
+import { withPublishFlag } from '../requests/publish-flag.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getProjectDir, getTreeDir } from '../stack-paths.ts';
 import { readCreationTime } from './identify-storage.ts';
@@ -118,7 +119,8 @@ export async function describeVanished(
     const isNameable = found.every((other) => other.archive !== archive || isFindable(other.use));
     const only = isPartial && isNameable ? ` --only ${quoteWord(parts.join(','))}` : '';
     const fetch = replica ? `\`windlass backups fetch ${archive} --from ${replica}\` and ` : '';
-    return `to restore ${only ? 'it' : 'the whole stack'} from its last archive, ${preparation}run ${fetch}\`windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"\``;
+    const command = `windlass request restore ${name} --archive ${archive}${only} --reason "the data vanished"`;
+    return `to restore ${only ? 'it' : 'the whole stack'} from its last archive, ${preparation}run ${fetch}\`${withPublishFlag(deps, command)}\``;
   };
   const nowMs = deps.clock.nowMs();
   return found.map((loss) => {

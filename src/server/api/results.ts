@@ -20,6 +20,7 @@ import type { JobOutput } from '../../app/stacks/jobs.ts';
 import type { ContainerLogLine } from '../../app/stacks/logs.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
+import type { RestoreCommand } from '../../core/request/commands.ts';
 import type { Permission } from '../../core/sign-in/permission.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { StackEvent } from '../../core/status/event.ts';
@@ -68,6 +69,7 @@ export interface ApiResults {
   listBackupTimelines: BackupTimelines;
   getBackup: ArchiveDescription;
   listRequests: readonly RequestView[];
+  getRestoreCommand: RestoreCommand;
   reviewRequests: RequestReviews;
   countRequests: ResultOf<App['requests']['count']>;
   getRequest: RequestView;

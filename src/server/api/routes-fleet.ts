@@ -110,6 +110,14 @@ export const FLEET_ROUTES: readonly Route[] = [
       (await app.backups.show({ id: params['archive'] ?? '', ...query })).result,
   }),
   defineRoute({
+    id: 'getRestoreCommand',
+    method: 'GET',
+    path: '/backups/{archive}/restore-command',
+    summary: 'Show the arguments of the `windlass request` command that restores an archive',
+    cost: 'inspect',
+    handle: ({ app, params }) => app.requests.offerRestore({ id: params['archive'] ?? '' }),
+  }),
+  defineRoute({
     id: 'listRequests',
     method: 'GET',
     path: '/requests',

@@ -1,5 +1,6 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
 
+import type { FailedDrill } from '../../core/archive/failed-drill.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import type { ArchiveReason } from '../../core/archive/reason.ts';
 import type { RetentionHistory } from '../../core/archive/retention-change.ts';
@@ -34,6 +35,8 @@ export function defineArchiveScope(store: StateStore) {
     verifiedAtMs: new Repository<number>(store, 'archive-verified/'),
     /** When the archive last passed a drill. Only a drill proves that it can be restored. */
     drilledAtMs: new Repository<number>(store, 'archive-drilled/'),
+    /** Set while the archive's last drill is a failure. It is deleted when the archive leaves its last store. */
+    failedDrills: new Repository<FailedDrill>(store, 'last-drill-failed/'),
     /** What an archive had passed before it was found damaged. Only retention reads this. */
     formerProofs: new Repository<{ readonly wasDrilled: boolean; readonly wasVerified: boolean }>(
       store,

@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { App } from '../../../src/app/app.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { QUIET_CALL } from '../quiet-call.ts';
@@ -38,4 +39,37 @@ it('lists archives and failed backups by stack, and keeps the failures when the 
     stacks: [{ archives: [], runs }],
     fault: { code: 'FILES_FAILED' },
   });
+});
+
+it('is failing after a failed manual backup, and takes no safety archive for a backup', async () => {
+  const sim = new SimEnvironment();
+  onTestFinished(() => sim.dispose());
+  const archives = new SimArchives(sim);
+  const app = new App(sim.deps);
+  sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE });
+  await sim.apply();
+  archives.volumes.set('shop_data', { orders: 'three' });
+  const readTimeline = async () => (await sim.run(app.backups.timeline({ stack: 'shop' }))).stacks[0]!;
+  const backUp = async (purpose: 'backup' | 'safety') => {
+    await sim.run(sim.clock.sleep(60_000));
+    return sim.run(backup(sim.ctx, 'shop', { signal: QUIET_CALL.signal, purpose }));
+  };
+  await backUp('backup');
+  const { lastBackupMs } = await readTimeline();
+  expect(lastBackupMs).toBe(sim.deps.state.stack.lastBackups.get('shop')?.atMs);
+
+  archives.broken.set('shop_data', new Fault('FILES_FAILED', 'the disk is gone'));
+  await expect(backUp('backup')).rejects.toThrow();
+  archives.broken.clear();
+  await backUp('safety');
+  const failing = await readTimeline();
+  expect(failing.archives).toHaveLength(2);
+  expect(failing.lastBackupMs).toBe(lastBackupMs);
+  expect(failing.protection?.state).toBe('failing');
+  expect(failing.failure).toContain('the disk is gone');
+
+  await backUp('backup');
+  const repaired = await readTimeline();
+  expect(repaired.protection?.state).toBe('ok');
+  expect(repaired.failure).toBeNull();
 });

@@ -67,9 +67,13 @@ it('lists a request once, from its open pull request until after the merge', { t
   people.git('merge', '-q', 'change');
   await accept();
   expect(await review()).toMatchObject([{ pullRequest: null, approvedBy: ['bert'], mayStillSign: ['cleo'] }]);
-  await people.runAs('cleo', 'reject', 'old', '--tag');
+  await people.runAs('cleo', 'reject', 'old', '--tag', '--reason', 'still in use');
   await accept();
   expect(await review('old')).toMatchObject([{ state: 'rejected', isFinished: true, commands: null }]);
+  const [rejected] = await review('old');
+  expect(rejected?.cancellation).toEqual({ type: 'reject', principal: 'cleo' });
+  expect(rejected?.detail).toBe('cleo rejected the request: still in use');
+  expect(rejected?.withdrawCommand).toBeNull();
 });
 
 it('reports a controller without a trust anchor instead of failing', async () => {

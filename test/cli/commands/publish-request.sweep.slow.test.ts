@@ -284,3 +284,27 @@ describe('approve and reject with --push', () => {
     expect([code, listTags(origin).length, listLocalTags().length]).toEqual([5, 1, 1]);
   });
 });
+
+describe('a clone that is behind its remote', () => {
+  it.each(['main', 'work'])('publishes a request with --push on the branch %s', async (branch) => {
+    if (branch !== 'main') people.git('switch', '-q', '-c', branch);
+    const tip = advanceMain();
+    origin('update-ref', `refs/heads/${branch}`, tip);
+    const { code, json } = await people.runAs('anna', ...PURGE, '--id', 'one', '--push');
+    expect(code).toBe(0);
+    expect(json['published']).toBe(true);
+    expect(origin('rev-parse', `${branch}^`)).toBe(tip);
+  });
+
+  it('does not call an approval published while the remote lacks its request', async () => {
+    advanceMain();
+    await people.runAs('anna', ...PURGE, '--id', 'one', '--reason', 'unused');
+    const { code, json, err } = await people.runAs('bert', 'approve', 'one', '--push');
+    expect(code).toBe(1);
+    expect(json['published']).toBe(false);
+    people.sh('sh', '-c', `cd fleet && ${/next +(.*)/.exec(err)?.[1]}`);
+    const second = await cloneFor('cleo').windlass('approve', 'one', '--push');
+    expect(second.json['published']).toBe(true);
+    expect(second.json['state']).toBe('ready');
+  });
+});

@@ -2,6 +2,7 @@
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
 import { formatRestoreCaveat, listCaveats } from '../../../core/archive/caveats.ts';
+import { describeFailedDrill } from '../../../core/archive/failed-drill.ts';
 import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { oneLine } from '../../../core/escape-text.ts';
@@ -81,6 +82,10 @@ export const list: Command = {
         ),
       );
     if (!flags['all-stores']) for (const line of describeRemoved(found)) io.log(line);
+    const failures = archives.flatMap(({ id, failedDrill }) =>
+      failedDrill ? describeFailedDrill(id, failedDrill) : [],
+    );
+    for (const line of failures.slice(0, MAX_NOTED_IDS)) io.log(oneLine(line));
     const unreadable = archives.filter((archive) => archive.kind === 'damaged');
     for (const { id, why, wasOf } of unreadable)
       io.log(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
@@ -168,7 +173,7 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
     archive.kind === 'archive' ? formatSize(archive.sizeBytes) : '-',
     durationMs === null ? '-' : formatElapsed(durationMs),
     damagedAtMs === null ? formatSince(readAtMs) : `DAMAGED ${formatAge(nowMs - damagedAtMs)} ago`,
-    formatSince(verifiedAtMs),
+    archive.failedDrill ? `FAILED ${formatAge(nowMs - archive.failedDrill.atMs)} ago` : formatSince(verifiedAtMs),
   ];
 }
 
@@ -193,7 +198,8 @@ export const show: Command = {
     const app = await openServices('state');
     const input = { store: textFlag(flags, 'store'), id: args[0] ?? '', allFiles: json };
     const { result, details: read } = await app.backups.show(input);
-    const { signedBy } = result;
+    const { signedBy, failedDrill } = result;
+    const drill = failedDrill ? [`warning    ${oneLine(describeFailedDrill(read.id, failedDrill))}`] : [];
     if (json) {
       io.json(result);
       return EXIT.done;
@@ -206,6 +212,7 @@ export const show: Command = {
           `group      ${group}`,
           `created    ${new Date(madeAtMs).toISOString()} by Windlass ${windlass}`,
           `signed by  ${signedBy}`,
+          ...drill,
           ...(result.partial ? ['partial    a member is not whole; show the members for details'] : []),
           ...members.map((member) => `member     ${member.stack}: ${member.archive}`),
           ...edges.map(({ consumer, plug, provider }) => `integrates ${consumer}: ${plug} of ${provider}`),
@@ -223,6 +230,7 @@ export const show: Command = {
         ...(manifest.only ? [`only       ${manifest.only.join(', ')}`] : []),
         `revision   ${manifest.revision?.commit ?? 'none'}`,
         `signed by  ${signedBy}`,
+        ...drill,
         `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,
         ...manifest.payloads.map(
           (payload) =>

@@ -5,6 +5,7 @@ import { formatTitle, type RequestAction, signCommittedRequest } from '../../../
 import { listWarnings } from '../../../app/clone/signing-warnings.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { oneLine } from '../../../core/escape-text.ts';
+import { formatSigningCommand } from '../../../core/request/commands.ts';
 import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
 import { decodeUtf8, hashFileBytes } from '../../../core/trust/policy/policy-file.ts';
 import type { RequestEvaluation } from '../../../core/trust/request/request-evaluation.ts';
@@ -14,7 +15,8 @@ import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type CommandContext, textFlag, verboseFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatPublication, openPushRemote, publish, publishFlags } from '../../publish.ts';
+import type { Painter } from '../../io.ts';
+import { formatPublication, openPushRemote, type Publication, publish, publishFlags } from '../../publish.ts';
 import {
   formatSigner,
   instantFlag,
@@ -36,7 +38,7 @@ import { describePublishedRequest } from '../../views/request-facts.ts';
 import { formatOtherSettings, formatSigning } from '../../views/request-review.ts';
 import { locateInHead, locateOnRemote } from './locate-request.ts';
 import { knowsRequest, readAccount } from './read-account.ts';
-import { readSharedData, warnOfClients, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
+import { readSharedData, warnOfClients, warnOfFailedDrills, warnOfSecrets, warnOfSharedData } from './shared-data.ts';
 
 const isCancellation = (action: RequestAction): boolean => action === 'reject' || action === 'withdraw';
 
@@ -129,9 +131,14 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const warnings = [
     ...located.warnings,
     ...published.warnings.map(oneLine),
-    ...(published.isSummarised ? [] : warnOfSharedData(request, await readSharedData(context, reading))),
-    ...(published.isSummarised ? [] : warnOfClients(request, source)),
-    ...(published.isSummarised ? [] : (await warnOfSecrets(context, request, isLocal)).lines),
+    ...(await warnOfFailedDrills(context, request, reading)),
+    ...(published.isSummarised
+      ? []
+      : [
+          ...warnOfSharedData(request, await readSharedData(context, reading)),
+          ...warnOfClients(request, source),
+          ...(await warnOfSecrets(context, request, isLocal)).lines,
+        ]),
     ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
   ];
 
@@ -149,7 +156,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       ...formatAccount([...account.lines, ...published.losses]),
       ...signing,
       ...formatApprovals(before),
-      ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
+      ...[...new Set(warnings)].map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
     ].join('\n'),
   );
   if (isBlocked(action, before)) return reportBlocked(context, id, before);
@@ -180,23 +187,40 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     tags: result.tags,
     ...(branch === null ? {} : { branch: { name: branch, commit: statement.oid } }),
   });
-  if (json) io.json({ ...result, published: publication.state === 'published' });
+  // A rejection or withdrawal has its effect wherever the request is. Any other signature needs the request beside it.
+  const lacksRequest = publication.state === 'published' && located.isUnpublished && !isCancellation(action);
+  if (json) io.json({ ...result, published: publication.state === 'published' && !lacksRequest });
   else io.print(statement.tag ?? statement.oid);
-  const command = `windlass ${action === 'request' ? 'request sign' : action} ${id} --push`;
-  const next =
-    remote === null ? `${command}, or: ${publication.command}` : 'run the same command again; it will not sign twice';
+  const outcome = lacksRequest
+    ? formatMissingRequest(io.stderrPainter, id, publication.remote, authority.hint.ref.replace('refs/heads/', ''))
+    : formatPublication(io.stderrPainter, publication, adviseOnPush(action, id, publication));
   io.log(
     [
       ...formatStatementResult(io.stderrPainter, statement),
-      ...(lacks === null ? formatState(after) : []),
-      ...(mayCount ? formatPublication(io.stderrPainter, publication, next) : ['not published']),
+      ...(lacks === null && !lacksRequest ? formatState(after) : []),
+      ...(mayCount ? outcome : ['not published']),
       ...(isCancellation(action) && mayCount && publication.state !== 'published'
         ? [formatDetailRow('warning', 'the request can still run until this is published')]
         : []),
     ].join('\n'),
   );
-  if (publication.state === 'failed') return EXIT.failed;
+  if (publication.state === 'failed' || (lacksRequest && lacks === null)) return EXIT.failed;
   return lacks === null ? EXIT.done : EXIT.refused;
+}
+
+function adviseOnPush(action: RequestAction, id: string, { state, command }: Publication): string {
+  if (state !== 'local') return 'run the same command again; it will not sign twice';
+  return `${formatSigningCommand(action === 'request' ? 'request sign' : action, { id, subject: null })}, or: ${command}`;
+}
+
+function formatMissingRequest(painter: Painter, id: string, remote: string, branch: string): readonly string[] {
+  // A rebase drops the signature of the request's commit, so its tags must go along.
+  const tags = ['request', 'approve'].map((type) => `'refs/tags/windlass/${type}/${id}/*'`).join(' ');
+  return [
+    `${painter.paint('red', 'not published')}: ${remote} has your signature, but no branch or pull request has the request`,
+    formatDetailRow('next', `git pull --rebase ${remote} ${branch} && git push --atomic ${remote} HEAD ${tags}`),
+    formatDetailRow('', 'in the clone that has the request; your signature then counts'),
+  ];
 }
 
 /** A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed. */

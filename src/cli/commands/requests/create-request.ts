@@ -69,7 +69,12 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   };
 
   const completed = await completeUpgrade(context, service, fleet ? getFetchedRef(fleet) : 'HEAD', given);
-  const { document, facts, warnings } = await pinArchive(context, service, authority.commit, completed);
+  const {
+    document,
+    facts,
+    warnings,
+    failedDrills = [],
+  } = await pinArchive(context, service, authority.commit, completed);
   const pending =
     fleet &&
     (await findPendingRequest(fleet, reason === undefined ? document : { ...document, reason }, {
@@ -103,7 +108,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
     signer,
     facts,
     account,
-    warnings,
+    warnings: [...failedDrills, ...warnings],
     obstacle: route.checks ? obstacle : null,
     isSufficient: approves && isAlone,
   };
@@ -119,7 +124,7 @@ export async function createRequest(context: CommandContext, buildDocument: Docu
   const approval =
     approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
   const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
-  return publishRequest(context, { local, authority, draft, signed, approval, target, route, account });
+  return publishRequest(context, { local, authority, draft, signed, approval, target, route, account, failedDrills });
 }
 
 function readReasonFlag({ io, flags }: CommandContext): string | undefined {
@@ -152,6 +157,7 @@ interface CreatedRequest {
   readonly local: CloneService;
   readonly route: Route;
   readonly account: RequestAccount;
+  readonly failedDrills: readonly string[];
   readonly authority: CloneAuthority;
   readonly draft: RequestDraft;
   readonly signed: SignedRequest;
@@ -162,7 +168,7 @@ interface CreatedRequest {
 
 async function publishRequest(
   context: CommandContext,
-  { local, authority, draft, signed, approval, target, route, account }: CreatedRequest,
+  { local, authority, draft, signed, approval, target, route, account, failedDrills }: CreatedRequest,
 ): Promise<number> {
   const { io, json } = context;
   const { id, sha256 } = draft.file;
@@ -172,7 +178,13 @@ async function publishRequest(
   const tags = [...(twinTag === undefined ? [] : [twinTag]), ...(approval?.result.counts ? approval.result.tags : [])];
   const pushed =
     lacks === null && typeof target !== 'string'
-      ? await pushRequest(context, local, target.fleet, { draft, commit, tags, destination: target.destination })
+      ? await pushRequest(context, local, target.fleet, {
+          draft,
+          commit,
+          tags,
+          destination: target.destination,
+          warnings: failedDrills,
+        })
       : null;
   const result = { id, path: requestPath(id), sha256, commit, principal, counts: lacks === null, lacks };
   const branch = typeof target === 'string' ? target.replace('refs/heads/', '') : target.destination.branch;
@@ -191,7 +203,10 @@ async function publishRequest(
   const lines = [...formatApprovals(evaluation), ...(pushed?.lines ?? [])];
   if (typeof target === 'string' && !isPublished) {
     lines.push(...formatPublication(io.stderrPainter, await publish(null, { tags, branch: { name: branch, commit } })));
-    if (!isOnMain) lines.push(formatDetailRow('', `then open a pull request into ${getBranchName(authority)}`));
+    const advice = isOnMain
+      ? 'if this clone is behind its remote, run `git pull --rebase` first'
+      : `then open a pull request into ${getBranchName(authority)}`;
+    lines.push(formatDetailRow('', advice));
   }
   if (missing > 0)
     lines.push(formatDetailRow('then', `windlass approve ${id} --push, by ${missing} of ${mayStillSign.join(', ')}`));

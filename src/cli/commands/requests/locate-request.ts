@@ -27,6 +27,8 @@ export interface LocatedRequest {
   readonly evaluation: CloneRequestEvaluation;
   /** Says where the file is, as in `requests/ID.yaml at HEAD`. */
   readonly place: string;
+  /** Set if the remote was searched, and has the file in no branch and no pull request. */
+  readonly isUnpublished?: boolean;
   readonly warnings: readonly string[];
 }
 
@@ -82,6 +84,7 @@ export async function locateOnRemote(
     authority,
     evaluation,
     place: `in ${formatNameList(places, 4)}`,
+    isUnpublished: !isOnBranch && !version.isInPullRequest,
     warnings: isOnBranch
       ? []
       : [`no branch of ${remote.name} has this request; it can run only once it is on ${fleet.branch}`],

@@ -5,6 +5,7 @@ import { listDeclaredStacks } from '../../../app/clone/declared-stacks.ts';
 import {
   type ArchiveNeed,
   type ControllerInventory,
+  describeFailedDrills,
   describeKnownCaveats,
   findArchive,
   findLatestArchive,
@@ -38,6 +39,7 @@ export interface PinnedRequest {
   readonly document: RequestDocument;
   readonly facts: readonly string[];
   readonly warnings: readonly string[];
+  readonly failedDrills?: readonly string[];
 }
 
 export async function pinArchive(
@@ -60,6 +62,7 @@ export async function pinArchive(
     ...pinned,
     document: { ...chosen, ...signed },
     warnings: [...pinned.warnings, ...clients, ...lines, ...caveats.map(oneLine)],
+    failedDrills: describeFailedDrills(pinned.document as Request, inventory?.archives ?? []),
   };
 }
 

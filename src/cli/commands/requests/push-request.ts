@@ -4,7 +4,7 @@ import type { CloneService } from '../../../app/clone/clone-service.ts';
 import type { RequestDraft } from '../../../app/clone/new-request.ts';
 import { type Destination, followPush, markPending, prepareBranch } from '../../../app/clone/publish-request.ts';
 import type { RemoteFleet } from '../../../app/clone/remote-fleet.ts';
-import { codeBlock } from '../../../core/markdown/markdown.ts';
+import { codeBlock, text } from '../../../core/markdown/markdown.ts';
 import { formatSigningCommand } from '../../../core/request/commands.ts';
 import { decodeUtf8 } from '../../../core/trust/policy/policy-file.ts';
 import type { CommandContext } from '../../command.ts';
@@ -17,6 +17,8 @@ export interface RequestToPush {
   readonly commit: string;
   readonly tags: readonly string[];
   readonly destination: Destination;
+  /** Go into the pull request's description. */
+  readonly warnings: readonly string[];
 }
 
 export interface PushedRequest {
@@ -30,7 +32,7 @@ export async function pushRequest(
   context: CommandContext,
   local: CloneService,
   fleet: RemoteFleet,
-  { draft, commit: signedCommit, tags, destination }: RequestToPush,
+  { draft, commit: signedCommit, tags, destination, warnings }: RequestToPush,
 ): Promise<PushedRequest> {
   const { id } = draft.file;
   const { remote, branch: base } = fleet;
@@ -43,7 +45,7 @@ export async function pushRequest(
           branch: { name, commit },
           base,
           title: `Request ${id}`,
-          body: formatBody(draft),
+          body: formatBody(draft, warnings),
         })
       : {
           publication: await publish(remote, { tags, ...(commit === null ? {} : { branch: { name, commit } }) }),
@@ -71,9 +73,10 @@ export async function pushRequest(
   };
 }
 
-const formatBody = ({ file: { id, sha256 }, bytes }: RequestDraft): string =>
+const formatBody = ({ file: { id, sha256 }, bytes }: RequestDraft, warnings: readonly string[]): string =>
   [
     codeBlock(decodeUtf8(bytes) ?? '', 'yaml'),
+    ...warnings.map((warning) => `**Warning:** ${text(warning)}`),
     'The request runs once it is merged and has enough signatures. A review here is not a signature. To approve it:',
     codeBlock(formatSigningCommand('approve', { id, subject: sha256 }), 'sh'),
     'To reject it instead:',

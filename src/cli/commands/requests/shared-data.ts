@@ -1,4 +1,6 @@
-// Warns a signer of the other stacks and the secrets that a restore affects, before the controller has reported on it.
+// Warns a signer of failed drills, and of the stacks and secrets that a restore affects, before the controller reports on it.
+
+import { describeFailedDrills } from '../../../app/clone/known-archives.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { SharedServer, StatusReading } from '../../../core/published/document.ts';
@@ -28,6 +30,23 @@ export async function readSharedData(context: CommandContext, reading: StatusRea
   if (reading.kind === 'verified') return reading.document.sharedData ?? [];
   try {
     return (await context.hasState?.()) ? await (await context.openApp('state')).backups.sharedData() : [];
+  } catch (error) {
+    if (error instanceof Fault || error instanceof UsageError) return [];
+    throw error;
+  }
+}
+
+/** Reads both the status document and the state directory, because either may be the first to know of a drill. */
+export async function warnOfFailedDrills(
+  context: CommandContext,
+  request: Request,
+  reading: StatusReading,
+): Promise<readonly string[]> {
+  if (!('archive' in request)) return [];
+  const published = describeFailedDrills(request, (reading.kind === 'verified' && reading.document.archives) || []);
+  try {
+    if (published.length > 0 || !(await context.hasState?.())) return published;
+    return describeFailedDrills(request, await (await context.openApp('state')).backups.list({ allStores: true }));
   } catch (error) {
     if (error instanceof Fault || error instanceof UsageError) return [];
     throw error;

@@ -14,6 +14,7 @@ import type { RequestPremise } from '../../../state/records/request-premise.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../../trust/trust-snapshot.ts';
+import { choosePublishFlag } from '../publish-flag.ts';
 import { OPEN_STATES, recordOpenRequests } from '../record-activity.ts';
 import type { RequestHost } from '../request-host.ts';
 import { findRequestOutage } from '../request-nodes.ts';
@@ -177,6 +178,7 @@ function describeNextStep({ deps, nodeNames }: OperationContext, request: Reques
   const command = formatRecoverCommand(request, others, {
     namesNodes: nodeNames.length > 1,
     nowMs: deps.clock.nowMs(),
+    publish: choosePublishFlag(deps),
   });
   // A recovery connects a plug to a renamed provider only if it recovers that provider too.
   const cautions = Object.entries(request.rename ?? {})

@@ -11,6 +11,7 @@ import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isHalfDeployed } from '../../guards/unsettled-states.ts';
 import { findUsedDatabases } from '../../links/database-uses.ts';
+import { choosePublishFlag } from '../../requests/publish-flag.ts';
 import { listDeployedImages } from '../partial/compare-versions.ts';
 
 export interface RestoredMember {
@@ -86,6 +87,7 @@ async function runsNewerRelease(
 }
 
 function suggestRecovery(
+  { deps }: OperationContext,
   members: readonly RestoredMember[],
   partners: ReadonlyMap<string, string | undefined>,
 ): string {
@@ -97,7 +99,7 @@ function suggestRecovery(
     target: { stacks: [...members.map(({ target }) => target), ...partners.keys()] },
     archive: [...members.map(({ archive }) => archive), ...partners.values()].map((id) => id?.slice(0, 12)).join(','),
     reason: 'go back together',
-    publish: '--push',
+    publish: choosePublishFlag(deps),
   });
   return `to take them back together, run \`${command}\``;
 }
@@ -128,7 +130,7 @@ export async function warnOfNewerClients(
       : `; take ${stack} back first, by a revert in git or with \`windlass rollback ${stack}\``,
   );
   return [
-    `${subject} a newer release than the archive knew, which may migrate the restored rows again; ${suggestRecovery(members, partners)}${rollbacks.join('')}`,
+    `${subject} a newer release than the archive knew, which may migrate the restored rows again; ${suggestRecovery(ctx, members, partners)}${rollbacks.join('')}`,
   ];
 }
 
@@ -147,5 +149,5 @@ export async function warnOfStayingDatabases(
   const partners = new Map<string, string | undefined>();
   for (const { provider } of staying) partners.set(provider, await findPartner(ctx.deps, provider, manifest, period));
   const names = staying.map(({ server, provider }) => `database ${server} of ${provider}`).join(' and ');
-  return [`the rows that ${target} keeps in ${names} stay as they are; ${suggestRecovery(members, partners)}`];
+  return [`the rows that ${target} keeps in ${names} stay as they are; ${suggestRecovery(ctx, members, partners)}`];
 }

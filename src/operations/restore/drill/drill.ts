@@ -12,6 +12,7 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import { isCircumstance } from '../../../core/status/circumstance.ts';
 import { withSteps } from '../../../state/current-steps.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import { recordDrill } from '../../../state/failed-drills.ts';
 import { findLastRestore, toDataOrigin } from '../../../state/last-restore.ts';
 import { isLeaseLost, runUnfenced } from '../../../state/lease-scope.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
@@ -140,7 +141,10 @@ async function runDrill(
       async (error: unknown) => Promise.reject(await explainArchivedHooks(ctx, stack, evaluated.stack, error)),
     );
     const healthchecks = await listHealthchecks(isolatedCtx, evaluated.resolved.desired);
-    const copy = { stack, declared: stacks?.get(stack), isolated: isolatedCtx, restored: evaluated };
+    const lacksUpstreams = neighbours.some(
+      (other) => other.services.length > 0 && !members.some((member) => member.stack === other.stack),
+    );
+    const copy = { stack, declared: stacks?.get(stack), isolated: isolatedCtx, restored: evaluated, lacksUpstreams };
     const asked = await askRestoredCopy(ctx, copy, { ...options, note: onStep });
     evidence = { hasTests, healthchecks, answers: asked.answers };
     if (asked.fault) throw asked.fault;
@@ -231,7 +235,7 @@ function recordResult(
   const { stack, startedAtMs, revision } = run.record;
   const last: LastDrill = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
   const isVerified = result.outcome === 'verified';
-  state.stack.lastDrills.put(stack, last);
+  recordDrill(state, stack, last);
   if (isVerified) {
     state.archive.drilledAtMs.put(result.archive, last.atMs);
     state.stack.lastPassedDrills.put(stack, { archive: result.archive, atMs: last.atMs });

@@ -1,0 +1,28 @@
+// Works out the command with which a person requests the restore of an archive in their own clone.
+import { ignoreFault } from '../../core/fault.ts';
+import type { RestoreCommand } from '../../core/request/commands.ts';
+import { formatStackAddress } from '../../core/state/stack-address.ts';
+import { findPolicyRule } from '../../core/trust/policy/policy-rule.ts';
+import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { choosePublishFlag } from '../../operations/requests/publish-flag.ts';
+import { loadAcceptedTrust } from '../../operations/trust/accepted-trust.ts';
+
+export async function offerRestore(ctx: OperationContext, { id }: { readonly id: string }): Promise<RestoreCommand> {
+  const { deps } = ctx;
+  const catalog = new ArchiveCatalog(deps);
+  const { read } = await catalog.show(await catalog.find(id));
+  const isGroup = read.kind === 'group';
+  const stacks = isGroup ? read.manifest.members.map(({ stack }) => stack) : [read.manifest.stack];
+  // In a fleet with several nodes, a bare name may match several stacks.
+  const addresses = ctx.nodeNames.length > 1 ? stacks.map(formatStackAddress) : stacks;
+  const trust = await loadAcceptedTrust(deps, () => deps.source.fetch()).catch(ignoreFault);
+  const policy = trust?.chain.effective?.policy;
+  const rules = stacks.map((stack) => policy && findPolicyRule(policy, isGroup ? 'recover' : 'restore', stack)?.rule);
+  // With --approve, the command fails for a requester whose approval does not count.
+  const approves = rules.every(
+    (rule) => rule?.requesterMayApprove === true && rule.requesters.every((name) => rule.approvers?.includes(name)),
+  );
+  const target = isGroup ? { stacks: addresses } : { stack: addresses[0]! };
+  return { archive: read.id, target, approves, publish: choosePublishFlag(deps) };
+}
