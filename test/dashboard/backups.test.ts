@@ -1,6 +1,6 @@
 // Tests how the backups page rates a stack. It must never call data safe that is not.
 import { expect, it } from 'vitest';
-import { rateProtection } from '../../dashboard/src/pages/backups/describe.ts';
+import { explainRating, rateProtection } from '../../dashboard/src/pages/backups/describe.ts';
 import type { StackTimeline } from '../../src/app/backups/timeline.ts';
 
 function rate(fields: object, hasArchiveList = true) {
@@ -25,4 +25,11 @@ it.each([
 
 it('does not conclude anything from a store that it could not read', () => {
   expect(rate({ archives: [] }, false)).toBe('unknown');
+});
+
+it("explains a rating with its own reason, and not with another problem's", () => {
+  const warnings = [{ kind: 'partial', message: 'a mount is left out' }];
+  const timeline = { protection: { state: 'partial', warnings }, failure: 'a hook failed' } as unknown as StackTimeline;
+  expect(explainRating(timeline, 'partial')).toBe('a mount is left out');
+  expect(explainRating(timeline, 'damaged')).toBe('the last archive cannot be read');
 });

@@ -4,7 +4,13 @@ import { useTimeout } from '@mantine/hooks';
 import { Check, Copy } from 'lucide-react';
 import { useRef, useState } from 'react';
 
-export function CopyCommand({ command }: { readonly command: string }) {
+interface Props {
+  readonly command: string;
+  /** Set for a command within a sentence. */
+  readonly isInline?: boolean;
+}
+
+export function CopyCommand({ command, isInline = false }: Props) {
   const code = useRef<HTMLElement>(null);
   const [isCopied, setCopied] = useState(false);
   const reset = useTimeout(() => setCopied(false), 2_000);
@@ -21,11 +27,13 @@ export function CopyCommand({ command }: { readonly command: string }) {
   };
   const label = isCopied ? 'Copied' : 'Copy the command';
   return (
-    <div className="copy-command">
-      <code ref={code}>{command}</code>
-      <ActionIcon variant="default" aria-label={label} title={label} onClick={copy}>
+    <span className={isInline ? 'copy-command-inline' : 'copy-command'}>
+      <code ref={code} className={isInline ? 'mono' : undefined}>
+        {command}
+      </code>
+      <ActionIcon variant="default" size={isInline ? 24 : 'md'} aria-label={label} title={label} onClick={copy}>
         {isCopied ? <Check size={15} /> : <Copy size={15} />}
       </ActionIcon>
-    </div>
+    </span>
   );
 }

@@ -23,7 +23,7 @@ export default function BackupsPage({
         </Anchor>
       }
     >
-      <StackBackups key={stack} stack={stack} />
+      <StackBackups key={stack} stack={stack} offersBackup />
     </Page>
   );
 }

@@ -4,6 +4,8 @@ import { FileSignature } from 'lucide-react';
 import type { RequestReview, RequestReviews } from '../../../src/app/requests/review.ts';
 import { useApi } from '../api/queries.ts';
 import { Banner } from '../components/banner.tsx';
+import { CopyCommand } from '../components/copy-command.tsx';
+import { Message } from '../components/message.tsx';
 import { Page, Panel } from '../components/page.tsx';
 import { RelativeTime } from '../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../components/states.tsx';
@@ -67,8 +69,9 @@ function NoRequests({ name, hasAnchor }: { readonly name: string | undefined; re
           </>
         ) : (
           <>
-            Run <code>windlass trust init --admin NAME=KEY-FILE</code> in a clone, and add the <code>trust</code> block
-            that it prints to the controller's <code>windlass.yaml</code>. Until then, no request runs.
+            Run <CopyCommand isInline command="windlass trust init --admin NAME=KEY-FILE" /> in a clone, and add the{' '}
+            <code>trust</code> block that it prints to the controller's <code>windlass.yaml</code>. Until then, no
+            request runs.
           </>
         )}
       </EmptyState>
@@ -106,7 +109,7 @@ function RequestList({ requests, omitted }: RequestReviews) {
       )}
       {omitted > 0 && (
         <Text size="sm" c="dimmed">
-          {omitted} more are not listed. Run <code>windlass requests</code> to see them.
+          {omitted} more are not listed. Run <CopyCommand isInline command="windlass requests" /> to see them.
         </Text>
       )}
     </>
@@ -133,8 +136,10 @@ function FinishedRequest({ request }: { readonly request: RequestReview }) {
           <RequestBadge request={request} />
         </Group>
       </Group>
-      <Text size="sm" c="dimmed" lineClamp={2}>
-        {[justification, detail].filter(Boolean).join(' · ')}
+      <Text size="sm" c="dimmed" className="wrap-anywhere">
+        {justification}
+        {justification && detail && ' · '}
+        <Message text={detail} />
       </Text>
     </li>
   );

@@ -17,7 +17,7 @@ export function describeBackups(ui: Dashboard): void {
       const names = await findPanel(page, 'Stacks').getByRole('link').allTextContents();
       const expected = [billing, wiki, db, proxy];
       expect(names.filter((name) => expected.includes(name))).toEqual(expected);
-      expect(await findRow(page, billing).textContent()).toContain('Never backed up');
+      expect(await findRow(page, billing).textContent()).toContain('Failing');
       expect(await findRow(page, wiki).textContent()).toContain('Partial');
       await findRow(page, db).getByRole('img', { name: 'Backup; Drill passed; Backup', exact: true }).waitFor();
       const gaps = findPanel(page, 'Data in no backup').getByRole('listitem');
@@ -66,6 +66,34 @@ export function describeBackups(ui: Dashboard): void {
       await ui.checkLayout(page, 'archive');
       await page.setViewportSize({ width: 375, height: 740 });
       await ui.checkLayout(page, 'archive-phone');
+    });
+
+    it('marks an archive that has failed its drill, and leaves an empty reason out of its command', async () => {
+      const [archive] = JSON.parse(await ui.sample.windlass('backups', 'list', ui.sample.names.db, '-o', 'json'));
+      const failedDrill = { atMs: 1, code: 'HOOK_FAILED', message: 'no orders; see `windlass hooks db`' };
+      const prepare = (page: Page) =>
+        page.route(/\/api\/v1\/backups(?:\?|\/[0-9a-f]+$)/, async (route) => {
+          const found = await (await route.fetch()).json();
+          const mark = (one: object) => ({ ...one, failedDrill });
+          await route.fulfill({ json: Array.isArray(found) ? found.map(mark) : mark(found) });
+        });
+      const page = await ui.open(`/backups/archives/${archive.id}`, { prepare });
+      await page.getByText('Backup, failed its drill').waitFor();
+      await page.getByRole('alert').getByRole('button', { name: 'Copy the command' }).click();
+      await page.getByRole('button', { name: 'Copied' }).waitFor();
+      expect(await page.evaluate<string>('navigator.clipboard.readText()')).toBe('windlass hooks db');
+      await findPanel(page, 'Request a restore').getByText(`--archive ${archive.id} --pr`).waitFor();
+      await ui.checkLayout(page, 'archive-failed-drill');
+    });
+
+    it('takes a backup for an operator, and shows its failure', async () => {
+      const { billing } = ui.sample.names;
+      const page = await ui.open('/backups', { allowErrors: /status of [45]\d\d/ });
+      await findRow(page, billing).getByRole('button', { name: 'Back up' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Back up' }).click();
+      await findRow(page, billing).getByRole('status').getByText('Failed: ').waitFor();
+      await ui.checkLayout(page, 'backups-operator');
+      expect(await page.getByRole('main').textContent()).not.toContain('`');
     });
 
     it('shows a failed backup, an overdue one and an unreadable store', { tags: 'release-only' }, async () => {

@@ -26,8 +26,9 @@ export function describeRequests(ui: Dashboard): void {
       const file = readFileSync(join(ui.sample.folder, `clone/requests/${REQUESTS.waiting}.yaml`));
       const digest = createHash('sha256').update(file).digest('hex').slice(0, 16);
       await card.getByText(`windlass approve ${REQUESTS.waiting} --push --sha256 ${digest}`, { exact: true }).waitFor();
-      // Even an operator gets no button but the one that copies.
-      expect(await page.getByRole('main').getByRole('button').count()).toBe(1);
+      // Even an operator gets no button but those that copy.
+      expect(await card.getByRole('button').count()).toBe(2);
+      expect(await card.getByRole('button', { name: 'Copy the command' }).count()).toBe(2);
       await ui.checkLayout(page, 'requests');
       await page.getByRole('button', { name: 'Switch to the dark theme' }).click();
       await page.setViewportSize({ width: 375, height: 740 });
@@ -46,6 +47,22 @@ export function describeRequests(ui: Dashboard): void {
       expect(await card.textContent()).not.toContain('windlass approve');
       await page.getByRole('region', { name: 'History' }).getByText('executing').first().waitFor();
       await ui.checkLayout(page, 'request-finished');
+    });
+
+    it('shows a blocked request in red, with the command that withdraws it', async () => {
+      const blocked = { state: 'scheduled', reason: 'waits', detail: 'the archive is damaged', isBlocked: true };
+      const prepare = withReviews((reviews) => ({
+        ...reviews,
+        requests: [{ ...reviews.requests[0]!, ...blocked, headline: 'Approved, but blocked', commands: null }],
+      }));
+      const page = await ui.open('/requests', { prepare });
+      const card = page.getByRole('article', { name: REQUESTS.waiting });
+      await card.getByRole('alert').getByText('the archive is damaged').waitFor();
+      expect(await card.getAttribute('data-tone')).toBe('bad');
+      await card.getByRole('button', { name: 'Copy the command' }).click();
+      await card.getByRole('button', { name: 'Copied' }).waitFor();
+      expect(await page.evaluate<string>('navigator.clipboard.readText()')).toMatch(/^windlass withdraw \S+ --push/);
+      await ui.checkLayout(page, 'request-blocked');
     });
 
     it('links a pull request only if its address is a web page', async () => {

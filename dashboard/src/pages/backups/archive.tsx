@@ -6,6 +6,7 @@ import { describeReason } from '../../../../src/core/archive/reason.ts';
 import { formatRestoreCommand, type RestoreCommand } from '../../../../src/core/request/commands.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
+import { FLEET } from '../../../../src/core/state/stack-id.ts';
 import { formatAge } from '../../../../src/core/status/format-condition.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
@@ -15,7 +16,7 @@ import { Moment } from '../../components/moment.tsx';
 import { Page, Panel } from '../../components/page.tsx';
 import { ErrorState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
-import { describeArchive } from './describe.ts';
+import { describeArchive, formatArchiveSize } from './describe.ts';
 import { archiveHref, timelineHref } from './links.ts';
 import { MountList } from './mounts.tsx';
 
@@ -52,9 +53,8 @@ interface DetailsProps {
   readonly summary: ArchiveSummary | undefined;
 }
 
-function Details({ archive: { id, signedBy, partial, restored, manifest }, summary }: DetailsProps) {
+function Details({ archive: { id, signedBy, partial, failedDrill, restored, manifest }, summary }: DetailsProps) {
   const isOfStack = 'stack' in manifest;
-  const target = isOfStack ? { stack: manifest.stack } : { stacks: manifest.members.map(({ stack }) => stack) };
   const mono = (text: string | undefined) => text && <span className="mono">{text}</span>;
   const facts: readonly Fact[] = [
     [
@@ -79,6 +79,12 @@ function Details({ archive: { id, signedBy, partial, restored, manifest }, summa
       {summary?.damagedAtMs && (
         <Banner tone="bad" title="This archive is damaged">
           Found at <Moment ms={summary.damagedAtMs} />. Choose another archive, or fetch this one from a replica.
+        </Banner>
+      )}
+      {failedDrill && (
+        <Banner tone="bad" title="This archive failed its last drill">
+          {failedDrill.code}: {failedDrill.message}
+          <div>Its restore may fail in the same way.</div>
         </Banner>
       )}
       {partial && (
@@ -106,20 +112,21 @@ function Details({ archive: { id, signedBy, partial, restored, manifest }, summa
             </Panel>
           )}
         </Stack>
-        <RestorePanel archive={id} target={target} />
+        <RestorePanel archive={id} />
       </div>
     </>
   );
 }
 
 function listChecks(summary: ArchiveSummary): readonly Fact[] {
-  const { durationMs, readAtMs, verifiedAtMs, replicas } = summary;
+  const { durationMs, readAtMs, verifiedAtMs, failedDrill, replicas } = summary;
   const formatCheck = (ms: number | null) => (ms === null ? 'Never' : <Moment ms={ms} />);
   return [
     ['Taken', summary.reason && describeReason(summary.reason)],
-    ['Size', summary.kind === 'archive' && formatSize(summary.sizeBytes)],
+    ['Stored size', summary.kind === 'archive' && formatArchiveSize(summary)],
     ['Took', durationMs !== null && formatAge(Math.max(1_000, durationMs))],
     ['Digests checked', formatCheck(readAtMs)],
+    ['Failed a drill', failedDrill && formatCheck(failedDrill.atMs)],
     ['Passed a drill', formatCheck(verifiedAtMs)],
     [summary.store === undefined ? 'Replicas' : 'Only in replica', replicas.join(', ') || 'None'],
   ];
@@ -145,8 +152,12 @@ function Contents({
     <>
       <Panel title="Contents">
         <ul className="ruled-list">
-          {payloads.map(({ kind, name, plainBytes }) =>
-            formatItem(`${kind} ${name}`, name, `${kind} · ${formatSize(plainBytes)}`),
+          {payloads.map(({ kind, name, plainBytes, blob, restic }) =>
+            formatItem(
+              `${kind} ${name}`,
+              name,
+              `${kind} · ${formatSize(plainBytes)} unpacked, ${restic ? 'in restic' : `${formatSize(blob.sizeBytes)} stored`}`,
+            ),
           )}
           {vault.keys.map(({ scope, key }) => formatItem(`${scope} ${key}`, key, 'secret · encrypted'))}
           {images.map(({ service, reference }) => formatItem(service, reference, `image reference of ${service}`))}
@@ -169,30 +180,43 @@ function Contents({
   );
 }
 
-function RestorePanel({ archive, target }: Pick<RestoreCommand, 'archive' | 'target'>) {
+function RestorePanel({ archive }: { readonly archive: string }) {
+  const query = useApi<RestoreCommand>(`backups/${archive}/restore-command`, { live: FLEET });
   const [reason, setReason] = useState('');
   const [opensPullRequest, setOpensPullRequest] = useState(true);
   const publish = opensPullRequest ? '--pr' : '--push';
   return (
     <Panel title="Request a restore">
-      <Stack gap="sm">
-        <Text size="sm">
-          Run this in your clone of the repository. It shows what would be lost and signs a request, which runs once it
-          has its approvals.
-        </Text>
-        <TextInput
-          label="Reason"
-          placeholder="What happened?"
-          value={reason}
-          onChange={(event) => setReason(event.currentTarget.value)}
-        />
-        <Checkbox
-          label="Open a pull request, instead of pushing to the branch"
-          checked={opensPullRequest}
-          onChange={(event) => setOpensPullRequest(event.currentTarget.checked)}
-        />
-        <CopyCommand command={formatRestoreCommand({ archive, target, reason: reason.trim() || 'REASON', publish })} />
-      </Stack>
+      <QueryView query={query}>
+        {(offer) => (
+          <Stack gap="sm">
+            <Text size="sm">
+              Run this in your clone of the repository. It shows what would be lost and signs a request
+              {offer.approves && ' with your own approval'}, which runs once it has its approvals.
+            </Text>
+            <TextInput
+              label="Reason"
+              placeholder="What happened?"
+              value={reason}
+              onChange={(event) => setReason(event.currentTarget.value)}
+            />
+            {offer.publish && (
+              <Checkbox
+                label="Open a pull request, instead of pushing to the branch"
+                checked={opensPullRequest}
+                onChange={(event) => setOpensPullRequest(event.currentTarget.checked)}
+              />
+            )}
+            <CopyCommand
+              command={formatRestoreCommand({
+                ...offer,
+                reason: reason.trim() || undefined,
+                publish: offer.publish && publish,
+              })}
+            />
+          </Stack>
+        )}
+      </QueryView>
     </Panel>
   );
 }

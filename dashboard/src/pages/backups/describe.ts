@@ -6,16 +6,6 @@ import { formatSize } from '../../../../src/core/size.ts';
 import type { Rating } from '../../status/protection.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 
-/** The stored status covers scheduled backups only, so a failed manual one is taken from the history. */
-export function findFailure({ status, runs, archives }: StackTimeline): string | null {
-  if (status?.failing) return status.failing.message;
-  const failed = runs.find(({ operation, outcome }) => operation === 'backup' && outcome === 'failed');
-  const latestMs = Math.max(status?.last?.atMs ?? 0, ...archives.map(getCreationMs));
-  return failed && failed.startedAtMs > latestMs ? failed.message : null;
-}
-
-const getCreationMs = (archive: ArchiveSummary): number => (archive.kind === 'damaged' ? 0 : archive.madeAtMs);
-
 /**
  * Returns the controller's rating of the stack's backups, unless the last archive is gone or damaged. Only this page
  * can notice that, because it lists the archive store.
@@ -27,6 +17,15 @@ export function rateProtection({ protection, status, archives }: StackTimeline, 
   const last = archives.find(({ id }) => id === status?.last?.archive);
   return !last ? 'removed' : last.kind === 'damaged' ? 'damaged' : 'ok';
 }
+
+const RATING_REASONS: Partial<Record<Rating, string>> = {
+  damaged: 'the last archive cannot be read',
+  removed: 'the last archive is not in the store',
+};
+
+/** Gives the reason for this very rating, and not for another of the stack's problems. */
+export const explainRating = ({ protection }: StackTimeline, rating: Rating): string =>
+  protection?.warnings.find(({ kind }) => kind === rating)?.message ?? RATING_REASONS[rating] ?? '';
 
 export interface Entry extends Appearance {
   readonly key: string;
@@ -43,24 +42,27 @@ export function listEntries({ archives, runs }: Pick<StackTimeline, 'archives' |
   return entries.sort((a, b) => (b.atMs ?? Number.MAX_SAFE_INTEGER) - (a.atMs ?? Number.MAX_SAFE_INTEGER));
 }
 
+export const formatArchiveSize = ({ sizeBytes }: { readonly sizeBytes: number }): string =>
+  `${formatSize(sizeBytes)} of data and configuration`;
+
 export function describeArchive(archive: ArchiveSummary): Entry {
   const common = { key: archive.id, kind: 'backup', archive } as const;
   if (archive.kind === 'damaged')
     return { ...common, label: 'Unreadable archive', tone: 'bad', atMs: null, detail: archive.why };
   const isGroup = archive.kind === 'group';
   const name = isGroup ? `Group ${archive.group}` : archive.purpose === 'safety' ? 'Safety backup' : 'Backup';
-  const contents = isGroup ? archive.members.map(({ stack }) => stack).join(', ') : formatSize(archive.sizeBytes);
+  const contents = isGroup ? archive.members.map(({ stack }) => stack).join(', ') : formatArchiveSize(archive);
   const place = archive.store === undefined ? 'copied to' : 'only in replica';
   const copies = archive.replicas.length > 0 ? `${place} ${archive.replicas.join(', ')}` : '';
   const origin = [
     archive.reason && describeReason(archive.reason),
     archive.commit && `commit ${archive.commit.slice(0, 7)}`,
   ];
-  const detail = [contents, ...origin, archive.verifiedAtMs === null ? '' : 'passed a drill', copies]
-    .filter(Boolean)
-    .join(' · ');
+  const hasPassed = archive.verifiedAtMs !== null && !archive.failedDrill;
+  const detail = [contents, ...origin, hasPassed && 'passed a drill', copies].filter(Boolean).join(' · ');
   const entry = { ...common, atMs: archive.madeAtMs, detail };
   if (archive.damagedAtMs !== null) return { ...entry, label: `${name}, damaged`, tone: 'bad' };
+  if (archive.failedDrill) return { ...entry, label: `${name}, failed its drill`, tone: 'bad' };
   return archive.partial
     ? { ...entry, label: `${name}, partial`, tone: 'warn' }
     : { ...entry, label: name, tone: 'good' };

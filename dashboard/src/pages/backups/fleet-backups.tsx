@@ -7,13 +7,15 @@ import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
 import type { BackupTimelines, StackTimeline } from '../../../../src/app/backups/timeline.ts';
 import { useApi, useStacks } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
+import { Message } from '../../components/message.tsx';
 import { Page, Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { useQueryParams } from '../../frame/location.ts';
 import { PROTECTION, type Rating } from '../../status/protection.ts';
-import { describeArchive, findFailure, listEntries, rateProtection } from './describe.ts';
+import { BackUp } from './back-up.tsx';
+import { describeArchive, explainRating, listEntries, rateProtection } from './describe.ts';
 import { EntryList, EntryStrip } from './entries.tsx';
 import { timelineHref } from './links.ts';
 import { MountList } from './mounts.tsx';
@@ -104,9 +106,11 @@ function StackTable({ stacks }: { readonly stacks: readonly RatedStack[] }) {
         <table className="backup-table">
           <thead>
             <tr>
-              {['Stack', 'State', 'Timeline, newest last', 'Last backup', 'Next backup', 'Last drill'].map((name) => (
-                <th key={name}>{name}</th>
-              ))}
+              {['Stack', 'State', 'Timeline, newest last', 'Last backup', 'Next backup', 'Last drill', 'Action'].map(
+                (name) => (
+                  <th key={name}>{name}</th>
+                ),
+              )}
             </tr>
           </thead>
           <tbody>
@@ -130,9 +134,8 @@ function StackTable({ stacks }: { readonly stacks: readonly RatedStack[] }) {
 }
 
 function StackRow({ timeline, protection }: RatedStack) {
-  const { stack, status, lastDrill } = timeline;
+  const { stack, isDeployed, status, lastBackupMs, lastDrill } = timeline;
   const entries = listEntries(timeline);
-  const lastMs = entries.find(({ archive, atMs }) => archive && atMs)?.atMs ?? status?.last?.atMs;
   return (
     <tr data-quiet={protection === 'no-data' || undefined}>
       <th scope="row">
@@ -140,7 +143,7 @@ function StackRow({ timeline, protection }: RatedStack) {
           {stack}
         </Anchor>
         <Text size="xs" c="dimmed" lineClamp={2}>
-          {findFailure(timeline) ?? timeline.protection?.warnings[0]?.message}
+          <Message text={explainRating(timeline, protection)} />
         </Text>
       </th>
       <td>
@@ -148,12 +151,13 @@ function StackRow({ timeline, protection }: RatedStack) {
       </td>
       <td>{entries.length > 0 && <EntryStrip entries={entries} />}</td>
       <td data-label="Last backup">
-        {lastMs ? <RelativeTime ms={lastMs} /> : protection === 'no-data' ? '–' : 'Never'}
+        {lastBackupMs ? <RelativeTime ms={lastBackupMs} /> : protection === 'no-data' ? '–' : 'Never'}
       </td>
       <td data-label="Next backup">{status?.nextMs ? <RelativeTime ms={status.nextMs} /> : 'No schedule'}</td>
       <td data-label="Last drill">
         <LastDrill drill={lastDrill} />
       </td>
+      <td>{isDeployed && protection !== 'no-data' && <BackUp stack={stack} />}</td>
     </tr>
   );
 }

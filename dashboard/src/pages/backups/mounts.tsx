@@ -50,7 +50,7 @@ export function MountList({ mounts, limit }: { readonly mounts: readonly ListedM
                 </>
               )}
               {type.replace('-', ' ')} at {service}:{target}
-              {status === 'uncovered' && detail && ` · ${detail}`}
+              {status === 'uncovered' && detail && <Message text={` · ${detail}`} />}
             </Text>
             {help && (
               <Text size="sm">

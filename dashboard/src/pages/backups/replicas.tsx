@@ -2,6 +2,7 @@
 import { Group, Text } from '@mantine/core';
 import type { ReplicaStatus } from '../../../../src/operations/archive/replica-status.ts';
 import { useApi } from '../../api/queries.ts';
+import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { QueryView } from '../../components/states.tsx';
@@ -50,7 +51,7 @@ function ReplicaItem({ name, lastMs, failing }: Replica) {
       )}
       {failing && (
         <Text size="sm">
-          {failing.code}: {failing.message}. Next attempt: <RelativeTime ms={failing.nextMs} />.
+          {failing.code}: <Message text={failing.message} />. Next attempt: <RelativeTime ms={failing.nextMs} />.
         </Text>
       )}
     </li>

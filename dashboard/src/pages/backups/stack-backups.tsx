@@ -16,19 +16,28 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { PROTECTION } from '../../status/protection.ts';
-import { DRILL_RESULTS, findFailure, listEntries, rateProtection } from './describe.ts';
+import { BackUp } from './back-up.tsx';
+import { DRILL_RESULTS, listEntries, rateProtection } from './describe.ts';
 import { EntryList } from './entries.tsx';
 import { MountList } from './mounts.tsx';
 
 /** Retention, replication and a failed manual backup change the timeline without an event. */
 export const TIMELINE_POLL_MS = 30_000;
 
-export function StackBackups({ stack }: { readonly stack: string }) {
+interface Props {
+  readonly stack: string;
+  /** The stack's page has its own button. */
+  readonly offersBackup?: boolean;
+}
+
+export function StackBackups({ stack, offersBackup = false }: Props) {
   const options = { params: { stack }, live: stack, pollMs: TIMELINE_POLL_MS };
   const query = useApi<BackupTimelines>('backups/timeline', options);
   return (
     <QueryView query={query}>
-      {({ stacks: [timeline], fault }) => timeline && <Timeline timeline={timeline} fault={fault} />}
+      {({ stacks: [timeline], fault }) =>
+        timeline && <Timeline timeline={timeline} fault={fault} offersBackup={offersBackup} />
+      }
     </QueryView>
   );
 }
@@ -38,18 +47,24 @@ export function StoreProblem({ fault }: Pick<BackupTimelines, 'fault'>) {
   return (
     <Banner tone="bad" title="Cannot list the archives">
       {fault.code}: {fault.message}
-      <div>Help: {fault.help}</div>
+      <div>
+        Help: <Message text={fault.help} />
+      </div>
     </Banner>
   );
 }
 
-function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pick<BackupTimelines, 'fault'>) {
-  const { stack, isDeployed, status, archives, archiveCount } = timeline;
+interface TimelineProps extends Pick<BackupTimelines, 'fault'> {
+  readonly timeline: StackTimeline;
+  readonly offersBackup: boolean;
+}
+
+function Timeline({ timeline, fault, offersBackup }: TimelineProps) {
+  const { stack, isDeployed, status, archives, archiveCount, failure } = timeline;
   const options = { params: { stack }, live: stack, enabled: isDeployed };
   const coverage = useApi<readonly StackCoverage[]>('backups/coverage', options);
   const { label, tone } = PROTECTION[rateProtection(timeline, fault === null)];
   const entries = listEntries(timeline);
-  const failure = findFailure(timeline);
   const lacksBackup = archiveCount === 0 && fault === null;
   return (
     <Stack gap="md">
@@ -74,11 +89,13 @@ function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pi
         .map(({ kind, message, help }) => (
           <Banner key={message} tone={PROTECTION[kind].tone === 'bad' ? 'bad' : 'warn'} title={PROTECTION[kind].label}>
             {message}
-            <div>Help: {help}</div>
+            <div>
+              Help: <Message text={help} />
+            </div>
           </Banner>
         ))}
       <div className="backup-columns">
-        <Panel title="Timeline">
+        <Panel title="Timeline" actions={offersBackup && isDeployed && <BackUp stack={stack} />}>
           <EntryList entries={entries} />
           {entries.length === 0 && fault === null && (
             <EmptyState icon={Archive} title="No backups yet">
@@ -112,7 +129,7 @@ function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pi
 }
 
 function Schedules({
-  timeline: { status, lastDrill, drillSchedule, drillTimezone },
+  timeline: { status, lastBackupMs, lastDrill, drillSchedule, drillTimezone },
 }: {
   readonly timeline: StackTimeline;
 }) {
@@ -127,7 +144,7 @@ function Schedules({
   return (
     <Facts
       facts={[
-        ['Last backup', status?.last ? <Moment key="last" ms={status.last.atMs} /> : 'Never'],
+        ['Last backup', lastBackupMs ? <Moment key="last" ms={lastBackupMs} /> : 'Never'],
         ['Schedule', formatSchedule(status?.schedule, status?.timezone)],
         ['Next backup', status?.nextMs && <Moment key="next" ms={status.nextMs} />],
         ['Last drill', <LastDrill key="drill" drill={lastDrill} />],

@@ -17,8 +17,8 @@ const TONES: Readonly<Record<string, Tone>> = {
   gone: 'neutral',
 };
 
-export function getTone({ state, reason, obstacles }: RequestReview): Tone {
-  if (obstacles) return 'bad';
+export function getTone({ state, reason, isBlocked }: RequestReview): Tone {
+  if (isBlocked) return 'bad';
   return reason === 'request-unsigned' ? 'warn' : (TONES[state] ?? 'bad');
 }
 

@@ -5,7 +5,7 @@ import type { ReactNode } from 'react';
 import type { RequestReview } from '../../../../src/app/requests/review.ts';
 import { oneLine } from '../../../../src/core/escape-text.ts';
 import { formatItemName } from '../../../../src/core/request/item-name.ts';
-import { hasRun } from '../../../../src/core/request/lifecycle.ts';
+import { hasRun, WAITING_REASON } from '../../../../src/core/request/lifecycle.ts';
 import type { RequestedArchive } from '../../../../src/core/request/summary.ts';
 import { reachesData } from '../../../../src/core/request/summary.ts';
 import { getAccountTitle } from '../../../../src/core/request/title.ts';
@@ -18,7 +18,7 @@ import { formatMoment, Moment } from '../../components/moment.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RequestProgress } from '../../components/request-progress.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
-import { formatReason, shortenIds } from '../../status/labels.ts';
+import { formatReason } from '../../status/labels.ts';
 import { archiveHref } from '../backups/links.ts';
 import { formatTitle, getTone, isOpen, RequestBadge, requestHref } from './describe.tsx';
 import './requests.css';
@@ -29,7 +29,7 @@ interface Props {
 
 /** `level` is that of the card's heading. */
 export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 }) {
-  const { id, state, reason, detail, help, warnings, commands, items } = request;
+  const { id, state, detail, help, warnings, commands, items, isBlocked, withdrawCommand } = request;
   const tone = getTone(request);
   const section = (title: string, content: ReactNode) => (
     <div>
@@ -48,12 +48,12 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
           </Title>
           <RequestBadge request={request} />
         </Group>
-        {request.activity && (
+        {request.activity && !isBlocked && (
           <RequestProgress activity={request.activity} title={request.activity.isRunning ? 'Running now' : 'Waiting'} />
         )}
         {state !== 'awaitingApprovals' && (detail || help) && (
-          <Banner tone={tone} title={request.isFinished ? 'Outcome' : reason}>
-            {shortenIds(detail)}
+          <Banner tone={tone} title={getDetailTitle(request)}>
+            {detail}
             {help && (
               <div>
                 Help: <Message text={help} />
@@ -81,25 +81,44 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
             getAccountTitle(request),
             <ul className="ruled-list request-losses wrap-anywhere" data-tone="neutral">
               {request.account.lines.map((line) => (
-                <li key={line}>{oneLine(line)}</li>
+                <li key={line}>
+                  <Message text={oneLine(line)} />
+                </li>
               ))}
             </ul>,
           )}
         {items.length > 0 &&
-          section('Results', <Facts facts={items.map(({ item, state }) => [formatItemName(item), state])} />)}
+          section(
+            'Results',
+            <Facts
+              facts={items.map(({ item, state }) => [formatItemName(item), <Message key={item} text={state} />])}
+            />,
+          )}
         {commands &&
           section(
             'To approve, run this in your own clone',
             <>
               <CopyCommand command={commands.approve} />
               <Text size="sm" c="dimmed" mt={6} className="wrap-anywhere">
-                It signs only the version shown here. To stop the request, run <code>{commands.reject}</code>.
+                It signs only the version shown here. To stop the request, run{' '}
+                <CopyCommand isInline command={commands.reject} />.
               </Text>
             </>,
+          )}
+        {withdrawCommand &&
+          !commands &&
+          section(
+            `To withdraw it, ${request.requester} runs this in a clone`,
+            <CopyCommand command={withdrawCommand} />,
           )}
       </Stack>
     </Paper>
   );
+}
+
+function getDetailTitle({ isFinished, reason }: RequestReview): string {
+  if (isFinished) return 'Outcome';
+  return reason === WAITING_REASON ? 'Why it cannot start' : reason;
 }
 
 function listFacts(request: RequestReview): readonly Fact[] {
@@ -137,7 +156,9 @@ function listArchiveFacts({
   uncovered,
   only,
   drilledAtMs,
+  failedDrill,
 }: RequestedArchive): readonly Fact[] {
+  const passed = drilledAtMs === null ? 'Never passed one' : `Passed ${formatMoment(drilledAtMs)}`;
   const scope = only ? `Only ${only.join(', ')}` : 'Complete';
   return [
     [
@@ -151,12 +172,21 @@ function listArchiveFacts({
     ],
     ['Backed up', <Moment key="created" ms={madeAtMs} />],
     ['Coverage', uncovered.length === 0 ? scope : <strong key="partial">Partial: {uncovered.join('; ')}</strong>],
-    ['Drill', drilledAtMs === null ? 'Never passed one' : `Passed ${formatMoment(drilledAtMs)}`],
+    [
+      'Drill',
+      failedDrill ? (
+        <StatusBadge key="drill" tone="bad">
+          Failed {formatMoment(failedDrill.atMs)}
+        </StatusBadge>
+      ) : (
+        passed
+      ),
+    ],
   ];
 }
 
 function Signatures({ request }: Props) {
-  const { requester, approvedBy, missing, mayStillSign, ignored } = request;
+  const { requester, approvedBy, missing, mayStillSign, ignored, cancellation } = request;
   if (requester === null && hasRun(request.snapshot))
     return <Text size="sm">This controller has no record of the signatures. They are in git.</Text>;
   const required = approvedBy.length + missing;
@@ -187,6 +217,13 @@ function Signatures({ request }: Props) {
             </StatusBadge>
           </li>
         ))}
+        {cancellation && (
+          <li>
+            <StatusBadge plain tone={cancellation.type === 'reject' ? 'bad' : 'neutral'}>
+              {cancellation.principal} {cancellation.type === 'reject' ? 'rejected' : 'withdrew'}
+            </StatusBadge>
+          </li>
+        )}
         {missing > 0 &&
           mayStillSign.map((name) => (
             <li key={name}>

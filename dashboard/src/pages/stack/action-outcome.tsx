@@ -16,7 +16,7 @@ import type { Actions } from './use-actions.ts';
 const succeed = (label: string): Appearance => ({ label, tone: 'good' });
 
 function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult): Appearance {
-  const name = `${archive.slice(0, 12)}, ${formatSize(sizeBytes)}`;
+  const name = `${archive.slice(0, 12)}, ${formatSize(sizeBytes)} of stored data`;
   if (!partial) return succeed(`Backed up to archive ${name}`);
   const reasons = gaps.map(({ detail, help }) => `${detail}: ${help}`);
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
