@@ -1,6 +1,6 @@
 // Says where asking a stack's copy shows nothing, and which `ask` settings would change that.
 import type { LoadedStack } from '../spec/loaded.ts';
-import { isStarting, isWorking, type ServiceAnswer } from './compare.ts';
+import { isGatewayError, isStarting, isWorking, type ServiceAnswer } from './compare.ts';
 import { type Answer, describeAnswer } from './evidence.ts';
 
 /** FTP, SSH, mail, DNS, SMB, LDAP, MQTT, databases, AMQP, caches and Minecraft. Any other port may speak HTTP. */
@@ -45,7 +45,8 @@ export function findBlindSpot(
     text: `${service}:${port} is open on the live stack but never answered`,
     cure: 'wait' as const,
   }));
-  const asked = answers.filter(isAsked);
+  // No setting could make a proxy answer without its upstreams.
+  const asked = answers.filter((one) => isAsked(one) && !one.answer.lacksUpstream);
   const useless = (asked.some(({ answer }) => isWorking(answer)) ? [] : asked).map(({ service, path, answer }) => ({
     service,
     text: describeAnswer({ service, path, before: null, after: answer, verdict: 'unproven' }),
@@ -58,9 +59,11 @@ export function findBlindSpot(
   const present = typeof ask[service] === 'object' ? ask[service] : {};
   const line = `ask: ${formatYaml({ ...ask, [service]: { ...present, [cure]: CURES[cure].example } })}`;
   const check = cure === 'wait' ? `check that the backup holds all that ${service} needs, or ` : '';
+  const isGateway = asked.some((one) => one.service === service && isGatewayError(one.answer));
+  const optOut = `; if ${service} is a proxy whose upstreams are not in the copy, set \`ask: ${formatYaml({ ...ask, [service]: false })}\` instead`;
   return {
     message: `a broken version could pass unnoticed: on a copy, ${findings.map(({ text }) => text).join(', and ')}`,
-    help: `${check}put ${CURES[cure].what} into stack.yaml, as in \`${line}\``,
+    help: `${check}put ${CURES[cure].what} into stack.yaml, as in \`${line}\`${isGateway ? optOut : ''}`,
   };
 }
 

@@ -24,6 +24,9 @@ export const isServerError = ({ status }: Answer): boolean => status >= 500;
 export const isStarting = ({ status, isStartNotice }: Answer): boolean =>
   isStartNotice ?? (status >= 502 && status <= 504);
 
+/** How a proxy answers if it cannot reach its upstream. */
+export const isGatewayError = ({ status }: Answer): boolean => status === 502 || status === 504;
+
 export const isRefusal = ({ status, isSignIn, isLoop, isDeadEnd }: Answer): boolean =>
   isLoop === true || ([400, 403, 421].includes(status) && !isSignIn && !isDeadEnd);
 

@@ -15,6 +15,8 @@ export interface Answer {
   readonly isLoop?: true;
   /** Set if the page needs what a copy lacks, such as a certificate or another server. */
   readonly isDeadEnd?: true;
+  /** Set for a gateway's error, if the stack's settings name services of other stacks that the copy lacks. */
+  readonly lacksUpstream?: true;
   /** Set if the page reports an error or has turned blank, although its status is 200. */
   readonly isErrorPage?: true;
   /** Set if the page only says that the application is starting, although its status is 200. */
@@ -84,6 +86,7 @@ export function describeAnswer({ service, path, before, after, verdict, isOnLoop
       answer.isErrorPage && (answer.page?.bytes === 0 ? 'with a blank page' : 'with an error page'),
       answer === after && before && hasLostAssets(before, answer) && 'with missing scripts or styles',
       answer.isDeadEnd && (answer.status === 400 ? 'without a certificate' : 'with a redirect that cannot be followed'),
+      answer.lacksUpstream && 'without its upstreams in other stacks',
       answer.isLoop && 'in a circle of redirects',
       answer.path !== asked && `at ${answer.path}`,
     ]

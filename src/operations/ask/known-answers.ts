@@ -2,7 +2,13 @@
 // works in isolation.
 
 import { type BlindSpot, findBlindSpot, OTHER_PROTOCOLS } from '../../core/ask/blind-spots.ts';
-import { compareAnswers, isWorking, provesNothing, type ServiceAnswer } from '../../core/ask/compare.ts';
+import {
+  compareAnswers,
+  isGatewayError,
+  isWorking,
+  provesNothing,
+  type ServiceAnswer,
+} from '../../core/ask/compare.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { State } from '../../state/state.ts';
 import type { FirstAnswers } from './first-answers.ts';
@@ -13,7 +19,12 @@ import type { FirstAnswers } from './first-answers.ts';
  */
 export function rememberAnswers(state: State, stack: string, first: FirstAnswers): void {
   if (first.obstacles.size > 0) return;
-  const answers = withKnownAnswers(first, state.stack.answers.get(stack) ?? []);
+  const earlier = state.stack.answers.get(stack) ?? [];
+  // Only a drill finds out that a proxy's upstreams are missing, and a rehearsal must not erase that.
+  const answers = withKnownAnswers(first, earlier).map(
+    (now) =>
+      earlier.find((one) => one.answer.lacksUpstream && isSameRequest(one, now) && isGatewayError(now.answer)) ?? now,
+  );
   const useful = answers.filter(({ answer }) => !answer.guessedPath || isWorking(answer));
   state.stack.answers.put(stack, useful.map(toLastingAnswer));
   const closed = [...first.missingPorts].flatMap(([service, ports]) =>

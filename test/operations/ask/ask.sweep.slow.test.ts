@@ -548,6 +548,26 @@ describe('a drill', () => {
     expect(await run()).toMatchObject({ outcome: 'verified' });
   });
 
+  it('does not advise a longer wait for a proxy whose upstreams are not in the copy', async () => {
+    const { fleet, run } = await prepare({ 80: page(502) });
+    const { sim, world } = fleet;
+    const readBlindSpot = async () => (await sim.run(getStack(world.ctx, { stack }))).blindSpot;
+    await run();
+    expect((await readBlindSpot()).help).toContain('ask: { web: false }');
+
+    sim.world.engine.addNetwork({ name: 'edge', labels: {} });
+    const edge = 'networks: { default: { name: edge, external: true } }\n';
+    sim.source.push({
+      'shop/compose.yaml': compose(2).replace('VERSION: "2"', 'VERSION: "2", UPSTREAM: "http://blog:80"') + edge,
+      'shop/stack.yaml': `${HEAD}timeout: 90s\n`,
+      'blog/compose.yaml': `services: { blog: { image: "windlass-test/web:1", environment: { VERSION: "1" } } }\n${edge}`,
+    });
+    await sim.run(fleet.commands.deployments.apply({ stacks: [], prune: false }, fleet.call));
+    await sim.run(fleet.commands.backups.create({ stack }, fleet.call));
+    expect((await run()).evidence.answers).toMatchObject([{ verdict: 'unproven', after: { lacksUpstream: true } }]);
+    expect(await readBlindSpot()).toBeUndefined();
+  });
+
   it('passes an application that has never worked in isolation', async () => {
     const { run } = await prepare({ 80: page(500) });
     await run();

@@ -1,5 +1,5 @@
 // Asks the application that a drill has restored, and compares its answers with those of earlier copies.
-import { compareAnswers, isWorking, listSide, type ServiceAnswer } from '../../../core/ask/compare.ts';
+import { compareAnswers, isGatewayError, isWorking, listSide, type ServiceAnswer } from '../../../core/ask/compare.ts';
 import type { ComparedAnswer } from '../../../core/ask/evidence.ts';
 import { listAskedServices } from '../../../core/ask/settings.ts';
 import type { Fault } from '../../../core/fault.ts';
@@ -25,11 +25,13 @@ export interface DrilledCopy {
   readonly declared: LoadedStack | undefined;
   readonly isolated: OperationContext;
   readonly restored: EvaluatedStack;
+  /** Whether the stack's settings name services of other stacks that were not copied with it. */
+  readonly lacksUpstreams: boolean;
 }
 
 export async function askRestoredCopy(
   ctx: OperationContext,
-  { stack, declared, isolated, restored }: DrilledCopy,
+  { stack, declared, isolated, restored, lacksUpstreams }: DrilledCopy,
   { signal, note }: CopyOptions,
 ): Promise<DrilledAnswers> {
   const { state, settings } = ctx.deps;
@@ -56,7 +58,7 @@ export async function askRestoredCopy(
   const answers = [
     ...compared.filter(({ service }) => !later.answers.some((one) => one.service === service)),
     ...later.answers,
-  ];
+  ].map((one) => (lacksUpstreams ? markMissingUpstream(one) : one));
   const fault = findAnswerFault(answers);
   if (!fault) rememberAnswers(state, stack, { ...first, answers: listSide(answers, 'after') });
   const blindSpot = readBlindSpot(state, stack, declared);
@@ -65,4 +67,11 @@ export async function askRestoredCopy(
     gaps: [...describeObstacles(first), ...(blindSpot ? [blindSpot.message, blindSpot.help] : [])],
     fault: fault && (await withServiceLog(copy, restored.stack, fault, signal)),
   };
+}
+
+/** An answer that has turned into an error stays a failure, because an earlier copy needed no upstream for it. */
+function markMissingUpstream(compared: ComparedAnswer): ComparedAnswer {
+  const { after, verdict } = compared;
+  if (verdict !== 'unproven' || !after || !isGatewayError(after)) return compared;
+  return { ...compared, after: { ...after, lacksUpstream: true } };
 }
