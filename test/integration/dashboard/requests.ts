@@ -27,8 +27,9 @@ export function describeRequests(ui: Dashboard): void {
       const digest = createHash('sha256').update(file).digest('hex').slice(0, 16);
       await card.getByText(`windlass approve ${REQUESTS.waiting} --push --sha256 ${digest}`, { exact: true }).waitFor();
       // Even an operator gets no button but those that copy.
-      expect(await card.getByRole('button').count()).toBe(2);
-      expect(await card.getByRole('button', { name: 'Copy the command' }).count()).toBe(2);
+      const commands = await card.locator('code', { hasText: /^windlass / }).count();
+      expect(await card.getByRole('button').count()).toBe(commands);
+      expect(await card.getByRole('button', { name: 'Copy the command' }).count()).toBe(commands);
       await ui.checkLayout(page, 'requests');
       await page.getByRole('button', { name: 'Switch to the dark theme' }).click();
       await page.setViewportSize({ width: 375, height: 740 });
@@ -59,7 +60,7 @@ export function describeRequests(ui: Dashboard): void {
       const card = page.getByRole('article', { name: REQUESTS.waiting });
       await card.getByRole('alert').getByText('the archive is damaged').waitFor();
       expect(await card.getAttribute('data-tone')).toBe('bad');
-      await card.getByRole('button', { name: 'Copy the command' }).click();
+      await card.getByRole('button', { name: 'Copy the command' }).last().click();
       await card.getByRole('button', { name: 'Copied' }).waitFor();
       expect(await page.evaluate<string>('navigator.clipboard.readText()')).toMatch(/^windlass withdraw \S+ --push/);
       await ui.checkLayout(page, 'request-blocked');
