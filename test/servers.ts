@@ -1,10 +1,11 @@
 // Real servers on loopback, for test/integration. scripts/servers fetches the programs; a test fails if it cannot.
-import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir, userInfo } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import ssh2 from 'ssh2';
 
 const SCRIPT = resolve(import.meta.dirname, '../scripts/servers');
@@ -14,6 +15,7 @@ export const NOBODY = 65_534;
 export type ServerName =
   | 'age'
   | 'minio'
+  | 'garage'
   | 'vault'
   | 'sops'
   | 'pass'
@@ -128,6 +130,56 @@ export const startMinio = (path: string): Promise<RunningServer> =>
     },
     probe: probeHttp('/minio/health/ready'),
   });
+
+export const GARAGE_KEYS = { accessKeyId: `GK${'1'.repeat(24)}`, secretAccessKey: '2'.repeat(64) };
+
+export interface Garage extends RunningServer {
+  /** Runs a command of Garage's own CLI, and returns its output. */
+  run(...args: string[]): Promise<string>;
+  createBucket(name: string): Promise<void>;
+}
+
+/** Starts a Garage of one node in the region `garage`, without a bucket. */
+export async function startGarage(path: string): Promise<Garage> {
+  const rpcAddress = `127.0.0.1:${await freePort()}`;
+  let config = '';
+  const run = async (...args: string[]): Promise<string> =>
+    (await promisify(execFile)(path, ['--config', config, ...args])).stdout;
+  const running = await start({
+    path,
+    args: () => ['--config', config, 'server'],
+    prepare(folder, port) {
+      config = join(folder, 'garage.toml');
+      const lines = [
+        `metadata_dir = "${join(folder, 'meta')}"`,
+        `data_dir = "${join(folder, 'data')}"`,
+        'replication_factor = 1',
+        `rpc_bind_addr = "${rpcAddress}"`,
+        `rpc_public_addr = "${rpcAddress}"`,
+        `rpc_secret = "${'3'.repeat(64)}"`,
+        '[s3_api]',
+        's3_region = "garage"',
+        `api_bind_addr = "127.0.0.1:${port}"`,
+      ];
+      writeFileSync(config, lines.join('\n'), { mode: 0o600 });
+    },
+    probe: (port) => fetch(`http://127.0.0.1:${port}/`).then(() => run('status')),
+  });
+  try {
+    const [node = ''] = (await run('node', 'id', '--quiet')).split('@');
+    await run('layout', 'assign', '--zone', 'tests', '--capacity', '1G', node);
+    await run('layout', 'apply', '--version', '1');
+    await run('key', 'import', '--yes', GARAGE_KEYS.accessKeyId, GARAGE_KEYS.secretAccessKey);
+  } catch (error) {
+    await running.stop();
+    throw error;
+  }
+  async function createBucket(name: string): Promise<void> {
+    await run('bucket', 'create', name);
+    await run('bucket', 'allow', '--read', '--write', name, '--key', GARAGE_KEYS.accessKeyId);
+  }
+  return { ...running, run, createBucket };
+}
 
 export const VAULT_TOKEN = 'a-token-of-the-tests';
 

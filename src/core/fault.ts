@@ -345,7 +345,7 @@ export const FAULTS = {
   },
   ARCHIVE_UNREACHABLE: {
     retry: 'retry',
-    help: "check the archive store's address and the network; its archives are not treated as missing",
+    help: "unless the message gives another cause, check the archive store's address and the network; its archives are not treated as missing",
   },
   ARCHIVE_STORE_GONE: {
     retry: 'retry',
@@ -353,13 +353,13 @@ export const FAULTS = {
   },
   ARCHIVE_DENIED: {
     retry: 'manual',
-    help: "correct the store's location, credentials, host key or certificate in windlass.yaml",
+    help: "the message says what was refused; the store's location, credentials, host key and certificate are set in windlass.yaml",
   },
   ARCHIVE_KEY_WRONG: {
     retry: 'manual',
     help: 'an encrypted store must not have `encrypt: false`, and needs the age key of its controller, or of one of its `archives.recipients`, as age.key in the state directory or in WINDLASS_AGE_KEY; its archives are not treated as missing',
   },
-  ARCHIVE_FAILED: { retry: 'retry', help: 'check the disk and the permissions of the archive store' },
+  ARCHIVE_FAILED: { retry: 'retry', help: 'remove the cause that the message gives, and try again' },
   RESTIC_UNFIT: {
     retry: 'manual',
     help: "install restic 0.18 or newer on the controller's host (Windlass's Debian package brings it; otherwise take it from Debian 13 or https://restic.net); nothing was changed",

@@ -14,6 +14,21 @@ export function asArchiveFault(error: unknown, summary: string): Fault {
   return new Fault('ARCHIVE_FAILED', `${summary}: ${message}`, { cause: error });
 }
 
+/** For a folder of this host that is no part of a store, although it may share a disk with one. */
+export const localDiskFullFault = (directory: string, message: string, cause?: unknown): Fault =>
+  new Fault('FILES_FAILED', `the disk of ${directory} is full: ${message}`, {
+    data: { directory, reason: 'disk-full' },
+    cause,
+  });
+
+/** Like `asArchiveFault`, for the records that the state directory keeps about a store. */
+export function asRecordFault(error: unknown, summary: string, directory: string): Fault {
+  if (error instanceof Fault) return error;
+  const { code, message } = asArchiveFault(error, summary);
+  if (code === 'ARCHIVE_NO_SPACE') return localDiskFullFault(directory, summary, error);
+  return new Fault('FILES_FAILED', message, { data: { directory }, cause: error });
+}
+
 export function throwIfCancelled(signal: AbortSignal | undefined): void {
   if (signal?.aborted)
     throw new Fault('CANCELLED', 'the archive store operation was cancelled', { cause: signal.reason });

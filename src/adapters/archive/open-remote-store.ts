@@ -1,6 +1,5 @@
 // Opens the S3 or SFTP archive store that windlass.yaml configures. Credentials, certificates and known hosts are read
 // on first use, and credentials are re-read later. Secrets are registered with the redactor before they are used.
-import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { ResticLocation } from '../../core/archive/payload.ts';
@@ -19,7 +18,7 @@ import { ENCRYPTED_MANIFESTS, PLAIN_MANIFESTS, toEncryptedFolder } from './encry
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
 import { signalByFileSize, signalByListing } from './remote/change-signal.ts';
 import { NO_CACHE } from './remote/disk-cache.ts';
-import { type RemoteObjects, SMALL_TEMP_FOLDER } from './remote/remote-objects.ts';
+import type { RemoteObjects } from './remote/remote-objects.ts';
 import { RemoteStore } from './remote/remote-store.ts';
 import type { S3Credentials } from './s3/s3-credentials.ts';
 import { S3Objects } from './s3/s3-objects.ts';
@@ -109,24 +108,7 @@ export async function isStoreEncrypted(
   return await mode.isEncrypted('fresh').finally(() => store.close());
 }
 
-/** Throws unless this controller can list the store, and write and delete in it. It creates no encryption key. */
-export async function probeRemoteStore(
-  config: S3StoreLocation | SftpStoreLocation,
-  deps: RemoteStoreDependencies,
-): Promise<void> {
-  const { store } = openRemoteStore(config, deps);
-  await store.list().finally(() => store.close());
-  const objects = openObjects(config, deps);
-  const key = SMALL_TEMP_FOLDER + randomUUID();
-  try {
-    await objects.write(key, Buffer.from('test'));
-    await objects.remove(key);
-  } finally {
-    await objects.close();
-  }
-}
-
-function openObjects(config: S3StoreLocation | SftpStoreLocation, deps: RemoteStoreDependencies): RemoteObjects {
+export function openObjects(config: S3StoreLocation | SftpStoreLocation, deps: RemoteStoreDependencies): RemoteObjects {
   switch (config.kind) {
     case 's3':
       return openS3Objects(config, deps);

@@ -24,6 +24,7 @@ export class Attempt {
   /** The source of the proxy and CA variables. */
   readonly env: Environment;
   readonly nowMs: number;
+  readonly timeoutMs: number;
   /** Aborts at the time limit, or when the caller cancels. */
   readonly signal: AbortSignal;
   /**
@@ -32,10 +33,11 @@ export class Attempt {
    */
   readonly #redactor = new Redactor();
 
-  constructor(fields: Pick<Attempt, 'settings' | 'env' | 'nowMs' | 'signal'>) {
+  constructor(fields: Pick<Attempt, 'settings' | 'env' | 'nowMs' | 'timeoutMs' | 'signal'>) {
     this.settings = fields.settings;
     this.env = fields.env;
     this.nowMs = fields.nowMs;
+    this.timeoutMs = fields.timeoutMs;
     this.signal = fields.signal;
   }
 

@@ -56,6 +56,7 @@ async function makeAttempt(
     settings,
     env,
     nowMs,
+    timeoutMs,
     signal: AbortSignal.any([deadline, ...(signal ? [signal] : [])]),
   });
   try {

@@ -2,26 +2,30 @@
 import type { Readable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
 import { parseJson } from '../../core/json.ts';
+import { hasWording, matchWording } from '../../core/wording.ts';
+import { localDiskFullFault } from '../archive/archive-fault.ts';
 import { ProcessError } from '../process/run.ts';
+import { RESTIC_WORDINGS } from './restic-wordings.ts';
 
 export const EXIT_NO_REPOSITORY = 10;
 export const EXIT_LOCKED = 11;
 export const EXIT_WRONG_PASSWORD = 12;
-export const NO_SPACE_PATTERN = /no space left on device|disk quota exceeded/i;
-/**
- * Matches restic's messages for a backend that it could not reach, or lost. Such a message may also match
- * DAMAGED_PATTERN.
- */
-const OUTAGE_PATTERN =
-  /unable to open (?:repository|config file)|unable to start the sftp session|ssh command exited|connection (?:refused|reset|lost|timed out|closed)|no route to host|network is unreachable|no such host|i\/o timeout|broken pipe/i;
-/** Matches restic's messages for corrupted or lost data. */
-export const DAMAGED_PATTERN =
-  /ciphertext verification failed|wrong hash|hash mismatch|invalid data returned|not found in (?:repository|index)|does not match|unexpected EOF|is (?:truncated|damaged)|file does not exist|no such file or directory|invalid encrypted data|data seems to be missing|missing from the repository/i;
 
 export function classifyFailure(stderr: string): Fault['code'] {
-  if (NO_SPACE_PATTERN.test(stderr)) return 'ARCHIVE_NO_SPACE';
-  if (!DAMAGED_PATTERN.test(stderr)) return 'ARCHIVE_FAILED';
-  return OUTAGE_PATTERN.test(stderr) ? 'ARCHIVE_UNREACHABLE' : 'ARCHIVE_DAMAGED';
+  if (!hasWording(RESTIC_WORDINGS.damaged, stderr)) return 'ARCHIVE_FAILED';
+  return hasWording(RESTIC_WORDINGS.outage, stderr) ? 'ARCHIVE_UNREACHABLE' : 'ARCHIVE_DAMAGED';
+}
+
+/** Returns null unless restic has run out of space. That may be in the repository, or in a local folder of its own. */
+export function findNoSpaceFault(stderr: string, cacheDirectory: string | null, message: string): Fault | null {
+  const lines = stderr.split('\n').filter((line) => hasWording(RESTIC_WORDINGS.full, line));
+  const folders = lines.map((line) =>
+    cacheDirectory && line.includes(cacheDirectory)
+      ? cacheDirectory
+      : matchWording(RESTIC_WORDINGS.tempPack, line)?.[1],
+  );
+  if (folders.includes(undefined)) return new Fault('ARCHIVE_NO_SPACE', message);
+  return folders[0] ? localDiskFullFault(folders[0], message) : null;
 }
 
 export const getField = (value: unknown, name: string): unknown =>

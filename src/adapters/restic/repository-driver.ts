@@ -3,7 +3,7 @@
 // how restic reaches the repository: through files that Windlass serves, or by its own means.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '../../core/fault.ts';
-import { asArchiveFault } from '../archive/archive-fault.ts';
+import { asRecordFault } from '../archive/archive-fault.ts';
 import { type HeldLock, tryLock } from '../archive/store-lock.ts';
 import { RepositoryRecords } from './in-store/repository-records.ts';
 import { resticCancelledFault } from './output.ts';
@@ -86,7 +86,7 @@ export abstract class RepositoryDriver<Session extends DriverSession = DriverSes
         await sleep(POLL_MS * (0.5 + Math.random()));
       }
     } catch (error) {
-      throw asArchiveFault(error, 'cannot lock the restic repository');
+      throw asRecordFault(error, 'cannot lock the restic repository', this.records.directory);
     }
   }
 }

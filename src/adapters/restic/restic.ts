@@ -10,9 +10,9 @@ import {
   EXIT_NO_REPOSITORY,
   EXIT_WRONG_PASSWORD,
   extractLastErrors,
+  findNoSpaceFault,
   getField,
   mapProcessError,
-  NO_SPACE_PATTERN,
   readOutput,
   resticCancelledFault,
 } from './output.ts';
@@ -416,7 +416,8 @@ export class Restic {
       const stallFault = () => new Fault('ARCHIVE_FAILED', `restic ${problem} for ${stallMs / 1000} s and was killed`);
       const checkForFullDisk = (): void => {
         const stderr = child.stderr();
-        if (NO_SPACE_PATTERN.test(stderr)) reject(new Fault('ARCHIVE_NO_SPACE', extractLastErrors(stderr).join('; ')));
+        const fault = findNoSpaceFault(stderr, this.#options.cacheDirectory, extractLastErrors(stderr).join('; '));
+        if (fault) reject(fault);
       };
       timers.push(
         setTimeout(() => reject(stallFault()), stallMs),
@@ -468,7 +469,7 @@ export class Restic {
 
   #assertSuccess({ exitCode, stderr }: CommandResult, summary: string): void {
     if (exitCode === 0) return;
-    const { repository, passwordFile } = this.#options;
+    const { repository, passwordFile, cacheDirectory } = this.#options;
     const errorLines = extractLastErrors(stderr);
     const data = { exitCode, complaints: errorLines };
     if (exitCode === EXIT_NO_REPOSITORY)
@@ -478,8 +479,9 @@ export class Restic {
         data,
       });
     const detail = errorLines.length === 0 ? `restic exited with code ${exitCode}` : errorLines.join('; ');
-    if (exitCode === EXIT_LOCKED) throw new Fault('REPOSITORY_LOCKED', `${summary}: ${detail}`, { data });
-    throw new Fault(classifyFailure(stderr), `${summary}: ${detail}`, { data });
+    const message = `${summary}: ${detail}`;
+    if (exitCode === EXIT_LOCKED) throw new Fault('REPOSITORY_LOCKED', message, { data });
+    throw findNoSpaceFault(stderr, cacheDirectory, message) ?? new Fault(classifyFailure(stderr), message, { data });
   }
 }
 

@@ -3,7 +3,7 @@
 import { mkdtemp, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { probeRemoteStore } from '../../adapters/archive/open-remote-store.ts';
+import { probeRemoteStore } from '../../adapters/archive/probe-remote-store.ts';
 import { RealClock } from '../../adapters/clock/real-clock.ts';
 import { pathExists } from '../../adapters/files/disk-calls.ts';
 import { getErrnoCode } from '../../adapters/files/errno.ts';

@@ -2,6 +2,7 @@
 // a successful backup, so a full store would stay full. If that fails, automatic backups wait for room. The
 // backup of a deploy also waits after other failures, so that the deploy's retries do not keep stopping services.
 import { raceAbort } from '../../core/async/race.ts';
+import { judgeDisk } from '../../core/disk-space.ts';
 import { Fault, getErrorMessage, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF, isBackingOff } from '../../core/status/backoff.ts';
@@ -123,6 +124,16 @@ async function recordFutileStop(
   futileStops.put(stack, { ...stop, freeBytes: null, failure: { count, message: ctx.deps.redact(fault.message) } });
 }
 
+/** A full disk outside the store, such as that of the state, is a full store only if the store has no room either. */
+async function rethrowFullDisk(ctx: OperationContext, error: unknown, signal: AbortSignal): Promise<never> {
+  if (!(error instanceof Fault) || error.code !== 'FILES_FAILED' || error.data['reason'] !== 'disk-full') throw error;
+  const disks = (ctx.deps.disks?.all ?? []).filter(({ kind }) => kind === 'store' || kind === 'restic');
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]);
+  const spaces = await Promise.all(disks.map((disk) => raceAbort(disk.measure(), limited).catch(() => null)));
+  if (!spaces.some((space) => space && judgeDisk(space) === 'full')) throw error;
+  throw new Fault('ARCHIVE_NO_SPACE', error.message, { cause: error });
+}
+
 /**
  * An attempt that has stopped a service is repeated only if retention has made room. `attempt` must hold nothing of
  * the store once it has failed, because a prune needs the repository alone.
@@ -138,15 +149,16 @@ export async function retryWithRoom<T>(
     hadDowntime = true;
     options.onDowntime?.();
   };
+  const rethrow = (error: unknown): Promise<never> => rethrowFullDisk(ctx, error, options.signal);
   try {
-    return await attempt({ ...options, onDowntime }, false);
+    return await attempt({ ...options, onDowntime }, false).catch(rethrow);
   } catch (error) {
     ignoreCodes('ARCHIVE_NO_SPACE')(error);
     options.note?.('the archive store is full; applying retention');
     if (!(await makeRoom(ctx, stack, options)) && hadDowntime) throw error;
   }
   options.note?.('trying again');
-  return await attempt(options, true);
+  return await attempt(options, true).catch(rethrow);
 }
 
 /** Returns whether the space of removed archives was freed. That of the failed attempt alone is no gain. */

@@ -1,6 +1,6 @@
 // The e-mail sender against a scripted SMTP server, for logins and for replies that a healthy sink does not give.
 import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
 import { createServer as createTlsServer } from 'node:tls';
@@ -65,6 +65,46 @@ it.each([
   [{ 'RCPT TO:<b': '550 unknown' }, { outcome: 'delivered', warning: expect.stringContaining('b@example.org') }],
 ])('classifies %o', async (replies, result) => {
   expect(await send({ ...MAIL, url: (await listen(replies)).url })).toMatchObject(result);
+});
+
+/** Starts a server that never greets, and returns its URL with smtp://. */
+async function listenSilently(server: Server): Promise<string> {
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `smtp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+it.each([true, false])(
+  'names smtps:// for a port with implicit TLS, with a certificate: %s',
+  async (hasCertificate) => {
+    const server = createTlsServer(hasCertificate ? createCertificate() : {});
+    // The server ends only the first connection, as it would after a while without a handshake.
+    server.once('connection', (socket: Socket) => socket.destroy());
+    const result = await send({ ...MAIL, url: await listenSilently(server) });
+    expect(result).toEqual({ outcome: 'retry', detail: expect.stringContaining('write smtps://') });
+  },
+);
+
+it('names smtp:// for a port without TLS', async () => {
+  const result = await send({ ...MAIL, url: (await listen()).url.replace('smtp', 'smtps') });
+  expect(result).toEqual({ outcome: 'retry', detail: expect.stringContaining('write smtp://') });
+});
+
+it('guesses no cure for a port that hangs up, or for a certificate of another host', async () => {
+  const url = await listenSilently(
+    createServer((socket) =>
+      socket
+        .resume()
+        .on('error', () => {})
+        .end(),
+    ),
+  );
+  expect(await send({ ...MAIL, url })).toEqual({ outcome: 'retry', detail: expect.not.stringContaining('smtps') });
+  const { certFile, ...tls } = createCertificate();
+  const trusted = await listen({}, tls);
+  expect(await send({ ...MAIL, url: trusted.url })).toMatchObject({ detail: expect.stringContaining('caFile') });
+  const result = await send({ ...MAIL, url: trusted.url.replace('127.0.0.1', 'localhost'), caFile: certFile });
+  expect(result).toEqual({ outcome: 'retry', detail: expect.not.stringContaining('caFile') });
 });
 
 it('gives up on a silent server at the time limit', async () => {

@@ -1,5 +1,6 @@
 // Tests that a backup makes room in a full store, and that space which does not come back becomes a warning.
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { localDiskFullFault } from '../../../src/adapters/archive/archive-fault.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { isFreeingDue, listUnfreedWarnings } from '../../../src/operations/archive/free-space.ts';
@@ -39,6 +40,23 @@ it('applies retention and tries again when a backup finds no room, and spares ot
   expect((await catalog.list()).map(({ listed }) => listed.id).sort()).toEqual(kept.sort());
   expect(sim.deps.store.runs({ outcome: 'failed', limit: 1 })).toEqual([]);
 });
+
+it.each([
+  ['has room', 2 ** 30, 'FILES_FAILED', 2],
+  ['is on the same disk', 0, 'ARCHIVE_NO_SPACE', 1],
+])(
+  'answers a full disk of the state with retention only if the store is full too: it %s',
+  async (_, freeBytes, code, left) => {
+    const { sim, store, catalog, backUp } = await setUp();
+    await backUp('shop');
+    await backUp('shop');
+    const all = [{ kind: 'store', name: '', measure: async () => ({ freeBytes, totalBytes: 2 ** 31 }) }];
+    Object.assign(sim.ctx.deps, { disks: { all, engines: new Map(), isStateFull: () => false } });
+    vi.spyOn(store, 'putManifest').mockRejectedValue(localDiskFullFault('/state', 'cannot write a record'));
+    await expect(backUp('shop')).rejects.toMatchObject({ code });
+    expect(await catalog.list()).toHaveLength(left);
+  },
+);
 
 it('gives a lowered `keep` its grace period in a full store, also without a schedule', async () => {
   const { sim, store, catalog, backUp } = await setUp(5);

@@ -143,10 +143,10 @@ export class RemoteStore implements ArchiveStore {
         return true;
       });
     } catch (error) {
-      // A read-only client cannot write the marker that keeps the blob from garbage collection. It needs none, because
-      // it cannot write a manifest that references the blob either.
-      if (error instanceof Fault && error.code === 'ARCHIVE_DENIED') return true;
-      throw error;
+      // A read-only client cannot write the marker that keeps the blob from garbage collection, and nobody can in a full
+      // store. Reading needs no marker, and `putManifest` looks for each blob again once it has written one.
+      ignoreCodes('ARCHIVE_DENIED', 'ARCHIVE_NO_SPACE')(error);
+      return true;
     }
   }
 

@@ -124,7 +124,8 @@ export class S3Connection {
       response?.body.destroy();
       signal.throwIfAborted();
       if (error instanceof Fault || error instanceof TransientError) throw error;
-      throw response ? mapS3ResponseError(error, response, fullSummary) : asArchiveFault(error, fullSummary);
+      if (!response) throw asArchiveFault(error, fullSummary);
+      throw mapS3ResponseError(error, response, fullSummary, this.#config.region);
     }
   }
 

@@ -1,6 +1,8 @@
 // Converts S3 error responses and network failures to Faults, or to transient errors that are retried.
 import { Fault } from '../../../core/fault.ts';
+import { hasWording, matchWording } from '../../../core/wording.ts';
 import { TransientError } from '../remote/retry.ts';
+import { S3_WORDINGS } from './s3-wordings.ts';
 
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
@@ -17,6 +19,11 @@ const NO_SPACE_CODES: ReadonlySet<string> = new Set([
   'XMinioAdminBucketQuotaExceeded',
   'InsufficientStorage',
   'InsufficientCapacity',
+]);
+/** Some servers name their region in every error, so only these codes and a redirect can mean that it is the cause. */
+const REGION_CODES: ReadonlySet<string> = new Set([
+  'AuthorizationHeaderMalformed',
+  'IllegalLocationConstraintException',
 ]);
 
 /** S3's answer to a GET of an object in Glacier, Deep Archive or an archive tier of Intelligent-Tiering. */
@@ -54,18 +61,27 @@ export const isS3Refusal = (error: unknown): boolean =>
 
 /**
  * Classifies the error that the SDK threw for a response. That error is not kept as the cause, because S3 can echo the
- * signed request in it, including the session token.
+ * signed request in it, including the session token. `region` is the one for which the request was signed.
  */
-export function mapS3ResponseError(error: unknown, response: S3ResponseHead, summary: string): Error {
+export function mapS3ResponseError(error: unknown, response: S3ResponseHead, summary: string, region: string): Error {
   const status = response.statusCode;
   // Only an S3 error document sets `Code`. For a proxy's error page, the status is all that is known.
-  const { Code, name, message } = error as Error & { readonly Code?: unknown };
-  const code = sanitize(Code, 80);
+  const { Code, Region, name, message } = error as Error & { readonly Code?: unknown; readonly Region?: unknown };
+  const [code, text] = [sanitize(Code, 80), sanitize(message, 400)];
   const detail = code
-    ? `the server responded with ${status} ${code}: ${sanitize(message, 200)}`
+    ? `the server responded with ${status} ${code}: ${text}`
     : `the server responded with ${status} and no valid S3 document`;
   if (code === 'NoSuchBucket') return new Fault('ARCHIVE_DENIED', `${summary}: no such bucket`);
-  if (NO_SPACE_CODES.has(code) || status === 507) return new Fault('ARCHIVE_NO_SPACE', `${summary}: ${detail}`);
+  if (NO_SPACE_CODES.has(code) || status === 507 || hasWording(S3_WORDINGS.full, text))
+    return new Fault('ARCHIVE_NO_SPACE', `${summary}: ${detail}`);
+  if (hasWording(S3_WORDINGS.trafficCap, text)) return new Fault('ARCHIVE_UNREACHABLE', `${summary}: ${detail}`);
+  const isRedirect = status >= 300 && status < 400;
+  const named = isRedirect || REGION_CODES.has(code) ? (response.headers['x-amz-bucket-region'] ?? Region) : undefined;
+  const needed = sanitize(named ?? matchWording(S3_WORDINGS.region, text)?.[1], 64);
+  if (/^[\w-]+$/.test(needed) && needed !== region)
+    return new Fault('ARCHIVE_DENIED', `${summary}: the bucket needs \`region: ${needed}\`; ${detail}`, {
+      data: { region: needed },
+    });
   // The SDK names its error InternalError when a copy or a multipart completion ends with an empty body.
   if (TRANSIENT_CODES.has(code || name) || TRANSIENT_STATUSES.has(status)) return new TransientError(detail);
   if (code === IN_COLD_STORAGE) {
@@ -77,11 +93,7 @@ export function mapS3ResponseError(error: unknown, response: S3ResponseHead, sum
     const help = code === 'RequestTimeTooSkewed' ? "; check this host's clock" : '';
     return new Fault('ARCHIVE_DENIED', `${summary}: ${detail}${help}`);
   }
-  if (status >= 300 && status < 400) {
-    const region = sanitize(response.headers['x-amz-bucket-region'], 64);
-    const location = region ? `in region ${region}` : 'at another endpoint';
-    return new Fault('ARCHIVE_DENIED', `${summary}: the bucket is ${location}: ${detail}`);
-  }
+  if (isRedirect) return new Fault('ARCHIVE_DENIED', `${summary}: Windlass follows no redirect: ${detail}`);
   return new S3ResponseFault(`${summary}: ${detail}`, status, code);
 }
 
@@ -92,7 +104,7 @@ export function mapS3NetworkError(error: unknown, signal: AbortSignal): unknown 
   if (code === 'ERR_PROXY_TUNNEL' && (statusCode === 403 || statusCode === 407))
     return new Fault('ARCHIVE_DENIED', `the proxy refused the connection to the S3 server with status ${statusCode}`);
   if (/^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_|ERR_SSL)/.test(code ?? ''))
-    return new Fault('ARCHIVE_DENIED', `the certificate of the S3 server is not trusted: ${message}`, { cause: error });
+    return new Fault('ARCHIVE_DENIED', `the TLS handshake with the S3 server failed: ${message}`, { cause: error });
   return new TransientError(message || String(code), { cause: error });
 }
 

@@ -1,6 +1,6 @@
 // Stores remote objects in an S3 bucket. Every request body is signed with its SHA-256, which the server verifies.
 import type { BlobRef } from '../../../core/archive/manifest.ts';
-import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import { MAX_LISTED_KEYS, type RemoteObjectInfo, type RemoteObjects, type Upload } from '../remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy } from '../remote/retry.ts';
 import type { S3Config } from './s3-client.ts';
@@ -8,7 +8,7 @@ import { S3Connection, withContentMd5 } from './s3-connection.ts';
 import { readS3Object, readS3ObjectSize, streamS3Object } from './s3-download.ts';
 import { hasS3Code, hasS3Status, IN_COLD_STORAGE, isS3Refusal, OBJECT_LOCKED, S3ResponseFault } from './s3-errors.ts';
 import { listS3Objects, listStaleS3Uploads } from './s3-listing.ts';
-import { MultipartUpload, type S3Segment } from './s3-multipart.ts';
+import { joinS3Segments, MultipartUpload, type S3Segment } from './s3-multipart.ts';
 import { S3Upload } from './s3-upload.ts';
 
 const MIB = 1024 * 1024;
@@ -108,6 +108,19 @@ export class S3Objects implements RemoteObjects {
       putSmallBlob: (key, bytes) => this.#putSmallBlob(key, bytes, signal),
       removeSegment: (segment) => this.#removeSegment(segment),
     });
+  }
+
+  /** Stores `bytes` under `key` with the requests that a large blob takes. The caller removes `tempKey`. */
+  async probeLargeUpload(tempKey: string, key: string, bytes: Uint8Array): Promise<void> {
+    const upload = await MultipartUpload.start(this.#s3, tempKey, undefined);
+    try {
+      await upload.uploadPart(bytes);
+      const segments = [await upload.complete()];
+      await joinS3Segments(this.#s3, { segments, to: key, partBytes: COPY_PART_BYTES }, undefined);
+    } catch (error) {
+      await upload.abort().catch(ignoreFault);
+      throw error;
+    }
   }
 
   async remove(key: string): Promise<boolean> {

@@ -4,8 +4,10 @@
 import type { Client, ConnectConfig, SFTPWrapper } from 'ssh2';
 import type { SftpStoreLocation } from '../../../core/archive/store-config.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
+import { hasWording } from '../../../core/wording.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
 import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
+import { SFTP_WORDINGS } from './sftp-wordings.ts';
 
 /** A controller with a recovery kit polls every two minutes, and must not have to log in for each poll. */
 const IDLE_CLOSE_MS = 150_000;
@@ -214,7 +216,7 @@ export class SftpConnection {
         client.sftp((error, sftp) => {
           if (error)
             return fail(
-              new Fault('ARCHIVE_DENIED', `${address} does not support SFTP: ${error.message}`, { cause: error }),
+              new Fault('ARCHIVE_DENIED', `cannot start SFTP on ${address}: ${error.message}`, { cause: error }),
             );
           clearTimeout(timer);
           session = { client, sftp, waiting: new Set(), deadlines: new Set(), ended: null };
@@ -307,14 +309,17 @@ function asConnectFault(error: Error, address: string, unknownFingerprint: strin
     return new Fault('ARCHIVE_DENIED', `authentication failed: ${address} rejected the SSH key or password`, {
       cause: error,
     });
-  if (/no passphrase given/.test(error.message))
+  if (hasWording(SFTP_WORDINGS.needsPassphrase, error.message))
     return new Fault('ARCHIVE_DENIED', 'the SSH key of the archive store has a passphrase; give it in `passphrase`');
-  if (/host key format|Cannot parse privateKey|passphrase/i.test(error.message))
+  if (hasWording(SFTP_WORDINGS.unreadableKey, error.message))
     return new Fault(
       'ARCHIVE_DENIED',
-      /host key/i.test(error.message)
-        ? `host key verification failed for ${address}: the server offers no key of the expected type`
-        : 'cannot load the SSH key of the archive store: unsupported format or wrong passphrase',
+      'cannot load the SSH key of the archive store: unsupported format or wrong passphrase',
+    );
+  if (hasWording(SFTP_WORDINGS.otherHostKeyType, error.message))
+    return new Fault(
+      'ARCHIVE_DENIED',
+      `host key verification failed for ${address}: the server offers no key of the expected type`,
     );
   return level === undefined || level.startsWith('client') || level === 'protocol' || level === 'handshake'
     ? new TransientError(error.message, { cause: error })

@@ -5,6 +5,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { FileEntryWithStats, Stats } from 'ssh2';
 import { Fault } from '../../../core/fault.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { FileCache, ListingFreshness } from '../../../ports/file-cache.ts';
 import { throwIfCancelled } from '../archive-fault.ts';
 import { NO_CACHE } from '../remote/disk-cache.ts';
@@ -29,6 +30,7 @@ import {
 } from './sftp-connection.ts';
 import { listSftpFolder } from './sftp-listing.ts';
 import { type SftpFileWriter, SftpUpload } from './sftp-upload.ts';
+import { SFTP_WORDINGS } from './sftp-wordings.ts';
 
 const CHUNK_BYTES = 128 * 1024;
 const FILE_MODE = 0o600;
@@ -247,8 +249,9 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   #mapError(summary: string, error: unknown): unknown {
     if (!(error instanceof SftpStatusError)) return error;
     const message = `${this.url}: ${summary}: ${error.message || `status ${error.status}`}`;
+    if (NO_SPACE.has(error.status) || hasWording(SFTP_WORDINGS.full, error.message))
+      return new Fault('ARCHIVE_NO_SPACE', message, { cause: error });
     if (error.status === SFTP_STATUS.denied) return new Fault('ARCHIVE_DENIED', message, { cause: error });
-    if (NO_SPACE.has(error.status)) return new Fault('ARCHIVE_NO_SPACE', message, { cause: error });
     return new Fault('ARCHIVE_FAILED', message, { cause: error });
   }
 
@@ -256,13 +259,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   async mapWriteError(summary: string, error: unknown): Promise<unknown> {
     if (hasSftpStatus(error, SFTP_STATUS.failure)) {
       const free = await this.freeBytes().catch(() => null);
-      if (free === null)
-        return new Fault(
-          'ARCHIVE_FAILED',
-          `${this.url}: ${summary}: the server gave no reason; check for a full disk or quota`,
-          { cause: error },
-        );
-      if (free < MIN_FREE_BYTES)
+      if (free !== null && free < MIN_FREE_BYTES)
         return new Fault('ARCHIVE_NO_SPACE', `${this.url}: ${summary}: no space left on device`, { cause: error });
     }
     return this.#mapError(summary, error);

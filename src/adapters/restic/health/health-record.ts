@@ -2,7 +2,7 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asList, parseJsonMap } from '../../../core/json.ts';
-import { asArchiveFault } from '../../archive/archive-fault.ts';
+import { asRecordFault } from '../../archive/archive-fault.ts';
 import { withStoreLock } from '../../archive/store-lock.ts';
 import { nullIfMissing } from '../../files/errno.ts';
 import type { RepositoryRecords } from '../in-store/repository-records.ts';
@@ -53,6 +53,6 @@ export async function updateHealthRecord(
       await rename(`${path}.new`, path);
     });
   } catch (error) {
-    throw asArchiveFault(error, 'cannot record the health of a restic repository');
+    throw asRecordFault(error, 'cannot record the health of a restic repository', records.directory);
   }
 }

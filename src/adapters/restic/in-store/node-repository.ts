@@ -245,7 +245,8 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
 
   /**
    * Wraps the repository's files to record each lock that restic writes, so that it can be removed after a crash.
-   * restic would respect the lock of a killed process for half an hour, unless the lock has the same host name.
+   * restic would respect the lock of a killed process for half an hour, unless the lock has the same host name. It also
+   * records that the store is full, which a prune cannot measure in a bucket.
    */
   #recordLocks(kind: 'shared-lock' | 'exclusive-lock', files: RepositoryFiles): RepositoryFiles {
     const toLockId = (path: string): string | undefined => /^locks\/(.+)/.exec(path)?.[1];
@@ -257,7 +258,11 @@ export class NodeRepository extends RepositoryDriver<StoreSession> {
         if (id && kind === 'exclusive-lock')
           await files.write(PROBE, Buffer.from('\n')).then(() => files.remove(PROBE));
         if (id) await this.records.put(kind, id);
-        await files.write(path, bytes);
+        await files.write(path, bytes).catch(async (error: unknown) => {
+          const isFull = error instanceof Fault && error.code === 'ARCHIVE_NO_SPACE';
+          if (isFull) await this.records.put('flag', 'full').catch(ignoreFault);
+          throw error;
+        });
       },
       remove: async (path) => {
         const id = toLockId(path);

@@ -2,7 +2,7 @@
 // wastes space or time, and never data.
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { asArchiveFault } from '../../archive/archive-fault.ts';
+import { asRecordFault } from '../../archive/archive-fault.ts';
 import { tryLock } from '../../archive/store-lock.ts';
 import { nullIfMissing } from '../../files/errno.ts';
 
@@ -16,7 +16,8 @@ import { nullIfMissing } from '../../files/errno.ts';
  * - `released-lock`: a shared lock that is no longer held, but which the store's credentials may not delete.
  * - `seen-lock`: a lock of another process, with the time when this controller first saw it.
  * - `flag`: `damaged` until the cause is found, `unpruned` until the next prune, `sample` with the part to verify next,
- *   and `older-packs` with the packs from before a repair, until a prune has read back the later ones.
+ *   `older-packs` with the packs from before a repair, until a prune has read back the later ones, and `full` from a
+ *   write that the store had no room for until the next prune.
  */
 type RecordKind =
   | 'running'
@@ -47,7 +48,7 @@ export class RepositoryRecords {
     try {
       await writeFile(await this.preparePath(`${kind}.${id}`), text, { mode: 0o600, flush: text !== '' });
     } catch (error) {
-      throw asArchiveFault(error, `cannot write a record to ${this.directory}`);
+      throw asRecordFault(error, 'cannot write a record of a restic repository', this.directory);
     }
   }
 

@@ -6,6 +6,7 @@ import type { OwnerBase } from '../../../core/archive/owner-shift.ts';
 import { awaitAll } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getAt, type UnknownMap } from '../../../core/json.ts';
+import { hasWording } from '../../../core/wording.ts';
 import {
   type CopyTreeOptions,
   type OpenCaptureOptions,
@@ -19,6 +20,7 @@ import { READ_CAPABILITIES } from '../../payload/transports/helper-container.ts'
 import type { PayloadLocation } from '../../payload/transports/transport.ts';
 import { ID } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
+import { RESTIC_WORDINGS } from '../restic-wordings.ts';
 import { BackupFiles } from './node-files.ts';
 import {
   DoubtfulFiles,
@@ -34,11 +36,6 @@ import { type PlaceScan, scanPlace } from './scan-place.ts';
 
 /** restic has written a snapshot, but could not read every file. */
 const EXIT_INCOMPLETE = 3;
-/** What restic reports about an entry that was deleted or replaced after its folder was listed. */
-const VANISHED =
-  /no such file or directory$|not a directory$|too many levels of symbolic links$|changed type, refusing to archive$/;
-/** What restic reports if a repair has dropped damaged data of the parent snapshot. It then reads the files again. */
-const PARENT_INCOMPLETE = /(?:^|: )tree \w+ is not known; |not found in the repository index; storing the file again$/;
 /**
  * Files that may have changed unnoticed are normally removed from the parent snapshot, so that restic reads them again.
  * If the other files are smaller than this in total, reading everything again is quicker than rewriting that snapshot.
@@ -271,9 +268,10 @@ class ResticCapture implements TreeCapture {
       files,
       onReport: (report) => onBytes(Number(report['bytes_done'] ?? report['total_bytes_processed']) || 0),
       isHarmless(message, item) {
-        const hasVanished = VANISHED.test(message) && item.startsWith(TREE_ROOT) && item !== TREE_ROOT;
+        const hasVanished =
+          hasWording(RESTIC_WORDINGS.vanished, message) && item.startsWith(TREE_ROOT) && item !== TREE_ROOT;
         if (hasVanished) onVanished(item.slice(TREE_ROOT.length + 1));
-        const isHarmless = hasVanished || PARENT_INCOMPLETE.test(message);
+        const isHarmless = hasVanished || hasWording(RESTIC_WORDINGS.parentIncomplete, message);
         hasHarmlessError ||= isHarmless;
         return isHarmless;
       },

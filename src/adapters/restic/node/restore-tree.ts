@@ -7,6 +7,7 @@ import { toResticIncludes } from '../../../core/archive/payload-part.ts';
 import { awaitAll } from '../../../core/async/concurrency.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { UnknownMap } from '../../../core/json.ts';
+import { matchWording, type Wording } from '../../../core/wording.ts';
 import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../../ports/payloads.ts';
 import { type StoredTree, TREE_ROOT } from '../../../ports/trees.ts';
 import { needsAdmin } from '../../payload/attribute-comparison.ts';
@@ -24,6 +25,7 @@ import {
   notEmptyFault,
   type TargetAccess,
 } from '../../payload/write-payload.ts';
+import { RESTIC_WORDINGS } from '../restic-wordings.ts';
 import { listLostAttributes, readSnapshotAttributes } from './lost-attributes.ts';
 import { openForRestore } from './node-files.ts';
 import { escapeResticPattern } from './restic-excludes.ts';
@@ -31,8 +33,6 @@ import { describeFailure, ResticHelper, type ResticNode, type ResticResult } fro
 import { type PlaceScan, scanPlace } from './scan-place.ts';
 
 const CLEAR_TIMEOUT_MS = 6 * 3_600_000;
-/** restic could not set or list attributes, or could not remove one that the file system gives to new files. */
-const ATTRIBUTE_ERROR = /^xattr\.\w+ /;
 const MAX_REFUSED_NAMES = 200;
 const MAX_ATTRIBUTE_PASSES = 16;
 const CAPABILITY = 'security.capability';
@@ -214,9 +214,10 @@ class TreeRestore {
     const refusedNames = new Set<string>();
     let hasAttributeErrors = false;
     const isHarmless = (message: string, item: string): boolean => {
-      if (isLast || !ATTRIBUTE_ERROR.test(message)) return false;
+      const rest = matchWording(RESTIC_WORDINGS.attributeError, message)?.[1];
+      if (isLast || rest === undefined) return false;
       hasAttributeErrors = true;
-      const name = findRefusedName(message, item);
+      const name = findRefusedName(rest, item);
       if (name !== undefined && refusedNames.size <= MAX_REFUSED_NAMES) refusedNames.add(name);
       return true;
     };
@@ -228,23 +229,19 @@ class TreeRestore {
   #explain(result: ResticResult, { displayName }: ResticHelper): Fault {
     const { exitCode, errors, exitMessage } = result;
     const data = { exitCode, complaints: errors };
-    const findError = (pattern: RegExp): RegExpExecArray | undefined =>
-      [...errors, exitMessage].map((error) => pattern.exec(error)).find((match) => match !== null);
-    const device = findError(/^mknod \/[^/]+\/(.*): operation not permitted$/s)?.[1];
+    const findError = (wordings: readonly Wording[]): RegExpExecArray | undefined =>
+      [...errors, exitMessage].map((error) => matchWording(wordings, error)).find((match) => match !== null);
+    const device = findError(RESTIC_WORDINGS.refusedDevice)?.[1];
     if (device !== undefined) return deviceFault(device);
     const noSpace = [...errors, exitMessage].find(isNoSpaceMessage);
     if (noSpace !== undefined)
       return payloadNoSpaceFault({ displayName, folder: getPayloadHostPath(this.#location) }, noSpace, data);
     const reason = describeFailure(result);
-    if (findError(/invalid child node name|node has invalid path/))
+    if (findError(RESTIC_WORDINGS.unsafeEntry))
       return new Fault('PAYLOAD_HOSTILE', `the archive contains an unsafe entry: ${reason}`, { data });
-    if (
-      findError(
-        /ciphertext verification failed|(?:decrypting|decompressing) blob|wrong data returned|hash mismatch|not found in (?:repository|index)|unknown blob/i,
-      )
-    )
+    if (findError(RESTIC_WORDINGS.damagedBlob))
       return new Fault('ARCHIVE_DAMAGED', `${this.#tree.files.url} has damaged data: ${reason}`, { data });
-    if (findError(/Unexpected content in|Invalid file size for/))
+    if (findError(RESTIC_WORDINGS.restoredWrong))
       return new Fault(
         'PAYLOAD_UNVERIFIED',
         `verification failed: the data restored to ${displayName} differs from the archive`,
@@ -269,9 +266,8 @@ class TreeRestore {
   }
 }
 
-/** restic's error reads `xattr.LSet PATH NAME: REASON`, and its `item` is that path. */
-function findRefusedName(message: string, item: string): string | undefined {
-  const rest = message.replace(ATTRIBUTE_ERROR, '');
+/** restic's error reads `xattr.LSet PATH NAME: REASON`, and its `item` is that path. `rest` starts at PATH. */
+function findRefusedName(rest: string, item: string): string | undefined {
   return rest.startsWith(`${item} `) ? /^(.+): [^:]+$/s.exec(rest.slice(item.length + 1))?.[1] : undefined;
 }
 

@@ -26,7 +26,8 @@ export async function freeUnusedData(target: PruneTarget): Promise<string | null
     const fittingBytes = Math.min(MAX_REPACK_BYTES, Math.max(MIN_REPACK_BYTES, await measureRoom()));
     const repackBytes = Math.floor(fittingBytes / 2 ** Math.max(0, failures - 1));
     const before = unusedPercent;
-    const after = await runRound(target, repackBytes, isTight).catch(ignoreCodes('ARCHIVE_NO_SPACE'));
+    // FILES_FAILED may come from restic's cache on a full disk, which the next round does without.
+    const after = await runRound(target, repackBytes, isTight).catch(ignoreCodes('ARCHIVE_NO_SPACE', 'FILES_FAILED'));
     if (after === null) {
       failures++;
       isTight = true;

@@ -82,6 +82,7 @@ async function pruneAlone(repository: RepositoryDriver, input: PruneInput): Prom
   for (const snapshot of unneeded) await records.delete('unneeded', snapshot);
   for (const run of [...abandoned, ...finished])
     for (const kind of ['indexed', 'running', 'finished'] as const) await records.delete(kind, run);
+  await records.delete('flag', 'full');
   if (!(await records.read('flag', 'unpruned'))) return obsolete.length;
   // The prune waits while a first backup can be resumed, because restic would delete the packs that it has uploaded.
   const deferred =
@@ -112,5 +113,6 @@ async function listResumableRuns(
   }
   if (resumable.size === 0) return resumable;
   // A store that is nearly full needs the space more than the next attempt needs the data.
-  return ((await freeBytes()) ?? LOW_SPACE_BYTES) < LOW_SPACE_BYTES ? new Set() : resumable;
+  const assumedBytes = (await records.read('flag', 'full')) ? 0 : LOW_SPACE_BYTES;
+  return ((await freeBytes()) ?? assumedBytes) < LOW_SPACE_BYTES ? new Set() : resumable;
 }

@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { REPLICA_KEEP } from '../../../core/archive/retention.ts';
 import type { ArchiveStoreConfig } from '../../../core/archive/store-config.ts';
+import { Fault } from '../../../core/fault.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { readRecipients } from '../../recipients.ts';
 import { NONE } from './answers.ts';
@@ -50,10 +51,16 @@ export async function askOffsite(interview: Interview): Promise<void> {
   // The round trip through JSON drops the keys whose value is undefined.
   draft.putNamed(['archives', 'replicas'], replicas, JSON.parse(JSON.stringify(replica)) as { name: string });
   if (!(await hasChanged(interview, before))) return;
-  await host.testReplica(draft, REPLICA);
+  await host.testReplica(draft, REPLICA).catch(rethrowWithRegionFlag);
   interview.pass('off-site', `${address} can be written`);
   if (present && !isSameStore)
     interview.warn(`the copies in ${presentAddress} stay there, and are no longer used or pruned`);
+}
+
+function rethrowWithRegionFlag(error: unknown): never {
+  if (!(error instanceof Fault) || !error.data['region']) throw error;
+  const cure = `name that region, as with --offsite-region ${error.data['region']}`;
+  throw new Fault(error.code, error.message, { data: { cure }, cause: error });
 }
 
 /** The inverse of `askStore`. */

@@ -147,7 +147,7 @@ describe('the sftp store', () => {
   });
 
   it.each([
-    ['a generic failure, such as a full disk,', 4, 'ARCHIVE_FAILED', 'full disk'],
+    ['a generic failure as it came', 4, 'ARCHIVE_FAILED', 'Failure'],
     ['no permission', 3, 'ARCHIVE_DENIED', ''],
   ])('reports %s during a write and removes the temporary file', async (_, status, code, phrase) => {
     const store = open();
