@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os';
 import { awaitAll, Semaphore } from '../../core/async/concurrency.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
-import { Fault, ignoreCodes } from '../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
@@ -26,6 +26,7 @@ import {
   type ApiInspect,
   type ApiNetwork,
   composeLabel,
+  isListedAlive,
   toContainerDetail,
   toEndpointConfig,
   toObservedNetwork,
@@ -107,6 +108,9 @@ const resolveSlots = new Semaphore(Math.max(8, availableParallelism()));
 /** How long to wait before each repeat of a container update that has failed. */
 const UPDATE_RETRY_DELAYS_MS = [50, 100, 200, 400, 800, 1600];
 
+/** If the list of containers misses a stop for longer, the engine has failed to store it. */
+const MAX_LIST_LAG_MS = 1_000;
+
 function toRestartPolicy(restart: string) {
   const [policy = 'no', maxRetries = '0'] = restart.split(':');
   return { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(maxRetries) : 0 };
@@ -128,7 +132,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
   const addresses = new FixedAddresses(client, options.getHelpers);
   const scratchNetworks = new ScratchNetworks(client, options.getHelpers);
   const cache = new ContainerCache(() => clock.nowMs());
-  const { identify, inspect, observe, observeProject, observeImages, findProject } = createStateReader(
+  const { identify, inspect, observe, observeProject, observeImages, findProject, listMislisted } = createStateReader(
     client,
     cache,
     clock,
@@ -163,10 +167,22 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     await send();
   }
 
+  /**
+   * An update without changes makes the engine store the container's state, which corrects its list. That fails while
+   * the engine's disk is full, and is tried again before the next use of the list.
+   */
+  async function refreshListing(id: string, signal: AbortSignal): Promise<void> {
+    await mutateContainer(id, { method: 'POST', path: containerPath(id, '/update'), body: {}, signal }).catch(
+      ignoreFault,
+    );
+  }
+
   async function mutateProject(
     input: { readonly project: string; readonly signal: AbortSignal },
     work: () => Promise<void>,
   ): Promise<void> {
+    // Compose trusts the list, and would not start a container that is listed as running.
+    for (const id of listMislisted(input.project)) await refreshListing(id, input.signal);
     cache.invalidateProject(input.project);
     try {
       await cache.runOwnOperation(input.project, work);
@@ -207,7 +223,8 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
   // The engine confirms a stop shortly before the container list reflects it.
   async function waitUntilStopped(id: string, signal: AbortSignal): Promise<void> {
     const query = { all: 1, filters: JSON.stringify({ id: [id] }) };
-    const untilMs = clock.nowMs() + limits.callMs;
+    const sinceMs = clock.nowMs();
+    const untilMs = sinceMs + limits.callMs;
     for (;;) {
       const found = await client.json<readonly ApiContainer[]>({
         method: 'GET',
@@ -215,7 +232,9 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         query,
         signal,
       });
-      if (!found.some((container) => ['running', 'paused', 'restarting'].includes(container.State))) return;
+      if (!found.some(isListedAlive)) return;
+      if (clock.nowMs() - sinceMs > MAX_LIST_LAG_MS && (await inspect(id, signal))?.State?.Status === 'exited')
+        return refreshListing(id, signal);
       if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `timed out waiting for container ${id} to stop`);
       await clock.sleep(50, signal);
     }

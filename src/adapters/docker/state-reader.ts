@@ -19,6 +19,7 @@ import {
   type ApiNetwork,
   type ApiVolume,
   composeLabel,
+  correctListing,
   toContainerDetail,
   toObservedContainer,
   toObservedImage,
@@ -48,6 +49,8 @@ export interface StateReader {
   observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Returns the Compose project of a network or volume as last observed, or an empty string. */
   findProject(kind: 'network' | 'volume', id: string): string;
+  /** Lists the IDs of a project's exited containers that the engine listed as alive when they were last observed. */
+  listMislisted(project: string): readonly string[];
 }
 
 export const containerPath = (id: string, suffix = ''): string => `/containers/${encodeURIComponent(id)}${suffix}`;
@@ -63,6 +66,8 @@ export function createStateReader(
   let owners = { network: new Map<string, string>(), volume: new Map<string, string>() };
   let identity: EngineIdentity | null = null;
   let knownVolumes: readonly ObservedVolume[] = [];
+  /** The project of each exited container that the engine lists as alive, by ID. */
+  const mislisted = new Map<string, string>();
   const addCoveredMounts = watchCoveredMounts();
   const readCurrentImages = reuseImageList(client, observeImages);
 
@@ -98,6 +103,23 @@ export function createStateReader(
     return found && toContainerDetail(found);
   }
 
+  /**
+   * Whether the container must be inspected to know its state. Cached details that contradict the list may be older
+   * than a start whose event has not arrived yet.
+   */
+  function isInDoubt(container: ApiContainer): boolean {
+    return mislisted.has(container.Id) || correctListing(container, cache.getDetail(container.Id)) !== container;
+  }
+
+  /** Only details that were read after the list may correct it. */
+  function applyDetail(container: ApiContainer, fresh: ContainerDetail | null | undefined): ApiContainer {
+    const corrected = correctListing(container, fresh);
+    if (corrected !== container && corrected.State !== 'restarting')
+      mislisted.set(container.Id, container.Labels?.[composeLabel.project] ?? '');
+    else if (fresh !== undefined) mislisted.delete(container.Id);
+    return corrected;
+  }
+
   function listProject(project: string, signal: AbortSignal | undefined): Promise<readonly ApiContainer[]> {
     const query = { all: 1, filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
     return client.json({ method: 'GET', path: '/containers/json', query, signal });
@@ -114,11 +136,13 @@ export function createStateReader(
   async function observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]> {
     const containers = await listProject(project, signal);
     const details = new Map<string, ContainerDetail | null | undefined>();
-    await forEachConcurrently(containers, inspectConcurrency, async ({ Id }) => {
-      details.set(Id, cache.getDetail(Id) ?? (await readDetail(Id, signal)));
+    await forEachConcurrently(containers, inspectConcurrency, async (container) => {
+      const cached = isInDoubt(container) ? null : cache.getDetail(container.Id);
+      details.set(container.Id, cached ?? (await readDetail(container.Id, signal)));
     });
     const observed = containers
       .filter(({ Id }) => details.get(Id) !== null)
+      .map((container) => applyDetail(container, details.get(container.Id)))
       .map((container) =>
         toObservedContainer(container, cache.wasStoppedManually(container.Id), details.get(container.Id) ?? null),
       );
@@ -168,9 +192,10 @@ export function createStateReader(
     const wanted = typeof input.inspect === 'string' ? null : new Set(input.inspect);
     const missing = containers.filter(
       (container) =>
-        input.inspect !== 'known' &&
-        cache.getDetail(container.Id) === null &&
-        (wanted === null || wanted.has(container.Labels?.[composeLabel.project] ?? '')),
+        isInDoubt(container) ||
+        (input.inspect !== 'known' &&
+          cache.getDetail(container.Id) === null &&
+          (wanted === null || wanted.has(container.Labels?.[composeLabel.project] ?? ''))),
     );
     const fresh = new Map<string, ContainerDetail | null>();
     const loadDetail = async (container: ApiContainer): Promise<void> => {
@@ -188,18 +213,21 @@ export function createStateReader(
     );
     const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.getDetail(Id) === null);
     await forEachConcurrently(others, inspectConcurrency, loadDetail);
+    if (!onlyProjects)
+      for (const id of mislisted.keys()) if (!containers.some(({ Id }) => Id === id)) mislisted.delete(id);
+    const current = containers.map((container) => applyDetail(container, fresh.get(container.Id)));
 
     const portsWithoutListener =
       isLocal && !onlyProjects
         ? await findPortsWithoutListener(
-            containers,
+            current,
             networks,
             () => list<readonly ApiContainer[]>('/containers/json'),
             isOnThisHost,
           )
         : new Map<string, readonly number[]>();
     const observed: ObservedContainer[] = [];
-    for (const container of containers) {
+    for (const container of current) {
       const inspected = fresh.get(container.Id);
       // The container was removed between the list and the inspect.
       if (inspected === null) continue;
@@ -230,6 +258,7 @@ export function createStateReader(
     observeProject,
     observeImages,
     findProject: (kind, id) => owners[kind].get(id) ?? '',
+    listMislisted: (project) => [...mislisted].flatMap(([id, owner]) => (owner === project ? id : [])),
   };
 }
 

@@ -31,6 +31,8 @@ export interface ContainerDetail {
   readonly finishedAt: string;
   readonly restartCount: number;
   readonly oomKilled: boolean;
+  /** Set if the container's process has exited, whatever the engine's list of containers says. */
+  readonly exit?: { readonly state: 'exited' | 'dead' | 'restarting'; readonly code: number };
   /** What the last health check printed, if it failed. Like a log, it is not redacted. */
   readonly healthCheck?: string;
   /** The engine removes the container when it stops, as after `docker run --rm`. */

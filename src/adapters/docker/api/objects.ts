@@ -76,6 +76,7 @@ export interface ApiInspect {
     OOMKilled?: boolean;
     Error?: string;
     Status?: string;
+    ExitCode?: number;
     Health?: { Log?: readonly { ExitCode?: number; Output?: string }[] | null } | null;
   };
   readonly Config?: { Tty?: boolean; Image?: string; Hostname?: string };
@@ -118,6 +119,19 @@ export const composeLabel = {
 } as const;
 
 const CONTAINER_STATES = new Set<string>(['created', 'running', 'paused', 'restarting', 'removing', 'exited', 'dead']);
+
+export const isListedAlive = ({ State }: ApiContainer): boolean => ['running', 'paused', 'restarting'].includes(State);
+
+/**
+ * Returns the entry as the engine should list it, or the same object if the details do not contradict it. The engine
+ * updates its list only after it has written a container's state to disk, so on a full disk the list misses an exit.
+ */
+export function correctListing(api: ApiContainer, detail: ContainerDetail | null | undefined): ApiContainer {
+  const exit = detail?.exit;
+  if (!exit || exit.state === api.State || !isListedAlive(api)) return api;
+  const Status = `${exit.state === 'restarting' ? 'Restarting' : 'Exited'} (${exit.code})`;
+  return { ...api, State: exit.state, Status, Ports: [] };
+}
 
 export function toObservedContainer(
   api: ApiContainer,
@@ -229,6 +243,8 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
   );
   const lastCheck = api.State?.Health?.Log?.at(-1);
   const hostname = api.Config?.Hostname ?? '';
+  const state = api.State?.Status;
+  const hasExited = state === 'exited' || state === 'dead' || state === 'restarting';
   return {
     ...(api.Config?.Image ? { imageName: api.Config.Image } : {}),
     ...(/^[0-9a-f]{12}$/.test(hostname) && !api.Id?.startsWith(hostname) && { inheritedHostname: hostname }),
@@ -241,6 +257,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     finishedAt: api.State?.FinishedAt ?? '',
     restartCount: api.RestartCount ?? 0,
     oomKilled: api.State?.OOMKilled ?? false,
+    ...(hasExited && { exit: { state, code: api.State?.ExitCode ?? 0 } }),
     ...(lastCheck?.ExitCode
       ? { healthCheck: lastCheck.Output?.trim() || `exit code ${lastCheck.ExitCode}, no output` }
       : {}),
