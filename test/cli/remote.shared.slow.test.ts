@@ -76,7 +76,9 @@ describe('with a controller', () => {
     for (const line of [...lines, ...lines.map((line) => `${line} -o json`), 'plan -o markdown']) {
       const local = await windlass({ deps: sim.deps, run: (work) => work }, line.split(' '));
       codes.add(local.code);
-      expect.soft(await remote(line, { env: { WINDLASS_API_TOKEN: READ_ONLY_TOKEN } }), line).toEqual({
+      const served = await remote(line, { env: { WINDLASS_API_TOKEN: READ_ONLY_TOKEN } });
+      // Only a wait through the server does not fetch first, and says so.
+      expect.soft({ ...served, err: served.err.replace(/^using the last fetched commit .*\n/m, '') }, line).toEqual({
         ...local,
         err: line.startsWith('get') ? local.err.replace(/^no controller is running.*\n/m, '') : local.err,
       });

@@ -3,6 +3,7 @@ import { type Fault, ignoreFault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import { isRejectionReason } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findLastChange } from '../../operations/source/last-change.ts';
@@ -58,6 +59,20 @@ export class AwaitedRevision {
       findLastChange(ctx, (await readCurrentFleet(ctx))?.fleet, stack, applied.revision),
     );
     return change?.id.startsWith(this.#prefix) ?? false;
+  }
+
+  /**
+   * Whether the awaited commit, whose full ID must be known, brings nothing new for a stack whose status is of `commit`.
+   * No commit does for a stack that a request has created.
+   */
+  async leavesAlone(stack: string, commit: string): Promise<boolean> {
+    const { deps, reader, versions } = this.#ctx;
+    const change = await this.#askCached(`since ${stack} ${commit}`, async () => {
+      const { fleet } = await reader.read(this.#prefix);
+      const isOfRequest = listRequestStacks(deps, fleet).some((created) => created.stack === stack);
+      return isOfRequest ? 'same' : versions.compare(stack, commit, this.#prefix);
+    });
+    return change === 'same';
   }
 
   async isFetched(): Promise<boolean> {

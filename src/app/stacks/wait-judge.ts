@@ -18,6 +18,8 @@ export interface WaitGoal {
   readonly type: ConditionType;
   /** A prefix of the commit at which the condition must be true, or null for any commit. */
   readonly revision: string | null;
+  /** Nobody has named `revision`. It stands for the present, so the status of any later commit counts too. */
+  readonly isNewest?: boolean;
   /** Gives up at the first failure, although the controller may retry it. */
   readonly failFast?: boolean;
   /**
@@ -82,7 +84,7 @@ export class WaitJudge {
         cause: `the new image of ${rejected.pin.reference} is rolled back${reason}`,
       };
     }
-    if (condition?.status === 'True' && !awaitsImage && (await this.#isAtRevision(stack, condition)))
+    if (condition?.status === 'True' && !awaitsImage && (await this.#isAtRevision(stack, condition, conditions)))
       return { stack, outcome: 'met', condition };
     const past = failFast && condition && (await this.#findPastSuccess(stack, condition));
     if (past) return { stack, outcome: 'met', condition: past };
@@ -91,11 +93,18 @@ export class WaitJudge {
   }
 
   async #relate(stack: string, { revision }: Pick<Condition, 'revision'>): Promise<Relation> {
-    return this.#revision?.relate(stack, revision) ?? 'same';
+    const relation = (await this.#revision?.relate(stack, revision)) ?? 'same';
+    return relation === 'replaced' && this.#goal.isNewest ? 'same' : relation;
   }
 
-  async #isAtRevision(stack: string, condition: Condition): Promise<boolean> {
+  async #isAtRevision(stack: string, condition: Condition, all: readonly Condition[]): Promise<boolean> {
     if ((await this.#relate(stack, condition)) === 'same') return true;
+    if (this.#goal.isNewest) {
+      // Healthy may name the deployed version. Only Ready always names the last commit that was evaluated.
+      const ready = findCondition(all, 'Ready') ?? condition;
+      if ((await this.#relate(stack, ready)) === 'same') return true;
+      return (await this.#revision?.leavesAlone(stack, ready.revision)) === true;
+    }
     return (
       (condition.type === 'Ready' || condition.type === 'Healthy') && (await this.#revision?.isApplied(stack)) === true
     );

@@ -1,8 +1,10 @@
 // Waits until a condition of some stacks is true, and reports what the controller does with them meanwhile.
 
+import { waitAtMost } from '../../core/async/race.ts';
 import { oneLine } from '../../core/escape-text.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage, ignoreFault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
 import { listObservations } from '../../core/status/rehearsal.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
@@ -22,13 +24,20 @@ const WAIT_PROGRESS_MS = 10_000;
 /** A step that is over sooner needs no explanation. */
 const SLOW_STEP_MS = 3_000;
 const MAX_REPORTED_STACKS = 10;
+/** The fetch gets the timeout of the wait, within these limits. */
+const FETCH_LIMIT_MS = { min: 10_000, max: 30_000 };
 
 export interface WaitInput extends WaitGoal {
   readonly stacks: readonly string[];
   readonly timeoutMs: number;
+  /** Set for a caller of the API, who must not cause a fetch. */
+  readonly usesLastFetch?: true;
 }
 
-/** Like `waitForCondition`, but also accepts the revision `head`, and fails for an unknown stack. */
+/**
+ * Like `waitForCondition`, but also accepts the revision `head`, and fails for an unknown stack. Without a revision, it
+ * waits for the newest commit that it can find.
+ */
 export async function waitForStacks(
   ctx: OperationContext,
   input: WaitInput,
@@ -52,7 +61,32 @@ export async function waitForStacks(
       await requireStack(ctx, stack);
     });
   if (!findController(ctx)) call.note('no controller is running on this state directory yet');
-  return waitForCondition(ctx, { ...input, revision, timeoutMs: deadlineMs - clock.nowMs() }, call);
+  const goal =
+    revision === null ? { revision: await findNewestCommit(ctx, input, call), isNewest: true } : { revision };
+  return waitForCondition(ctx, { ...input, ...goal, timeoutMs: deadlineMs - clock.nowMs() }, call);
+}
+
+/** Fetches if it may. Otherwise it returns the last fetched commit, or null if there is none, and says so. */
+async function findNewestCommit(ctx: OperationContext, input: WaitInput, call: Call): Promise<string | null> {
+  const { source, clock, redact } = ctx.deps;
+  let why = 'the server does not fetch for a wait';
+  if (!input.usesLastFetch) {
+    const limitMs = Math.min(Math.max(input.timeoutMs, FETCH_LIMIT_MS.min), FETCH_LIMIT_MS.max);
+    const givenUp = new AbortController();
+    try {
+      const fetching = noteSlowFetch(ctx, call, source.fetch(AbortSignal.any([call.stop, givenUp.signal])));
+      if (await waitAtMost(clock, limitMs, fetching)) return await fetching;
+      givenUp.abort();
+      why = `git has not answered within ${Math.round(limitMs / 1000)} s`;
+    } catch (error) {
+      call.stop.throwIfAborted();
+      why = `cannot fetch: ${oneLine(redact(getErrorMessage(error)))}`;
+    }
+  }
+  const tip = await source.tip().catch(ignoreFault);
+  const basis = tip === null ? 'the stored status' : `the last fetched commit ${shortenRevision(tip)}`;
+  call.note(`using ${basis}, which may be from before your push (${why})`);
+  return tip;
 }
 
 /** Lists what `get` shows of the work on these stacks and on the fleet, without the figures of a transfer. */
@@ -103,12 +137,13 @@ export async function waitForCondition(
     open = waiting.map(({ stack }) => stack);
     for (const [stack, text] of listSlowSteps(ctx, open)) sayOnce(stack, text);
     if (clock.nowMs() < reportAtMs) continue;
-    for (const { stack, condition } of waiting.slice(0, MAX_REPORTED_STACKS))
-      sayOnce(
-        stack,
-        condition?.message || (condition?.reason ?? ''),
-        [`still waiting for ${stack}`, condition?.reason, condition?.message].filter(Boolean).join(': '),
-      );
+    for (const { stack, condition } of waiting.slice(0, MAX_REPORTED_STACKS)) {
+      const isOfOtherCommit = condition?.status === 'True' && !condition.revision.startsWith(goal.revision ?? '');
+      const [reason, message] = isOfOtherCommit
+        ? ['', `its status is not yet that of commit ${shortenRevision(goal.revision ?? '')}`]
+        : [condition?.reason ?? '', condition?.message];
+      sayOnce(stack, message || reason, [`still waiting for ${stack}`, reason, message].filter(Boolean).join(': '));
+    }
   }
 }
 

@@ -12,7 +12,7 @@ const timeoutMs = integer('How long to wait.', { min: 0, max: MAX_WAIT_MS, byDef
 const failFast = flag('End at the first failure instead of waiting for retries.');
 const WAIT_QUERY = {
   for: oneOf('The condition. By default, Ready.', CONDITION_TYPES),
-  revision: text('Require the condition at a commit that starts with this.', 40),
+  revision: text('Require the condition at a commit that starts with this. By default, the last fetched one.', 40),
   timeoutMs,
 };
 const PROGRESS = { reportsProgress: true, messages: ['note', 'result', 'error'] } as const;
@@ -93,7 +93,7 @@ export const CLI_ROUTES: readonly Route[] = [
     query: WAIT_QUERY,
     ...PROGRESS,
     async handle({ app, stacks, query: { for: type = 'Ready', revision = null, timeoutMs }, call }) {
-      const [result] = await app.stacks.wait({ stacks, type, revision, timeoutMs }, call);
+      const [result] = await app.stacks.wait({ stacks, type, revision, timeoutMs, usesLastFetch: true }, call);
       return result?.outcome === 'met' ? result.condition : null;
     },
   }),
@@ -105,7 +105,7 @@ export const CLI_ROUTES: readonly Route[] = [
     query: { stack: required(textList('The IDs of the stacks.', 1_000)), ...WAIT_QUERY, failFast },
     ...PROGRESS,
     handle: ({ app, query: { stack: stacks, for: type = 'Ready', revision = null, ...options }, call }) =>
-      app.stacks.wait({ stacks, type, revision, ...options }, call),
+      app.stacks.wait({ stacks, type, revision, ...options, usesLastFetch: true }, call),
   }),
   defineRoute({
     id: 'cliWaitUntilReady',

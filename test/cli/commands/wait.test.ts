@@ -1,5 +1,5 @@
 // What a CI job learns from `wait` and `reconcile --wait`, with a controller on the simulator.
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { OPERATOR_TOKEN, startTestServer, type TestServer } from '../../server/test-server.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
@@ -143,4 +143,49 @@ it('says each thing once, however often the deploy is retried', async () => {
   const lines = (await run('wait staging --revision head --timeout 45s')).err.split('\n').filter(Boolean);
   expect(countFailures()).toBeGreaterThan(1);
   expect(lines).toEqual([...new Set(lines)]);
+});
+
+describe('without --revision', () => {
+  it('waits for the commit that was just pushed', async () => {
+    sim.source.push(release('staging', 'bad'));
+    const early = await run('wait staging --timeout 0');
+    expect(early.code).toBe(1);
+    expect(early.err).toContain('staging is not Ready at the awaited version');
+    await run('reconcile staging');
+    expect((await run('wait staging --fail-fast')).code).toBe(1);
+  });
+
+  it.each(['Ready', 'Healthy'])('is %s at once after a commit that leaves the stack alone', async (type) => {
+    sim.source.push({ 'README.md': 'later', ...release('production', '2') });
+    expect((await run(`wait staging --for ${type} --timeout 0`)).code).toBe(0);
+    expect((await run(`wait production --for ${type} --timeout 0`)).code).toBe(1);
+  });
+
+  it('accepts a later commit than the one that it has fetched', async () => {
+    const fetched = sim.source.push(release('staging', 'bad'));
+    sim.source.push(release('staging', '2'));
+    await run('reconcile staging --wait');
+    vi.spyOn(sim.source, 'fetch').mockResolvedValueOnce(fetched);
+    expect((await run('wait staging --fail-fast')).code).toBe(0);
+  });
+
+  it.each([
+    ['refuses', () => Promise.reject(new Fault('GIT_UNREACHABLE', 'no route'))],
+    ['hangs', () => new Promise<string>(() => {})],
+  ])('uses the last fetched commit if git %s, and says so', async (_trouble, fetch) => {
+    vi.spyOn(sim.source, 'fetch').mockImplementationOnce(fetch);
+    const { code, err } = await run('wait staging');
+    expect(code).toBe(0);
+    expect(err).toContain(`using the last fetched commit ${sim.source.head.slice(0, 7)}`);
+  });
+
+  it('waits for the last fetched commit through the server, and says so', async () => {
+    const commit = sim.source.push(release('staging', '2'));
+    vi.spyOn(sim.source, 'tip').mockResolvedValue(commit);
+    vi.spyOn(sim.source, 'fetch').mockRejectedValue(new Fault('GIT_UNREACHABLE', 'no route'));
+    const { code, err } = await runRemotely('wait staging --timeout 0');
+    expect(code).toBe(1);
+    expect(err).toContain(`using the last fetched commit ${commit.slice(0, 7)}`);
+    expect(err).not.toContain('cannot fetch');
+  });
 });

@@ -11,9 +11,9 @@ export const command: Command = {
   path: ['wait'],
   summary: 'wait until a condition of stacks is true',
   details:
-    'Prints the steps of their deploys meanwhile. Exits with 1 on timeout, or if a stack stalls at the given commit.',
+    'Fetches, waits for the latest commit, and prints the steps of the deploys meanwhile. With --server, or if git does not answer, it uses the last fetched commit. Exits with 1 on timeout, or if a stack stalls at that commit.',
   usage: 'STACK…',
-  example: 'windlass wait shop-staging shop --revision head --fail-fast',
+  example: 'windlass wait shop-staging shop --fail-fast',
   arity: [1, Number.POSITIVE_INFINITY],
   remote: true,
   readsController: true,
@@ -47,14 +47,15 @@ export const command: Command = {
         if (outcome === 'met') io.print(`${stack}: ${type} ${condition?.reason}`);
     const endedEarly = failFast && results.some(({ outcome }) => outcome === 'failed');
     const unmet = results.filter(({ outcome }) => outcome !== 'met');
-    for (const { stack, cause } of unmet) {
+    for (const { stack, cause, condition } of unmet) {
       if (endedEarly) io.log(cause === undefined ? `${stack} is not Ready yet` : formatFailure(stack, cause));
       else {
         // The container log is left out of the status, because more people may read the output of a CI job than may
         // read the logs of the containers.
         const { keptLog: _log, ...status } = await app.stacks.get({ stack });
         const isInStatus = cause === undefined || status.conditions.some(({ message }) => message === cause);
-        io.log(`${stack} is not ${type}${isInStatus ? '' : `: ${cause}`}`);
+        const scope = condition?.status === 'True' && cause === undefined ? ' at the awaited version' : '';
+        io.log(`${stack} is not ${type}${scope}${isInStatus ? '' : `: ${cause}`}`);
         io.log(
           formatStatus(
             io.stderrPainter,
