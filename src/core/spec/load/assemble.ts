@@ -127,14 +127,15 @@ const orderStacks = (stacks: Stacks): ReturnType<typeof sortIntoLayers> =>
 
 function reportDuplicates(duplicates: readonly Candidate[]): Diagnostic[] {
   const files = duplicates.map(({ place }) => place.file).sort();
+  const origins = duplicates.map(({ nameOrigin, place }) => nameOrigin ?? place.file).sort();
   return duplicates.flatMap(({ name, place, diagnostics }): Diagnostic[] => [
     ...diagnostics.filter(({ severity }) => severity === 'error'),
     {
       severity: 'error',
       code: 'STACK_TWICE',
-      summary: `the stack \`${name}\` is declared twice`,
+      summary: `the stack \`${name}\` is declared twice: the name comes from ${origins.join(' and from ')}`,
       detail: `by ${files.join(' and ')}`,
-      help: 'rename one of them with `name:`',
+      help: 'rename one of them with `name:` in its stack.yaml',
       place,
     },
   ]);

@@ -52,7 +52,7 @@ export function getCandidate(
   const earlier = (cached?.versions ?? []).flatMap((version) => version.deref() ?? []);
   const stack = earlier.find((version) => isSame(version, built.stack)) ?? built.stack;
   const versions = [...new Set(stack ? [stack, ...earlier] : earlier)].map((version) => new WeakRef(version));
-  const candidate = { ...built, stack };
+  const candidate = { ...built, stack, nameOrigin: declaration.nameOrigin };
   ctx.cacheIfReadable(key, { input, candidate, versions }, candidate.diagnostics);
   return candidate;
 }

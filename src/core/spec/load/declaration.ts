@@ -25,6 +25,8 @@ export interface Declaration extends Site, NodeSelection {
   /** The Stack document sets `name`. */
   readonly isNameExplicit: boolean;
   readonly isNameCertain: boolean;
+  /** Where the name comes from, for messages, such as "the folder apps/shop". */
+  readonly nameOrigin: string;
   readonly place: Place;
   readonly project: Project | null;
   /** The Compose files that the document lists under `files`. */
@@ -36,6 +38,7 @@ export interface Declaration extends Site, NodeSelection {
 /** A declared stack after validation. It is broken if it has errors. */
 export interface Candidate extends Pick<Declaration, 'name' | 'isNameCertain' | 'place' | 'document' | 'diagnostics'> {
   readonly stack: LoadedStack | null;
+  readonly nameOrigin?: string;
   readonly nodeStatus?: NodeSelection['nodeStatus'];
 }
 
@@ -100,6 +103,7 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
       name: toStackId(projectName, selection.node),
       projectName,
       isNameExplicit: explicitName !== undefined,
+      nameOrigin: explicitName ? `\`name:\` in ${document?.file}` : (project?.nameOrigin ?? describeDefaultName(site)),
       isNameCertain: explicitName !== undefined || (!hidesName && (project?.isNameCertain ?? true)),
       place: { file: document?.file ?? project?.layout.files[0] ?? join(base, 'compose.yaml'), line: 1, column: 1 },
       project,
@@ -108,6 +112,11 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
       diagnostics: [...diagnostics, ...selection.diagnostics],
     },
   ];
+}
+
+function describeDefaultName({ folder, document }: Site): string {
+  if (folder === null) return `the file name ${document?.file}`;
+  return folder === '' ? "the default name of the repository's root" : `the folder ${folder}`;
 }
 
 function resolveListedPaths(

@@ -72,7 +72,8 @@ export function* keepDeployedNames(ctx: LoadContext, found: readonly Declaration
     aliases.set(toStackId(literalName, node), id).set(declaration.name, id);
     const isExpected = name === composeName || (name === 'root' && composeName === declaration.defaultName);
     if (!isExpected && declaration.isNameCertain) ctx.diagnostics.push(nameKept(declaration, name));
-    return { ...declaration, name: id, projectName: name };
+    const nameOrigin = isExpected ? declaration.nameOrigin : `the deployed name that ${declaration.place.file} keeps`;
+    return { ...declaration, name: id, projectName: name, nameOrigin };
   }
   const declarations: Declaration[] = [];
   for (const declaration of found) declarations.push(yield* chooseName(declaration));

@@ -39,6 +39,8 @@ export interface Project {
   readonly layout: Extract<Layout, { kind: 'compose' }>;
   /** The name that Compose gives it. */
   readonly name: string;
+  /** The setting that gives it that name, for messages. Null if the name is the default. */
+  readonly nameOrigin: string | null;
   /** The name that its tracked files spell out without variables or encryption. */
   readonly literalName: string | null;
   readonly isNameCertain: boolean;
@@ -112,7 +114,8 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
 
   const graph = new ComposeGraph(files);
   yield* graph.walk(paths, directory, selected[0]?.place ?? place);
-  const name = options.name ?? ((yield* readName(environment, graph, place)) || options.defaultName);
+  const named = options.name === undefined ? yield* readName(environment, graph, place) : null;
+  const name = options.name ?? (named?.name || options.defaultName);
   const profiles = options.profiles ?? splitEnvList(yield* environment.readSetting('COMPOSE_PROFILES', place), ',');
   yield* graph.walkDeferred(environment, directory, name);
   const collected = yield* files.collect();
@@ -138,6 +141,7 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
       ...(listsEnvFiles ? { envFiles: environment.envFiles.map(({ path }) => path) } : {}),
     },
     name,
+    nameOrigin: named?.name ? named.origin : null,
     literalName:
       [publicValues?.COMPOSE_PROJECT_NAME, literalNames.at(-1)?.text].find((text) => STACK_NAME.test(text ?? '')) ??
       null,
@@ -161,11 +165,20 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
   };
 }
 
-function* readName(environment: ProjectEnvironment, graph: ComposeGraph, place: Place): Reading<string> {
+function* readName(
+  environment: ProjectEnvironment,
+  graph: ComposeGraph,
+  place: Place,
+): Reading<{ readonly name: string; readonly origin: string }> {
   const setting = yield* environment.readSetting('COMPOSE_PROJECT_NAME', place);
   const declared = graph.names.at(-1);
-  if (setting !== '' || !declared) return setting;
-  return normaliseName(yield* environment.require(declared.text, declared.place));
+  if (setting !== '' || !declared) {
+    const source = environment.findSource('COMPOSE_PROJECT_NAME');
+    const file = source && `${source.isTracked ? '' : 'the untracked '}${source.path}`;
+    return { name: setting, origin: `COMPOSE_PROJECT_NAME in ${file ?? `the \`vars\` of ${place.file}`}` };
+  }
+  const name = normaliseName(yield* environment.require(declared.text, declared.place));
+  return { name, origin: `\`name:\` in ${declared.place.file}` };
 }
 
 /** The files of COMPOSE_FILE, or else the default file and its override. */
