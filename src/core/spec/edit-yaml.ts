@@ -2,6 +2,7 @@
 // document again would realign its comments, indentation and quotes.
 import { isMap, isScalar, isSeq, type ParsedNode, parse, parseDocument, stringify } from 'yaml';
 import { Fault } from '../fault.ts';
+import { hasCrLineEnds } from './yaml.ts';
 
 export interface YamlEdit {
   /** Missing maps on the way are created. */
@@ -15,6 +16,7 @@ const WRITE = { lineWidth: 0, aliasDuplicateObjects: false, blockQuote: false, d
 
 /** Throws EDIT_REFUSED if the text is invalid, or if an edit would also change another value, as through an anchor. */
 export function editYaml(file: string, text: string, edits: readonly YamlEdit[]): string {
+  if (hasCrLineEnds(text)) return editYaml(file, text.replace(/\r\n?/g, '\n'), edits).replaceAll('\n', '\r');
   const changes = edits.map(({ path }) => `\`${path.join('.')}\``).join(', ');
   const refuse = (why: string): Fault => new Fault('EDIT_REFUSED', `cannot set ${changes} in ${file}: ${why}`);
   const before = readValue(text);

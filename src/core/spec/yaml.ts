@@ -233,7 +233,13 @@ const TYPING_MISTAKES = [
 const isEmpty = ({ contents, errors }: Doc): boolean =>
   (contents === null || (isScalar(contents) && contents.value === null && !contents.source)) && errors.length === 0;
 
-function parse(file: string, text: string, maxDocuments: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
+/** YAML allows lines that end with CR alone, but the parser does not. A last line break of another kind is tolerated. */
+export const hasCrLineEnds = (text: string): boolean => !text.trimEnd().includes('\n') && text.trimEnd().includes('\r');
+
+const withLfLineEnds = (text: string): string => (hasCrLineEnds(text) ? text.replaceAll('\r', '\n') : text);
+
+function parse(file: string, written: string, maxDocuments: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
+  const text = withLfLineEnds(written);
   const diagnostics: Diagnostic[] = [];
   const error = (code: string, place: Place, summary: string, detail?: string, help?: string) =>
     diagnostics.push({
@@ -346,7 +352,7 @@ export function parseDocument(file: string, text: string): ParseResult {
 /** The numbers and booleans in the map at `path` as they are written, where YAML loses the spelling: `1.10`, `0022`, `True`. */
 export function findRetypedScalars(text: string, path: Path, keys: readonly string[]): Record<string, string> {
   const spellings = new Map<string, string>();
-  for (const doc of parseAllDocuments(text, { merge: false, schema: 'core', logLevel: 'silent' })) {
+  for (const doc of parseAllDocuments(withLfLineEnds(text), { merge: false, schema: 'core', logLevel: 'silent' })) {
     const valueAt = (map: Item, key: string): Item => {
       const node = findPair(doc, map, key)?.value as Item;
       return isAlias(node) ? node.resolve(doc) : node;
