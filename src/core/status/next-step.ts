@@ -70,7 +70,7 @@ export const isServiceFailure = (reason: Reason | undefined): boolean =>
  * for the repair that fits the causes of the failure.
  */
 const NEXT_STEPS: Partial<Record<Reason, string>> = {
-  InvalidSpec: 'correct the stack in git; `windlass validate` shows the position of the error',
+  InvalidSpec: 'correct the file that the error names; `windlass plan STACK` shows the details',
   RenderFailed: 'supply the missing value or correct the template; `windlass render STACK` shows the error',
   DependencyCycle: 'remove one of the `dependsOn` or `integrate` entries that form the cycle',
   DependencyNotReady: 'fix the stack that this one waits for; this one is then reconciled automatically',

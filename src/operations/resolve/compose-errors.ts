@@ -33,12 +33,28 @@ function suggestFix(resolution: Resolution, composeMessage: string): string | nu
 export async function describeComposeError(resolution: Resolution, fault: Fault, scratch: Scratch): Promise<Finding> {
   const summary = cleanMessage(resolution, fault.message, scratch);
   const finding = { code: 'COMPOSE_INVALID', summary, help: suggestFix(resolution, summary) ?? fault.help };
+  const inEnvFile = locateEnvFile(resolution, finding);
+  if (inEnvFile) return inEnvFile;
   // The line number in such a message belongs to the env file, not to the Compose file.
   if (QUOTED_ENV_LINE.test(summary)) return finding;
   const position = /(?:^|[\s"'])([\w./-]+\.ya?ml)?:? ?(?:line )(\d+)(?::| column )?(\d+)?/.exec(summary);
   if (!position) return locateKey(resolution, finding);
   const [, file = resolution.stack.place.file, line, column = 1] = position;
   return { ...finding, place: { file, line: Number(line), column: Number(column) } };
+}
+
+/** Points to the env file that Compose cannot parse. Returns null for any other error. */
+function locateEnvFile({ hostFiles }: Resolution, finding: Finding): Finding | null {
+  const [, file, line = 0] =
+    /failed to (?:read|load) (.+?): (?:line (\d+):|invalid template)/i.exec(finding.summary) ?? [];
+  if (file === undefined) return null;
+  const onHost = [...hostFiles.values()].find(({ path, repositoryPath }) => (repositoryPath ?? path) === file);
+  return {
+    ...finding,
+    summary: onHost ? `${finding.summary}; that file is not in git, but at ${onHost.path}` : finding.summary,
+    help: onHost ? `correct ${onHost.path}; no commit is needed` : `correct ${file}`,
+    place: { file, line: Number(line), column: line === 0 ? 0 : 1 },
+  };
 }
 
 /** Adds the position of the Compose key that the finding names. */
