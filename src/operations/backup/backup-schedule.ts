@@ -90,8 +90,9 @@ export function recordBackupSchedule({ state, clock }: Dependencies, name: strin
   if (schedule !== null && !stored && !hasArchive && first === null) firstBackups.put(name, 'wanted');
   if (first !== null && (hasArchive || (schedule === null && stored))) firstBackups.delete(name);
   const sinceMs = stored && !isInFuture(stored.sinceMs, clock.nowMs()) ? stored.sinceMs : clock.nowMs();
-  if (schedule !== null && !(stored?.sinceMs === sinceMs && isSameSchedule(stored.schedule, schedule)))
-    backupSchedules.put(name, { ...stored, schedule, sinceMs });
+  const isChanged = schedule !== null && stored !== null && !isSameSchedule(stored.schedule, schedule);
+  if (schedule !== null && (isChanged || stored?.sinceMs !== sinceMs))
+    backupSchedules.put(name, { ...stored, schedule, sinceMs, ...(isChanged && { changedAtMs: clock.nowMs() }) });
   if (schedule !== null || !stored) return;
   backupSchedules.delete(name);
   backupFailures.delete(name);
@@ -105,6 +106,7 @@ function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSche
     lastMs: findLastMs(stored.schedule, [last?.atMs ?? stored.sinceMs, stored.skipsUntilMs], clock.nowMs()),
     durationMs: last?.durationMs ?? 0,
     retryAtMs: state.stack.backupFailures.get(name)?.nextMs ?? 0,
+    triedAtMs: Math.max(last?.atMs ?? 0, stored.changedAtMs ?? stored.sinceMs),
     // A backup that is running is not overdue, and the first one may take hours.
     isUnderWay: () => listActivities(deps, name).some(({ kind }) => kind === 'backup'),
   });

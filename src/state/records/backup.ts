@@ -65,6 +65,8 @@ export interface StoredBackupSchedule {
   readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
+  /** When the schedule was last replaced by another. None of its runs can have been missed before then. */
+  readonly changedAtMs?: number;
   /** When an operator cancelled a backup. Scheduled backups that were due before this time are skipped. */
   readonly skipsUntilMs?: number;
   /**

@@ -54,6 +54,8 @@ export interface StoredDrillSchedule {
   readonly schedule: Schedule;
   /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
   readonly sinceMs: number;
+  /** When the schedule was last replaced by another. None of its runs can have been missed before then. */
+  readonly changedAtMs?: number;
   readonly failures: number;
   /** The earliest time of the next retry. */
   readonly nextMs: number;

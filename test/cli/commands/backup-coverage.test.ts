@@ -97,6 +97,16 @@ describe('a scheduled backup', () => {
     expect(await readHealth()).toEqual(['ok', 'ok', [true]]);
   });
 
+  it.each(['{}', '{ schedule: "0 0 1 1 *" }'])('has missed no run from before it replaced %s', async (before) => {
+    await isBackupDue(world.ctx, await deploy(['data:/data', 'cache:/cache'], before), 'shop');
+    await run('backup', 'shop');
+    await world.sim.clock.advance(5 * HOUR_MS);
+    expect(await isBackupDue(world.ctx, await deployHourly(), 'shop')).toBe(true);
+    expect(await readHealth()).toEqual(['ok', 'ok', [true]]);
+    await world.sim.clock.advance(2.5 * HOUR_MS);
+    expect(await readHealth()).toEqual(['overdue', 'overdue', [false]]);
+  });
+
   it('is overdue for doctor even if no controller has ever run', async () => {
     await deployHourly();
     await world.sim.clock.advance(3 * HOUR_MS);

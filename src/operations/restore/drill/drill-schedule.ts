@@ -39,6 +39,7 @@ export function recordDrillSchedule(deps: Dependencies, declared: LoadedStack): 
   if (isKnown && backedUpAtMs === stored.backedUpAtMs) return;
   drillSchedules.put(name, {
     ...(isKnown ? stored : { schedule, sinceMs: stored?.sinceMs ?? clock.nowMs(), failures: 0, nextMs: 0 }),
+    ...(stored && !isKnown && { changedAtMs: clock.nowMs() }),
     ...(backedUpAtMs !== undefined && { backedUpAtMs }),
   });
 }
@@ -56,7 +57,7 @@ function judgeDrills(deps: Dependencies, name: string): ScheduleVerdict | null {
     lastMs: findLastMs(stored.schedule, [usedAtMs, stored.sinceMs, stored.skipsUntilMs], clock.nowMs()),
     durationMs: last?.durationMs ?? 0,
     retryAtMs: stored.nextMs,
-    triedAtMs: Math.max(last?.atMs ?? 0, stored.backedUpAtMs ?? lastBackup.atMs),
+    triedAtMs: Math.max(last?.atMs ?? 0, stored.backedUpAtMs ?? lastBackup.atMs, stored.changedAtMs ?? 0),
     isUnderWay: () => listActivities(deps, name).some(({ kind }) => kind === 'drill'),
   });
 }
