@@ -9,6 +9,7 @@ import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts'
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listProposedRequests } from '../../operations/pull-requests/follow.ts';
+import { withEndedRollbacks } from '../../operations/requests/ended-rollbacks.ts';
 import {
   type RecordedSignature,
   readReceiptRequest,
@@ -83,7 +84,8 @@ export async function listRequests(
     };
     const reasons = only === undefined ? [] : await listSignerComments(trust, id);
     const items = listRequestProgress(ctx.deps, id, { namesTables: only !== undefined });
-    const snapshot = trust.ledger.snapshot(id);
+    const stored = trust.ledger.snapshot(id);
+    const snapshot = stored && withEndedRollbacks(ctx.deps, stored);
     const activity = findRequestActivity(ctx.deps, id, evaluation?.state === 'ready' && !unmerged);
     const unclaimed = only === undefined || claimed !== null || hasRun(snapshot) ? null : (evaluation?.request ?? null);
     const discards = unclaimed

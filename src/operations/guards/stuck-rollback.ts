@@ -33,6 +33,13 @@ export function describeStuckRollback(
   return { why, cure: `${retry}; if the previous data is lost, ${ofSafetyArchive}${ofOtherArchive}` };
 }
 
+/** Returns null unless the restore's rollback has ended after an attempt at it had failed. */
+export function describeEndedRollback(record: RestoreRecord | undefined): string | null {
+  const outcome = record?.phase === 'failed' ? record.items['going back'] : undefined;
+  if (!record || outcome === undefined) return null;
+  return `the restore of ${record.plan.target} failed (${record.fault?.message ?? ''}), and its rollback has since been ${outcome}`;
+}
+
 /**
  * Explains why the request must wait for a stuck rollback, or returns null. Once claimed, the request would wait too,
  * and would keep out the one that gets past that rollback.

@@ -10,6 +10,7 @@ import type { StatusPublication } from '../../state/records/status-publication.t
 import { listReplicaStatuses } from '../archive/replica-status.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { withEndedRollbacks } from '../requests/ended-rollbacks.ts';
 import { collectStatus, getStatusIdentity } from './collect-status.ts';
 
 const PUBLISH_TIMEOUT_MS = 2 * 60_000;
@@ -138,7 +139,10 @@ async function digestInputs(deps: Dependencies, commit: string): Promise<string>
       [backupDurationMs, verifiedAtMs, drilledAtMs, failedDrills, damagedAtMs].map((records) => [...records.entries()]),
       listReplicaStatuses(deps).map(({ name, has }) => [[...has], deps.state.archive.replicaOnlyIds.get(name)]),
       // The detail of a request that waits for free space changes on every poll.
-      ledger?.snapshots().map(({ id, state, reason, detail, waitCode }) => [id, state, reason, waitCode ?? detail]),
+      ledger
+        ?.snapshots()
+        .map((stored) => withEndedRollbacks(deps, stored))
+        .map(({ id, state, reason, detail, waitCode }) => [id, state, reason, waitCode ?? detail]),
       ledger ? await deps.source.tags().catch(() => null) : null,
     ]),
   );

@@ -3,6 +3,7 @@
 import { formatTransfer, type TransferProgress } from '../../core/transfer.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { describeEndedRollback } from '../guards/stuck-rollback.ts';
 
 export interface RequestProgressItem {
   readonly item: string;
@@ -27,10 +28,14 @@ export function listRequestProgress(
   ];
   const recovered = deps.state.request.recoveries.get(id);
   if (recovered)
-    return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => [
-      { item: target, state: message === '' ? state : `${state}: ${message}` },
-      ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listItems(attempt, `${target}, `)),
-    ]);
+    return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => {
+      const attempts = listAttempts(deps, `${id}-${target}`);
+      const outcome = (state === 'failed' && describeEndedRollback(attempts.at(-1))) || message;
+      return [
+        { item: target, state: outcome === '' ? state : `${state}: ${outcome}` },
+        ...attempts.flatMap((attempt) => listItems(attempt, `${target}, `)),
+      ];
+    });
   const cloned = deps.state.request.clones.get(id);
   if (cloned)
     return [

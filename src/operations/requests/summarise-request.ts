@@ -24,6 +24,7 @@ import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive
 import { describeUnfinishedDeploy } from '../archive/unfinished-deploy.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { withEndedRollbacks } from './ended-rollbacks.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
 import { foreseeAccount } from './request-account.ts';
 import { describeRequestSharing, getStoredDiscards, listRequestDiscards } from './request-discards.ts';
@@ -51,7 +52,7 @@ export async function summariseRequest(
   const snapshot = ledger?.snapshot(id) ?? null;
   const receipt = ledger?.receipt(id) ?? null;
   const request = receipt ? readReceiptRequest(receipt) : (evaluation?.request ?? null);
-  const { state, reason, detail } = resolveRequestStatus(snapshot, evaluation);
+  const { state, reason, detail } = resolveRequestStatus(snapshot && withEndedRollbacks(deps, snapshot), evaluation);
   const isFinished = (snapshot !== null && isTerminal(snapshot.state)) || (!receipt && evaluation?.isFinal === true);
   const isPending = !receipt && !isFinished;
   const { archive, discards, storage, account, warnings } =

@@ -60,7 +60,7 @@ function passClientsOn(state: State, from: string, to: string): void {
  * agreed to discard that data, so it does not expire. It can be repeated.
  */
 export async function endReplacedRollbacks(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { state, clock } = journal.ctx.deps;
+  const { state } = journal.ctx.deps;
   const remarks: string[] = [];
   // The oldest comes first, because a rollback is resumed once the restore that has replaced it has ended.
   for (const record of listReplacedRollbacks(state, journal.record)) {
@@ -68,8 +68,8 @@ export async function endReplacedRollbacks(journal: RestoreJournal, signal: Abor
     const places = await listKeptPlaces(earlier, signal);
     const kept = places.length > 0 ? `, and its data is kept in ${places.join(', ')} until you remove it` : '';
     remarks.push(`the rollback of ${record.id} has ended${kept}`, ...retainUndoneData(earlier));
-    const ended = { phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null } as const;
-    earlier.report('going back', `replaced by restore ${journal.record.id}${kept}`, ended);
+    earlier.report('going back', `replaced by restore ${journal.record.id}${kept}`);
+    earlier.endRollback();
   }
   const { replaces } = journal.record;
   if (replaces) journal.save({ replaces: { ...replaces, remarks } });

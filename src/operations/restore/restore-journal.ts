@@ -1,11 +1,13 @@
 // Stores the progress of one restore, for the steps that run and resume it.
 
 import { formatItemName } from '../../core/request/item-name.ts';
+import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
 import type { Durability } from '../../ports/store.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
+import { describeEndedRollback } from '../guards/stuck-rollback.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 
 export class RestoreJournal {
@@ -44,6 +46,17 @@ export class RestoreJournal {
     const record = { ...this.#record, ...change };
     this.ctx.deps.state.request.restores.put(record.id, record, durability);
     this.#record = record;
+  }
+
+  /** Ends a rollback. If its request has failed meanwhile, the history no longer calls the rollback incomplete. */
+  endRollback(): void {
+    const { store, clock } = this.ctx.deps;
+    this.save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
+    const message = describeEndedRollback(this.#record);
+    if (message === null) return;
+    const trigger = formatRequestTrigger(this.#record.id);
+    const run = store.runs({ stack: this.plan.target, outcome: 'failed' }).find((run) => run.trigger === trigger);
+    if (run) store.putRun({ ...run, message });
   }
 
   /** Prints the progress of `work`, and stores it for `windlass requests ID`. */

@@ -101,7 +101,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     revision: plan.commit,
   });
   if (Object.hasOwn(journal.record.items, 'going back')) journal.report('going back', 'completed');
-  journal.save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
+  journal.endRollback();
   return remarks;
 }
 

@@ -5,8 +5,11 @@ import { runControllerOnce } from '../../../src/app/system/run-controller.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Reporter } from '../../../src/controller/reporter.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { formatRequestTrigger } from '../../../src/core/request/run-trigger.ts';
 import { findBlocker } from '../../../src/operations/guards/find-blocker.ts';
+import { RunRecorder } from '../../../src/operations/guards/run-recorder.ts';
 import { findRollbackInTheWay } from '../../../src/operations/guards/stuck-rollback.ts';
+import { withEndedRollbacks } from '../../../src/operations/requests/ended-rollbacks.ts';
 import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
@@ -132,6 +135,24 @@ it('ends by itself once the volume is back', async () => {
   expectEnd(world, 'failed', 'order of r1');
 });
 
+it.each(['completed', 'replaced by restore r2'])('no longer calls a rollback incomplete once it is %s', async (end) => {
+  const { world, good } = await getStuck();
+  const { store, clock } = world.sim.deps;
+  const request = { id: 'r1', state: 'failed', detail: 'stuck', sinceMs: clock.nowMs() };
+  const recorder = new RunRecorder(world.sim.deps, 'shop');
+  recorder.start({ operation: 'restore', trigger: formatRequestTrigger('r1'), revision: '', digest: '', changes: [] });
+  recorder.finish('failed', request.detail);
+  expect(withEndedRollbacks(world.sim.deps, request).detail).toBe('stuck');
+  if (end === 'completed') {
+    world.sim.world.engine.addVolume('shop_data_before_g1', {});
+    world.data.set('shop_data_before_g1', 'damaged data');
+    await faultOf(resume(world));
+  } else await run(world, await plan(world, { archive: good }), 'r2');
+  const { detail } = withEndedRollbacks(world.sim.deps, request);
+  expect(detail).toContain(`its rollback has since been ${end}`);
+  expect(store.runs({ stack: 'shop', outcome: 'failed' }).map(({ message }) => message)).toContain(detail);
+});
+
 it('names the way out, and lets only that request be claimed', async () => {
   const { world, good } = await getStuck();
   const { deps } = world.sim;
@@ -189,7 +210,7 @@ it.each([
   const planned = await plan(world, { archive: good });
   const log = vi.spyOn(Reporter.prototype, 'log');
   const { runOnce } = Controller.prototype;
-  // The pass ends with the restore and the errors, and reports nothing but what it has logged.
+  // The pass ends with the restore and the errors, and reports nothing but the failures that it has recorded.
   vi.spyOn(Controller.prototype, 'runOnce').mockImplementation(async function () {
     await runOnce.call(this);
     if (isReplaced) await restore(world.ctx, planned, { signal: never, backup: world.backup, id: 'r2' });
