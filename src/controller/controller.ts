@@ -32,6 +32,7 @@ import { HeadStart } from './head-start.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { Nodes } from './nodes.ts';
 import type { Notifier } from './notifications/notifier.ts';
+import type { PassFailures } from './pass-failures.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
 import type { PullRequestReporter } from './pull-requests/pull-request-reporter.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
@@ -67,6 +68,8 @@ export interface ControllerOptions {
   /** Returns the observer that logs the progress of a stack's deploy. */
   readonly progress?: (stack: string) => Observer;
   readonly log: Log;
+  /** Receives the failures of a single pass. */
+  readonly failures?: PassFailures | undefined;
   readonly onTiming?: (timing: WorkTiming) => void;
 }
 
@@ -138,7 +141,7 @@ export class Controller {
     });
     const stop = this.#stop.signal;
     const revision = new ActiveRevision(deps);
-    const reporter = new Reporter({ deps, revision, queue, stop, log });
+    const reporter = new Reporter({ deps, revision, queue, stop, log, failures: options.failures });
     const isReachable = (node: string): boolean => this.#nodes.isReachable(node);
     const scope: ControllerScope = {
       deps,
@@ -174,7 +177,14 @@ export class Controller {
 
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
-    const replication = new Replication({ deps, revision, emit: (...event) => emit(FLEET, ...event), log, signal });
+    const replication = new Replication({
+      deps,
+      revision,
+      emit: (...event) => emit(FLEET, ...event),
+      log,
+      reportFailure: (failure) => reporter.reportFailure(failure),
+      signal,
+    });
     this.#storeWork = [new StoreChecks(scope), createFreeingWork(scope), replication];
     this.#schedulers = new Map(
       this.#nodes.all.map((node) => [node.scope.node, new Scheduler(node, this.#nodes, refresh)]),

@@ -206,7 +206,7 @@ export class Recovery {
       reporter.log(`resuming the interrupted restore ${id}`, { stack });
       await resumeRestore(ctx, id, buildRestoreOptions(ctx, { signal }, `restore ${id}`));
     } catch (error) {
-      reporter.log(asFault(error, 'RESTORE_FAILED').message, { level: 'error', stack, restore: id });
+      reporter.reportFailure({ stack, restore: id, message: asFault(error, 'RESTORE_FAILED').message });
     }
     queue.hint(stack, 'restore ended');
     if (!listUnfinishedRestores(ctx.deps).some((restore) => restore.id === id)) this.#onRestoreEnded();

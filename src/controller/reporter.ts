@@ -8,6 +8,7 @@ import { updateStackStatus } from '../operations/reconcile/update-status.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { publishEvent } from '../state/event-bus.ts';
 import type { ActiveRevision } from './active-revision.ts';
+import type { Failure, PassFailures } from './pass-failures.ts';
 import type { Queue, ReconcileResult } from './queue.ts';
 
 export interface ReporterOptions {
@@ -16,7 +17,11 @@ export interface ReporterOptions {
   readonly queue: Queue;
   readonly stop: AbortSignal;
   readonly log: Log;
+  /** Only a single pass keeps a record of its failures. */
+  readonly failures?: PassFailures | undefined;
 }
+
+type LogFields = Pick<LogEntry, 'stack' | 'reason'> & { readonly level?: 'info' | 'warning' };
 
 export class Reporter {
   readonly #options: ReporterOptions;
@@ -25,27 +30,37 @@ export class Reporter {
     this.#options = options;
   }
 
-  log(message: string, fields: Partial<Omit<LogEntry, 'message'>> = {}): void {
+  log(message: string, fields: LogFields = {}): void {
     this.#options.log({ level: 'info', ...fields, message: this.#options.deps.redact(message) });
   }
 
+  /** Records and logs that work has failed. Every failure goes through here, so that a single pass exits with 1. */
+  reportFailure(failure: Failure): void {
+    const { deps, log, failures } = this.#options;
+    const { stack, reason } = failure;
+    const message = deps.redact(failure.message);
+    failures?.record({ ...failure, message });
+    log({ level: 'error', ...(stack !== undefined && { stack }), ...(reason !== undefined && { reason }), message });
+  }
+
   logError(stack: string, message: string): void {
-    this.log(message, { level: 'error', stack });
+    this.reportFailure({ stack, message });
   }
 
   /** Logs that the stack could not be brought back to its deployed state. */
   logFailedRepair(stack: string, message: string): void {
-    this.log(message, { level: 'error', stack, isRepairable: true });
+    this.reportFailure({ stack, message, isRepairable: true });
   }
 
   /** Logs an internal error, such as a full disk. The next poll or scheduled resync retries the work. */
   logInternalError(activity: string, error: unknown): void {
     if (this.#options.stop.aborted) return;
-    this.log(`${activity} failed: ${asFault(error, 'FILES_FAILED').message}; will retry`, { level: 'error' });
+    this.reportFailure({ message: `${activity} failed: ${asFault(error, 'FILES_FAILED').message}; will retry` });
   }
 
   logEvent({ stack, level, reason, message }: StackEvent): void {
-    this.log(message, { level, stack, reason });
+    if (level === 'error') this.reportFailure({ stack, reason, message });
+    else this.log(message, { level, stack, reason });
   }
 
   emit(stack: string, level: StackEvent['level'], reason: EventReason, message: string): void {

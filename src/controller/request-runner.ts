@@ -2,6 +2,7 @@
 import type { Semaphore } from '../core/async/concurrency.ts';
 import { asFault } from '../core/fault.ts';
 import type { RequestHost } from '../operations/requests/request-host.ts';
+import type { RequestLog } from '../operations/requests/request-status.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { Recovery } from './recovery.ts';
 import type { Resync } from './resync.ts';
@@ -94,11 +95,14 @@ export class RequestRunner {
       if (tip === null) return false;
       const { runRequests } = await import('../operations/requests/run-requests.ts');
       const isBusy = (stack: string): boolean => deploys.has(stack) || recovery.isRecovering(stack);
-      const log = (line: string, level: 'info' | 'warning' | 'error' = 'info') => reporter.log(line, { level });
+      const log: RequestLog = (message, level = 'info', request) => {
+        if (level === 'error') reporter.reportFailure({ message, ...(request !== undefined && { request }) });
+        else reporter.log(message, { level });
+      };
       const { ran } = await runRequests(ctx, tip, abort, isBusy, log, host);
       return (await this.#reloadPendingRestores()) || ran.length > 0;
     } catch (error) {
-      reporter.log(`requests: ${asFault(error, 'ENGINE_REFUSED').message}`, { level: 'error' });
+      reporter.reportFailure({ message: `requests: ${asFault(error, 'ENGINE_REFUSED').message}` });
       return false;
     } finally {
       release();

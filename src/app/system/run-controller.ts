@@ -2,16 +2,14 @@
 
 import { once } from 'node:events';
 import { Controller } from '../../controller/controller.ts';
+import { PassFailures } from '../../controller/pass-failures.ts';
 import type { PassProblem } from '../../controller/pass-problems.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
-import { FLEET } from '../../core/state/stack-id.ts';
-import { REASONS } from '../../core/status/condition.ts';
 import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import { multiplex } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isRepairedSince, isReplaced } from '../../state/unfinished-restores.ts';
 import type { StreamCall } from '../call.ts';
 import { leaveBackupsToController } from '../self-backup/after-command.ts';
 import { findController } from './controller-link.ts';
@@ -71,13 +69,8 @@ export async function runControllerOnce(
   ctx: OperationContext,
   { signal, stop, onItem: log }: StreamCall<LogEntry>,
 ): Promise<readonly PassProblem[]> {
-  // The logged errors are kept, because some failures, such as those of a request or a prune, leave no trace in a
-  // stack's conditions.
-  const errors: { readonly entry: LogEntry; readonly atMs: number }[] = [];
-  const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
-    if (entry.level === 'error') errors.push({ entry, atMs: ctx.deps.clock.nowMs() });
-    log(entry);
-  });
+  const failures = new PassFailures(ctx.deps);
+  const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, log, failures);
   const abortWork = (): void => controller.abort();
   signal.addEventListener('abort', abortWork, { once: true });
   const ended = AbortSignal.any([stop, signal, controller.replaced]);
@@ -90,19 +83,7 @@ export async function runControllerOnce(
   }
   controller.replaced.throwIfAborted();
   if (problems === null) throw new Fault('CANCELLED', 'the pass was stopped before it finished');
-  const firstErrors = new Map<string, PassProblem>();
-  for (const { entry, atMs } of errors) {
-    // The error of a stuck rollback advises a restore, which must not be repeated once another has taken its place.
-    if (entry.restore !== undefined && isReplaced(ctx.deps, entry.restore)) continue;
-    const { reason = 'Failed', message } = entry;
-    const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
-    // Such an error describes the stack's state. Others, such as a failed backup, are not undone by a repair.
-    const isCondition = entry.isRepairable || REASONS.some((known) => known === entry.reason);
-    if (firstErrors.has(stack) || (isCondition && isRepairedSince(ctx.deps, stack, atMs))) continue;
-    firstErrors.set(stack, { stack, kind: 'failed', reason, message });
-  }
-  for (const { stack, kind } of problems) if (kind === 'failed' || kind === 'refused') firstErrors.delete(stack);
-  return [...problems, ...firstErrors.values()];
+  return failures.addTo(problems);
 }
 
 /** Throws LOCK_HELD if the state directory has a controller. */
@@ -112,7 +93,12 @@ export function requireNoController(ctx: OperationContext): void {
     throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
 }
 
-function createController(ctx: OperationContext, input: ControllerInput, log: Log): Controller {
+function createController(
+  ctx: OperationContext,
+  input: ControllerInput,
+  log: Log,
+  failures?: PassFailures,
+): Controller {
   const { deps } = ctx;
   requireNoController(ctx);
   leaveBackupsToController(deps);
@@ -123,6 +109,7 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
     ...input,
     webhooks: getWebhookInbox(ctx),
     log,
+    failures,
     onTiming: (timing) => reportTiming(ctx, timing),
     // Log the progress of hook steps, because they can take a long time.
     progress: (stack) =>

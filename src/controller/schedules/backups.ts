@@ -127,7 +127,7 @@ async function runBackup(scope: NodeScope, stack: string, isStillDue: () => bool
 function reportFailure({ deps, ctx, reporter }: NodeScope, stack: string, fault: Fault): void {
   const message = deps.redact(fault.message);
   if (recordBackupFailure(ctx, stack, fault)) reporter.emit(stack, 'error', 'BackupFailed', message);
-  else reporter.log(message, { level: 'error', stack, reason: 'BackupFailed' });
+  else reporter.reportFailure({ stack, reason: 'BackupFailed', message });
 }
 
 /** Only logs errors, because a surplus archive does not make the backup a failure. */
@@ -140,6 +140,6 @@ async function applyRetention({ deps, revision: { snapshot }, reporter }: NodeSc
   } catch (error) {
     const message = deps.redact(asFault(error, 'ARCHIVE_FAILED').message);
     recordRetentionFailure(deps, stack, message);
-    reporter.log(`cannot remove the archives that exceed \`keep\`: ${message}`, { level: 'error', stack });
+    reporter.logError(stack, `cannot remove the archives that exceed \`keep\`: ${message}`);
   }
 }

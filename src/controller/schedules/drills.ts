@@ -17,7 +17,7 @@ export function scheduleDrills(scope: NodeScope): DueWork {
     run: () => runDrill(scope, stack),
     fail(fault) {
       updateDrillBackoff(ctx, stack, fault);
-      reporter.log(deps.redact(fault.message), { level: 'error', stack, reason: 'DrillFailed' });
+      reporter.reportFailure({ stack, reason: 'DrillFailed', message: fault.message });
     },
     skip: () => skipDueDrill(deps, stack),
   });
@@ -40,8 +40,7 @@ export async function cleanUpDrills({ deps, ctx, reporter, nodes, node, stop, ab
     for (const stack of await cleanUpInterruptedDrills(ctx, signal))
       reporter.log('cleaned up after an interrupted drill', { stack });
   } catch (error) {
-    if (!signal.aborted)
-      reporter.log(`drills: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`, { level: 'error' });
+    if (!signal.aborted) reporter.reportFailure({ message: `drills: ${asFault(error, 'ENGINE_REFUSED').message}` });
   }
 }
 

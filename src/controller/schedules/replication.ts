@@ -16,6 +16,7 @@ import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { ArchiveBackend, Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { hasSeveralDisks } from '../../state/store-places.ts';
+import type { Failure } from '../pass-failures.ts';
 import type { DueRun, DueWork } from './due-loop.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
@@ -30,6 +31,7 @@ export interface ReplicationOptions {
   readonly deps: Dependencies;
   readonly emit: (level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
+  readonly reportFailure: (failure: Failure) => void;
   readonly signal: AbortSignal;
   /** Nothing is pruned without an accepted commit, which tells which stacks are declared and what requests need. */
   readonly revision?: { readonly snapshot: FleetSnapshot | null };
@@ -79,8 +81,7 @@ export class Replication implements DueWork {
       }
     } catch (error) {
       if (!signal.aborted)
-        log({
-          level: 'error',
+        this.#options.reportFailure({
           message: `replicas: ${deps.redact(asFault(error, 'ARCHIVE_FAILED').message)}; will retry`,
         });
     }
@@ -130,7 +131,7 @@ export class Replication implements DueWork {
     if (signal.aborted || fault.code === 'CANCELLED') return;
     const message = `replica ${replica.name}: ${deps.redact(fault.message)}`;
     if (isNews) emit('error', 'ReplicationFailed', message);
-    else log({ level: 'error', reason: 'ReplicationFailed', message });
+    else this.#options.reportFailure({ reason: 'ReplicationFailed', message });
     if (fault.code === 'ARCHIVE_NO_SPACE') await this.#makeRoom(replica);
   }
 

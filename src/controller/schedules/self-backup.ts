@@ -227,7 +227,7 @@ export class SelfBackupSchedule implements DueWork {
   #report({ failure, event }: CopyResult): void {
     const { reporter } = this.#scope;
     if (event) reporter.logEvent(event);
-    else if (failure !== null) reporter.log(failure, { level: 'error', reason: 'ControllerBackupFailed' });
+    else if (failure !== null) reporter.reportFailure({ reason: 'ControllerBackupFailed', message: failure });
   }
 
   #noteReplacement(error: unknown): boolean {
@@ -244,7 +244,7 @@ export class SelfBackupSchedule implements DueWork {
   #logOnce(problem: string): void {
     if (problem === this.#lastProblem) return;
     this.#lastProblem = problem;
-    const fields = { level: 'error', reason: 'ControllerBackupFailed' } as const;
-    this.#scope.reporter.log(`cannot back the controller up: ${problem}`, fields);
+    const message = `cannot back the controller up: ${problem}`;
+    this.#scope.reporter.reportFailure({ reason: 'ControllerBackupFailed', message });
   }
 }

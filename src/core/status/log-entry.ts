@@ -8,10 +8,6 @@ export interface LogEntry {
   readonly reason?: string;
   /** The error code, if the entry reports why the controller exits. */
   readonly code?: string;
-  /** Set for an error without a reason that is over once the stack has been repaired. It is not printed. */
-  readonly isRepairable?: true;
-  /** The ID of the restore, if the entry reports that resuming it has failed. It is not printed. */
-  readonly restore?: string;
   readonly message: string;
 }
 

@@ -9,8 +9,8 @@ import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
 
-/** Receives a redacted log line as soon as the change happens. */
-export type RequestLog = (line: string, level?: LogEntry['level']) => void;
+/** Receives a redacted log line as soon as the change happens. `ended` is the ID of a request that has just ended. */
+export type RequestLog = (line: string, level?: LogEntry['level'], ended?: string) => void;
 
 /** Updates the stored snapshot from the evaluation, and emits an event if the state or reason changed. */
 export function recordEvaluation(
@@ -114,6 +114,10 @@ export function finishRequest(
     message: `${snapshot.id} ${snapshot.state}: ${snapshot.detail}`,
     revision: trust.tip,
   });
-  log(redact(`request ${snapshot.id} ${snapshot.state}${snapshot.detail === '' ? '' : `: ${snapshot.detail}`}`), level);
+  log(
+    redact(`request ${snapshot.id} ${snapshot.state}${snapshot.detail === '' ? '' : `: ${snapshot.detail}`}`),
+    level,
+    snapshot.id,
+  );
   return snapshot;
 }

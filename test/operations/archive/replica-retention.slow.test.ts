@@ -69,10 +69,9 @@ async function store(stack = 'shop', sign = sim.deps.archives!.sign, change: Par
 async function runController(): Promise<void> {
   const revision = { snapshot: await sim.ctx.reader.read(commit) };
   const errors: string[] = [];
-  const log = ({ level, message }: { level: string; message: string }) =>
-    void (level === 'error' && errors.push(message));
+  const reportFailure = ({ message }: { message: string }) => void errors.push(message);
   nowMs += 1_000;
-  await new Replication({ deps: sim.deps, revision, emit() {}, log, signal }).runDue();
+  await new Replication({ deps: sim.deps, revision, emit() {}, log() {}, reportFailure, signal }).runDue();
   expect(errors).toEqual([]);
 }
 

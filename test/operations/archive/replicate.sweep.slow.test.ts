@@ -147,6 +147,7 @@ describe('replication', () => {
       deps,
       emit: (level, reason, message) => void events.push(`${level} ${reason} ${message}`),
       log: () => {},
+      reportFailure: () => {},
       signal,
     });
     double.behave = () => ({ kind: 'answer', status: 403, code: 'AccessDenied' });
@@ -174,7 +175,7 @@ describe('replication', () => {
 
   it('copies lost archives again at the next full check', async () => {
     const id = await archive();
-    const replication = new Replication({ deps, emit: () => {}, log: () => {}, signal });
+    const replication = new Replication({ deps, emit: () => {}, log: () => {}, reportFailure: () => {}, signal });
     await replication.runDue();
     double.objects.clear();
     await sim.clock.advance(7 * 3600_000);

@@ -66,7 +66,8 @@ const run = (...args: string[]) => windlass(sim, args);
 const readJson = async (...args: string[]) => JSON.parse((await run(...args, '-o', 'json')).out);
 const findCheck = async (name: string) =>
   (await readJson('doctor')).find(({ check }: { check: string }) => check === name);
-const replicateDue = () => sim.run(new Replication({ deps: sim.deps, emit() {}, log() {}, signal }).runDue());
+const replicateDue = () =>
+  sim.run(new Replication({ deps: sim.deps, emit() {}, log() {}, reportFailure() {}, signal }).runDue());
 const GONE = { code: 1, err: expect.stringContaining('ARCHIVE_STORE_GONE') };
 
 async function backUp(): Promise<string> {
