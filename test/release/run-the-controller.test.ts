@@ -373,5 +373,5 @@ it("takes the owner's state under sudo, and moves their settings out of the chec
     { user: 'anna', cwd: '/home/anna/own' },
   );
   expect(await host.run(`cat ${SETTINGS}`)).toContain('directory: /home/anna/store');
-  expect(await host.run('windlass doctor')).toContain('/home/anna/.local/state/windlass');
+  expect(await host.run('windlass doctor --all')).toContain('/home/anna/.local/state/windlass');
 });

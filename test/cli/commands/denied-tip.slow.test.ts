@@ -47,7 +47,7 @@ async function controller(deploy: 'none' | 'head' | 'all', ...argv: readonly str
 
 /** Returns the output of doctor's trust check. */
 const checkTrust = async (deploy: 'none' | 'head' | 'all'): Promise<string> =>
-  /^(?:ok {2}|FAIL) trust .*(?:\n {5}.*)*/m.exec((await controller(deploy, 'doctor')).out)?.[0] ?? '';
+  /^(?:ok {2}|FAIL) trust .*(?:\n {5}.*)*/m.exec((await controller(deploy, 'doctor', '--all')).out)?.[0] ?? '';
 
 it('prints no warning for an accepted commit', async () => {
   expect(await controller('head', 'requests', 'one')).toMatchObject({

@@ -152,9 +152,9 @@ describe('the embedded vault', () => {
   it('fails the doctor check if it is encrypted with another key', async () => {
     const env = { WINDLASS_AGE_KEY: await generateX25519Identity() };
     const vaultLine = (out: string): string => out.split('\n').find((line) => / vault +/.test(line)) ?? '';
-    expect(vaultLine((await windlass('doctor', { env })).out)).toMatch(/^ok .*writable/);
+    expect(vaultLine((await windlass('doctor --all', { env })).out)).toMatch(/^ok .*writable/);
     expect((await windlass('vault set smtp', { input: SECRET, env })).code).toBe(0);
-    expect(vaultLine((await windlass('doctor', { env })).out)).toMatch(/^ok /);
+    expect(vaultLine((await windlass('doctor --all', { env })).out)).toMatch(/^ok /);
     const doctor = await windlass('doctor', { env: { WINDLASS_AGE_KEY: await generateX25519Identity() } });
     expect(doctor.code).not.toBe(0);
     expect(vaultLine(doctor.out)).toMatch(/^FAIL.*age1\w+.*WINDLASS_AGE_KEY.*age1/);

@@ -409,6 +409,7 @@ describe('windlass doctor', () => {
     const { out } = await runCommand(
       { ...deps, trust: { deploy: 'none', files: async () => ({}) } as never },
       'doctor',
+      '--all',
     );
     expect(out).toMatch(/^ok {3}trust +deploy: none, no (trust )?anchor/m);
   });

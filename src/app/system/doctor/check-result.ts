@@ -38,6 +38,12 @@ const HELP_OVERRIDES: Partial<Record<Fault['code'], string>> = {
 
 export const STATE_HELP = 'free up disk space, or choose another directory with --state';
 export const SETTINGS_CHECK = 'settings';
+export const STATUS_CHECK = 'status';
+
+/** Whether the check tells what takes up space. The name of a check may end with that of its node. */
+export const isCostCheck = ({ check }: CheckResult): boolean =>
+  /^(?:images|builds|retention|old data)(?: |$)/.test(check);
+
 const SETTINGS_HELP = 'correct that setting, flag or variable';
 const ACCESS_HELP = "run this as the controller's user, or correct the permissions";
 

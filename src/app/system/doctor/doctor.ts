@@ -13,7 +13,14 @@ import type { StatusWriter } from '../../../ports/status-ref.ts';
 import type { Call } from '../../call.ts';
 import { checkApps } from './app-check.ts';
 import { checkBackups } from './backup-check.ts';
-import { CheckFailure, type CheckResult, SETTINGS_CHECK, STATE_HELP, toFailedCheck } from './check-result.ts';
+import {
+  CheckFailure,
+  type CheckResult,
+  SETTINGS_CHECK,
+  STATE_HELP,
+  STATUS_CHECK,
+  toFailedCheck,
+} from './check-result.ts';
 import { checkArchiveDates } from './date-check.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkHostAccess } from './host-access-check.ts';
@@ -103,7 +110,6 @@ async function checkForge(forge: Forge, signal: AbortSignal): Promise<string> {
   return `${account} can read the pull requests of ${forge.repository} on ${forge.kind}`;
 }
 
-const CHECK = 'status';
 const ACCESS_HELP = 'give sources[].status a credential that may push to the repository';
 
 /**
@@ -113,20 +119,28 @@ const ACCESS_HELP = 'give sources[].status a credential that may push to the rep
 async function checkStatus(deps: Dependencies, writer: StatusWriter, signal: AbortSignal): Promise<CheckResult> {
   const { getStatusIdentity } = await import('../../../operations/published/collect-status.ts');
   const ref = getStatusRef(getStatusIdentity(deps));
-  let target: string;
+  let target: string = ref;
   try {
     target = `${ref}, signed by ${writer.fingerprint()}`;
     await writer.probe(ref, signal);
   } catch (error) {
-    return { ...toFailedCheck(CHECK, error, ''), help: ACCESS_HELP };
+    const failed = toFailedCheck(STATUS_CHECK, error, '');
+    return { ...failed, says: `${failed.says} (${target})`, help: ACCESS_HELP };
   }
   const { pushed = null, failure = null } = deps.state.source.statusPublication.get() ?? {};
   const nowMs = deps.clock.nowMs();
   if (failure !== null) {
-    const says = `failing for ${formatAge(nowMs - failure.sinceMs)}: ${failure.message}`;
-    return { check: CHECK, ok: false, says, help: `${ACCESS_HELP}, then run \`windlass reconcile --all\`` };
+    const says = `failing for ${formatAge(nowMs - failure.sinceMs)}: ${failure.message} (${target})`;
+    return { check: STATUS_CHECK, ok: false, says, help: `${ACCESS_HELP}, then run \`windlass reconcile --all\`` };
   }
   const says = `${target}; ${pushed === null ? 'not published yet' : `published ${formatAge(nowMs - pushed.atMs)} ago`}`;
-  if (pushed !== null && nowMs - pushed.atMs <= STATUS_STALE_MS) return { check: CHECK, ok: true, says, help: '' };
-  return { check: CHECK, ok: true, warning: true, says, help: 'start the controller, or run `windlass run --once`' };
+  if (pushed !== null && nowMs - pushed.atMs <= STATUS_STALE_MS)
+    return { check: STATUS_CHECK, ok: true, says, help: '' };
+  return {
+    check: STATUS_CHECK,
+    ok: true,
+    warning: true,
+    says,
+    help: 'start the controller, or run `windlass run --once`',
+  };
 }
