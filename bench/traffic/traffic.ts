@@ -143,7 +143,7 @@ async function countIdleDay(host: Installation): Promise<number> {
     const kinds = [
       new StoreChecks(scope),
       createFreeingWork(scope),
-      new Replication({ deps, emit: log, log, signal, revision }),
+      new Replication({ deps, emit: log, log, reportFailure: () => {}, signal, revision }),
       new SelfBackupSchedule(scope, null),
     ];
     const publisher = new StatusPublisher(scope);

@@ -33,7 +33,7 @@ export function scheduleDrills(scope: NodeScope): DueWork {
 }
 
 /** Removes the resources of interrupted drills, if the node is reachable. Never throws. */
-export async function cleanUpDrills({ deps, ctx, reporter, nodes, node, stop, abort }: NodeScope): Promise<void> {
+export async function cleanUpDrills({ ctx, reporter, nodes, node, stop, abort }: NodeScope): Promise<void> {
   if (!nodes.isReachable(node)) return;
   const signal = AbortSignal.any([stop, abort]);
   try {

@@ -59,7 +59,7 @@ export class Replication implements DueWork {
 
   /** Replicates to each replica that is due, or only to the named one. Never throws. */
   async runDue(only?: string): Promise<void> {
-    const { deps, log, signal } = this.#options;
+    const { deps, signal } = this.#options;
     const replicas = (deps.archives?.replicas ?? []).filter(({ name }) => only === undefined || name === only);
     if (!deps.archives || replicas.length === 0 || signal.aborted) return;
     try {

@@ -1,6 +1,7 @@
 // Turns Compose's errors about the temporary copy of a stack's files into diagnostics that point into the repository.
 
 import type { Fault } from '../../core/fault.ts';
+import { join } from '../../core/spec/repository-path.ts';
 import { locateComposeError, suggestComposeKey } from '../../core/spec/validate/compose-errors.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
@@ -12,6 +13,8 @@ import type { Resolution } from './resolution.ts';
 /** Compose quotes the line of an env file that it cannot parse. The values in that line are not known, so they cannot be redacted. */
 const QUOTED_ENV_LINE =
   /(unexpected character|unterminated quoted value|invalid template|key cannot contain|no variable name|invalid utf8|variable(?= '.*contains whitespace)).*/is;
+
+const UNREADABLE_ENV_FILE = /failed to (?:read|load) (.+?): (?:line (\d+):|invalid template)/i;
 
 function cleanMessage({ deps, desiredFields, maskedValues }: Resolution, message: string, scratch: Scratch): string {
   let text = deps.redact(replaceScratch(message, scratch, '\0').replaceAll('\0/', '').replaceAll('\0', '.'));
@@ -44,10 +47,12 @@ export async function describeComposeError(resolution: Resolution, fault: Fault,
 }
 
 /** Points to the env file that Compose cannot parse. Returns null for any other error. */
-function locateEnvFile({ hostFiles }: Resolution, finding: Finding): Finding | null {
-  const [, file, line = 0] =
-    /failed to (?:read|load) (.+?): (?:line (\d+):|invalid template)/i.exec(finding.summary) ?? [];
-  if (file === undefined) return null;
+function locateEnvFile({ stack, hostFiles, interpolatedFiles }: Resolution, finding: Finding): Finding | null {
+  const [, named, line = 0] = UNREADABLE_ENV_FILE.exec(finding.summary) ?? [];
+  if (named === undefined) return null;
+  // The message names a file of the project's folder relative to that folder, and any other relative to the repository.
+  const inProject = join(stack.layout.kind === 'compose' ? stack.layout.directory : '', named);
+  const file = interpolatedFiles.has(inProject) ? inProject : named;
   const onHost = [...hostFiles.values()].find(({ path, repositoryPath }) => (repositoryPath ?? path) === file);
   return {
     ...finding,

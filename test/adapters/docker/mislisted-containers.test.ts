@@ -76,7 +76,10 @@ it('ends a stop that the list misses, and has the engine correct the list', asyn
   fake.on('GET /containers/shop/json', { Id: 'shop', State: { Status: 'exited' } });
   fake.on('POST /containers/shop/stop', {});
   let nowMs = 0;
-  const clock = { nowMs: () => nowMs, sleep: async (ms: number) => void (nowMs += ms) };
+  const sleep = async (ms: number) => {
+    nowMs += ms;
+  };
+  const clock = { nowMs: () => nowMs, sleep };
   const engine = openDockerEngine({ host: { url: fake.host, certificates: null }, clock, environment: {} } as never);
   onTestFinished(() => engine.close().then(fake.stop));
   await engine.stop('shop', signal);

@@ -23,7 +23,9 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
   };
   const byName = new Map<string, [Candidate, ...Candidate[]]>();
   for (const candidate of candidates) {
-    const { name, place } = candidate;
+    const { name, diagnostics } = candidate;
+    const cause = diagnostics.find(({ severity }) => severity === 'error')?.place;
+    const place = cause && cause.file !== candidate.place.file ? cause : candidate.place;
     byName.set(name, [candidate, ...(byName.get(name) ?? [])]);
     if (!candidate.isNameCertain)
       ctx.diagnostics.push({

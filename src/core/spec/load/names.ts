@@ -72,8 +72,7 @@ export function* keepDeployedNames(ctx: LoadContext, found: readonly Declaration
     aliases.set(toStackId(literalName, node), id).set(declaration.name, id);
     const isExpected = name === composeName || (name === 'root' && composeName === declaration.defaultName);
     if (!isExpected && declaration.isNameCertain) ctx.diagnostics.push(nameKept(declaration, name));
-    const nameOrigin = isExpected ? declaration.nameOrigin : `the deployed name that ${declaration.place.file} keeps`;
-    return { ...declaration, name: id, projectName: name, nameOrigin };
+    return { ...declaration, name: id, projectName: name, nameOrigin: describeOrigin(declaration, name) };
   }
   const declarations: Declaration[] = [];
   for (const declaration of found) declarations.push(yield* chooseName(declaration));
@@ -120,6 +119,11 @@ function findDeployedName(
     ? undefined
     : former;
 }
+
+const describeOrigin = ({ projectName, nameOrigin, folder, place }: Declaration, name: string): string =>
+  name === projectName || (name === 'root' && folder === '')
+    ? nameOrigin
+    : `the deployed name that ${place.file} keeps`;
 
 const nameKept = ({ projectName: composeName, place }: Declaration, name: string): Diagnostic => ({
   severity: 'warning',

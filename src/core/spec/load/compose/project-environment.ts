@@ -23,7 +23,17 @@ export interface EnvFile {
   readonly isEncrypted: boolean;
 }
 
-type Failure = Exclude<Text, string>;
+/** `place` is set if the error is in an env file, and not in the value that needs that file. */
+type Failure = Exclude<Text, string> & { readonly place?: Place };
+
+/** The line is not quoted, because it may hold a secret. */
+const describeInvalidLine = ({ path, isTracked }: EnvFile, line: number): Failure => ({
+  refused: 'failed',
+  code: 'COMPOSE_INVALID',
+  message: `Docker Compose cannot read line ${line}${isTracked ? '' : ' of this file, which is on the host and not in git'}`,
+  help: 'correct that line; `docker compose config` in a checkout with the file shows what is wrong',
+  place: { file: path, line, column: 1 },
+});
 
 export class ProjectEnvironment {
   /** Later files win. */
@@ -108,6 +118,7 @@ export class ProjectEnvironment {
     const vars = new Map(Object.entries({ ...this.#vars, ...overrides, HOME: '~' }));
     const values = new Map<string, string>();
     let problem: string | undefined;
+    let invalid: Failure | undefined;
     let expandedBytes = 0;
     const lookup: Lookup = (name) => {
       const value = vars.get(name) ?? values.get(name);
@@ -119,12 +130,12 @@ export class ProjectEnvironment {
       const text = yield* this.#decrypt(file);
       if (typeof text !== 'string') return text;
       const onError = (offset: number): void => {
-        // The line is not quoted, because it may hold a secret.
-        problem ??= `Docker Compose cannot read line ${text.slice(0, offset).split('\n').length} of ${file.path}; run \`docker compose config\` in a checkout to see why`;
+        if (problem === undefined) invalid ??= describeInvalidLine(file, text.slice(0, offset).split('\n').length);
       };
       evaluateEnvFile(text, lookup, { values, onError });
     }
     const results = templates.map((template) => interpolate(template, lookup, (reason) => (problem ??= reason)));
+    if (invalid) return invalid;
     if (problem === undefined) return results.map(withoutUnset);
     return { refused: 'failed', code: 'COMPOSE_INVALID', message: problem, help: FAULTS.COMPOSE_INVALID.help };
   }
@@ -162,7 +173,8 @@ export class ProjectEnvironment {
     });
   }
 
-  #fail(place: Place, failure: Failure): string {
+  #fail(neededAt: Place, failure: Failure): string {
+    const { place = neededAt } = failure;
     if (this.isCertain) this.#files.diagnostics.push({ ...unreadableFileDiagnostic(place.file, failure), place });
     this.isCertain = false;
     return '';
