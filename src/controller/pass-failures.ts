@@ -7,7 +7,16 @@ import type { Dependencies } from '../operations/dependencies.ts';
 import { describeEndedRollback } from '../operations/guards/stuck-rollback.ts';
 import { withEndedRollbacks } from '../operations/requests/ended-rollbacks.ts';
 import { isRepairedSince, isReplaced } from '../state/unfinished-restores.ts';
-import type { PassProblem } from './pass-problems.ts';
+
+export interface PassProblem {
+  /** Empty if the problem concerns no single stack. */
+  readonly stack: string;
+  /** `pending` is a change that the controller's rules delay; nothing has failed. */
+  readonly kind: 'refused' | 'failed' | 'locked' | 'pending';
+  /** A condition or event reason. */
+  readonly reason: string;
+  readonly message: string;
+}
 
 export interface Failure {
   /** Absent if the failure concerns no single stack. */

@@ -16,17 +16,8 @@ import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
 import { listLiveRuns } from '../state/live-runs.ts';
 import { isRepairedSince } from '../state/unfinished-restores.ts';
+import type { PassProblem } from './pass-failures.ts';
 import type { ControllerScope } from './scope.ts';
-
-export interface PassProblem {
-  /** Empty if the problem concerns no single stack. */
-  readonly stack: string;
-  /** `pending` is a change that the controller's rules delay; nothing has failed. */
-  readonly kind: 'refused' | 'failed' | 'locked' | 'pending';
-  /** A condition or event reason. */
-  readonly reason: string;
-  readonly message: string;
-}
 
 /** These reasons are not problems, because the operator asked for them. */
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];

@@ -70,7 +70,7 @@ describe('with a controller', () => {
       ...['plan', 'plan shop --detailed-exitcode --steps', 'plan nothing', 'diff shop', 'diff broken', 'diff blocked'],
       ...['backups list', `backups show ${archive.slice(0, 12)}`, 'backups coverage shop', 'requests'],
       ...['hooks show shop', 'hooks show broken', 'hooks graph shop pre_update', 'hooks log shop pre_update'],
-      ...['wait shop', 'wait shop --for Stalled --timeout 0'],
+      ...['wait shop --timeout 0', 'wait shop --for Stalled --timeout 0'],
     ];
     const codes = new Set<number>();
     for (const line of [...lines, ...lines.map((line) => `${line} -o json`), 'plan -o markdown']) {

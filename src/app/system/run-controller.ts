@@ -2,8 +2,7 @@
 
 import { once } from 'node:events';
 import { Controller } from '../../controller/controller.ts';
-import { PassFailures } from '../../controller/pass-failures.ts';
-import type { PassProblem } from '../../controller/pass-problems.ts';
+import { PassFailures, type PassProblem } from '../../controller/pass-failures.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Log, LogEntry } from '../../core/status/log-entry.ts';

@@ -50,13 +50,13 @@ export class RestoreJournal {
 
   /** Ends a rollback. If its request has failed meanwhile, the history no longer calls the rollback incomplete. */
   endRollback(): void {
-    const { store, clock } = this.ctx.deps;
+    const { store, state, clock } = this.ctx.deps;
     this.save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
     const message = describeEndedRollback(this.#record);
     if (message === null) return;
     const trigger = formatRequestTrigger(this.#record.id);
     const run = store.runs({ stack: this.plan.target, outcome: 'failed' }).find((run) => run.trigger === trigger);
-    if (run) store.putRun({ ...run, message });
+    if (run) state.runResults.save({ ...run, message });
   }
 
   /** Prints the progress of `work`, and stores it for `windlass requests ID`. */
