@@ -772,7 +772,7 @@ describe('prune', () => {
 describe('doctor', () => {
   it('prints one line per check if asked for all, and help for failures', async () => {
     const { sim, run, json } = await fleet();
-    const { code, out } = await run('doctor', '--all');
+    const { code, out } = await run('doctor --all');
     const checks = ['state', 'engine', 'compose', 'buildx', 'source', 'clock', 'vault', 'trust', 'locks', 'controller'];
     expect([code, out.match(/(?<=^ok {3})\w+/gm)]).toEqual([0, checks]);
     sim.world.setReachable(false);
