@@ -49,6 +49,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['links'],
   ['jobs'],
   ['reconcile'],
+  ['status'],
   ['lifecycle'],
   ['deploy'],
   ['archive'],

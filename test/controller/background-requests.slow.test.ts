@@ -177,7 +177,9 @@ describe('while a restore runs', () => {
     await until(() => state() === 'succeeded');
     const stacks = summarizeStacks(sim.ctx, ['shop']);
     expect(stacks[0]?.revision).toBe(sim.deps.store.applied('shop')?.revision);
-    expect(formatStatuses({ width: 200, paint: (_, text) => text }, stacks, 0)).toMatch(/^shop +\w+ +\w+ +archive /m);
+    expect(formatStatuses({ width: 200, paint: (_, text) => text }, stacks, 0)).toContain(
+      ` ${stacks[0]?.summary.running?.restored?.commit?.slice(0, 7)} `,
+    );
   });
 
   it('the record names the archive and its commit afterwards, also once the restored revision is forgotten', async () => {

@@ -28,7 +28,13 @@ describe('describeStack', () => {
     ['down during a request', { ...unhealthy, request: restoring }, 'failing', 'unhealthy', 'synced'],
     ['an overdue backup', { ...ready('a'), protection: overdue }, 'warning', 'healthy', 'synced'],
     ['deploying', summarize('a', { kind: 'progressing' }), 'progressing', 'unknown', 'unknown'],
-    ['new', { ...ready('a'), conditions: [], revision: null }, 'progressing', 'unknown', 'pending'],
+    [
+      'new',
+      { conditions: [], summary: { running: null, holds: [], problem: null } },
+      'progressing',
+      'unknown',
+      'pending',
+    ],
     ['suspended', summarize('a', { kind: 'suspended', reason: '' }), 'paused', 'unknown', 'unknown'],
     [
       'suspended and down',
@@ -47,6 +53,16 @@ describe('describeStack', () => {
     ['stopped', summarize('a', { kind: 'stopped', reason: '' }), 'paused', 'stopped', 'unknown'],
   ])('classifies %s', (_, stack, group, health, sync) => {
     expect(describeStack(stack)).toMatchObject({ group, health, sync });
+  });
+});
+
+it('keeps the cause of a failing stack during its retry', () => {
+  const { summary } = failing('a');
+  const problem = summary.problem && { ...summary.problem, isRetrying: true };
+  const { conditions } = summarize('a', { kind: 'progressing' });
+  expect(describeStack({ conditions, summary: { ...summary, problem } })).toMatchObject({
+    label: 'Image unavailable, retrying',
+    message: 'no such image: shop:2.5',
   });
 });
 

@@ -80,7 +80,7 @@ export default function StackPage({ id, tab: chosenTab, item }: Props) {
         </EmptyState>
       </Page>
     );
-  const state = query.data && describeStack({ conditions: query.data.conditions });
+  const state = query.data && describeStack({ conditions: query.data.conditions, summary: query.data.summary });
   const Content = tabs.find(({ name }) => name === tab)?.Content;
   return (
     <Page

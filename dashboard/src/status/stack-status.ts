@@ -4,7 +4,6 @@ import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import { formatRequestActivity } from '../../../src/core/request/activity.ts';
 import type { Condition, ConditionType, Reason } from '../../../src/core/status/condition.ts';
 import { formatStep } from '../../../src/core/status/current-step.ts';
-import { isFailure } from '../../../src/core/status/status-events.ts';
 import { formatReason, shortenIds } from './labels.ts';
 import { PROTECTION } from './protection.ts';
 
@@ -51,7 +50,7 @@ export interface StackState {
   readonly sync: keyof typeof SYNC;
 }
 
-type StackFacts = Pick<StackSummary, 'conditions' | 'protection' | 'jobs' | 'request' | 'steps'>;
+type StackFacts = Pick<StackSummary, 'summary' | 'conditions' | 'protection' | 'jobs' | 'request' | 'steps'>;
 
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
 const WORKING_REASONS: readonly Reason[] = [
@@ -65,12 +64,12 @@ const WORKING_REASONS: readonly Reason[] = [
 /** The stack is not ready for these reasons although it runs what git declares. */
 const RUNTIME_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'BackingUp'];
 
-export const findCondition = ({ conditions }: StackFacts, type: ConditionType): Condition | undefined =>
-  conditions.find((condition) => condition.type === type);
+export const findCondition = (
+  { conditions }: Pick<StackFacts, 'conditions'>,
+  type: ConditionType,
+): Condition | undefined => conditions.find((condition) => condition.type === type);
 
-type DeployedFacts = StackFacts & { readonly revision?: string | null };
-
-export function describeStack(stack: DeployedFacts): StackState {
+export function describeStack(stack: StackFacts): StackState {
   const state = describeConditions(stack);
   if (!stack.request?.isRunning)
     return state.group === 'progressing' && stack.steps
@@ -82,14 +81,20 @@ export function describeStack(stack: DeployedFacts): StackState {
   return { ...state, group: 'progressing', tone: 'busy', label: 'Request running', message: progress };
 }
 
-function describeConditions(stack: DeployedFacts): StackState {
-  const ready = findCondition(stack, 'Ready');
+function describeConditions(stack: StackFacts): StackState {
+  const { problem, running } = stack.summary;
+  const condition = findCondition(stack, 'Ready');
+  // During a retry, the condition says only that a deploy is in progress.
+  const ready: Condition | undefined =
+    condition && problem?.isRetrying && problem.condition === 'Ready'
+      ? { ...condition, ...problem, status: 'False' }
+      : condition;
   const warning = ready?.status === 'True' ? findWarning(stack) : null;
   const healthy = findCondition(stack, 'Healthy');
   const usual = warning ? 'warning' : getGroup(stack, ready);
   // A hold or a change that waits must not hide a service that is down.
-  const isWaiting = usual === 'paused' || (usual !== 'failing' && ready?.status === 'False');
-  const outage = isWaiting && getHealth(healthy) === 'unhealthy' ? healthy : undefined;
+  const outage =
+    problem?.condition === 'Healthy' && ready?.status !== 'True' && usual !== 'failing' ? problem : undefined;
   const group = outage ? 'failing' : usual;
   return {
     group,
@@ -98,7 +103,7 @@ function describeConditions(stack: DeployedFacts): StackState {
     message: shortenIds((outage ?? warning ?? ready)?.message ?? ''),
     sinceMs: (outage ?? warning ?? ready)?.sinceMs ?? null,
     health: getHealth(healthy),
-    sync: getSync(ready, findCondition(stack, 'Drifted'), stack.revision),
+    sync: getSync(ready, findCondition(stack, 'Drifted'), running?.revision ?? null),
   };
 }
 
@@ -106,19 +111,14 @@ function formatLabel(stack: StackFacts, ready: Condition | undefined): string {
   if (ready === undefined) return 'New';
   if (ready.status === 'True')
     return findCondition(stack, 'Drifted')?.status === 'True' ? 'Ready, with drift' : 'Ready';
-  const isRetrying =
-    findCondition(stack, 'Reconciling')?.reason === 'Retrying' && findCondition(stack, 'Stalled')?.status !== 'True';
-  return `${formatReason(ready.reason)}${isRetrying && isFailure(ready) ? ', retrying' : ''}`;
+  return `${formatReason(ready.reason)}${stack.summary.problem?.isRetrying ? ', retrying' : ''}`;
 }
-
-/** The older revision works, so only git is left to fix. */
-export const isRecovered = (stack: StackFacts): boolean =>
-  findCondition(stack, 'Ready')?.reason === 'RolledBack' && findCondition(stack, 'Healthy')?.status === 'True';
 
 function getGroup(stack: StackFacts, ready: Condition | undefined): Group {
   if (ready === undefined) return 'progressing';
   if (ready.status === 'True') return 'ready';
-  if (isRecovered(stack)) return 'warning';
+  const { problem } = stack.summary;
+  if (problem?.reason === 'RolledBack' && problem.level === 'warning') return 'warning';
   if (findCondition(stack, 'Stalled')?.status === 'True') return 'failing';
   if (HOLD_REASONS.includes(ready.reason)) return 'paused';
   const reconciling = findCondition(stack, 'Reconciling');
@@ -151,7 +151,7 @@ function getHealth(healthy: Condition | undefined): StackState['health'] {
 function getSync(
   ready: Condition | undefined,
   drifted: Condition | undefined,
-  deployed: string | null | undefined,
+  deployed: string | null,
 ): StackState['sync'] {
   if (drifted?.status === 'True') return 'drifted';
   if (ready?.status === 'True') return 'synced';

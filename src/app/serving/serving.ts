@@ -11,7 +11,7 @@ import type { Call } from '../call.ts';
 import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '../deployments/reconcile.ts';
 import { expose } from '../expose.ts';
 import { showEvent } from '../stacks/events.ts';
-import { findFailingChange } from '../stacks/failing-change.ts';
+import { findFailingChange, findWaitingChange } from '../stacks/failing-change.ts';
 import { requireStack, requireStackOrData } from '../stacks/lookup.ts';
 import { runningControllers } from '../system/running-controller.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
@@ -48,6 +48,7 @@ export function createServingService(ctx: OperationContext, controllerCtx: Opera
     requireStackOrData: expose(ctx, requireStackOrData),
     listRefusals: expose(ctx, listRefusals),
     findFailingChange: expose(ctx, findFailingChange),
+    findWaitingChange: expose(ctx, findWaitingChange),
     describeSource: expose(ctx, () => describeSource(controllerCtx)),
     recordAction: expose(ctx, recordAction),
     fetchIfUnknown: expose(ctx, fetchIfUnknown),

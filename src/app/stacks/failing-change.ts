@@ -8,6 +8,7 @@ import { listSettingChanges } from '../../core/plan/setting-changes.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { CommitSummary, RestoredVersion } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import type { FailedChange } from '../../core/status/summary-facts.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';
@@ -26,8 +27,8 @@ export interface ServiceDifference {
 }
 
 export interface FailingChange {
-  /** `deployed` means that the deploy succeeded and a service has failed since, perhaps for another reason. */
-  readonly state: 'undeployed' | 'rolled-back' | 'deployed';
+  /** `waiting` means that the change has not been tried, as when a hold keeps it out. */
+  readonly state: FailedChange['state'] | 'waiting';
   /** The commits of the two versions. They are the same if a host file, a secret or an image made the difference. */
   readonly good: string;
   readonly failing: string;
@@ -79,26 +80,42 @@ async function readLastGood(
 }
 
 /** Returns null if the stack does not fail, or has no earlier version. */
-export async function findFailingChange(
+export async function findFailingChange(ctx: OperationContext, { stack }: StackInput): Promise<FailingChange | null> {
+  await requireStack(ctx, stack);
+  const selected = selectFailingVersions(ctx.deps, stack);
+  if (!selected) return null;
+  const { failed, waiting } = await readSummary(ctx, stack);
+  // An update that was held before its deploy has not failed.
+  if (!failed) return compareVersions(ctx, stack, ['waiting', selected[1], selected[2]], waiting?.commit ?? null);
+  return compareVersions(ctx, stack, selected, failed.commit);
+}
+
+/** Compares the change that waits in git with the deployed version. Returns null if the stack lacks either. */
+export async function findWaitingChange(ctx: OperationContext, { stack }: StackInput): Promise<FailingChange | null> {
+  await requireStack(ctx, stack);
+  const applied = ctx.deps.store.applied(stack);
+  const { waiting } = await readSummary(ctx, stack);
+  if (!applied || !waiting) return null;
+  const deployed = { revision: applied.revision, digest: applied.desired.digest };
+  return compareVersions(ctx, stack, ['waiting', deployed, { revision: waiting.commit.id }], waiting.commit);
+}
+
+async function compareVersions(
   parent: OperationContext,
-  { stack }: StackInput,
-): Promise<FailingChange | null> {
-  await requireStack(parent, stack);
+  stack: string,
+  [state, good, failing]: readonly [FailingChange['state'], Version, Version],
+  commit: CommitSummary | null,
+): Promise<FailingChange> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
-  const selected = selectFailingVersions(deps, stack);
-  if (!selected) return null;
-  const [state, good, failing] = selected;
   const restored = findRestoredVersion(deps.state, good.revision);
-  const { failed, waiting } = await readSummary(parent, stack);
-  const commit = (failed ?? waiting)?.commit ?? null;
   const known = {
     commit,
     ...(restored && { restored }),
     state,
     good: good.revision,
     failing: commit?.id ?? failing.revision,
-    run: findFirstRun(deps, stack, failing),
+    run: failing.digest === undefined ? null : findFirstRun(deps, stack, failing),
     images: formatImageChanges(good.images ?? {}, failing.images ?? {}),
   };
   const before = await ctx.versions.readResolved(stack, good.revision);

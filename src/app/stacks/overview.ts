@@ -7,15 +7,15 @@ import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { StackProblem } from '../../core/status/next-step.ts';
 import type { RunCause } from '../../core/status/run-cause.ts';
+import type { BriefSummary } from '../../core/status/summary.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
 import { selectFailingVersions } from '../../operations/status/failing-versions.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
-import { summarizeStacks, withLiveState } from './status.ts';
+import { summarizeStacks } from './status.ts';
 
 export interface RelatedStack {
   readonly stack: string;
@@ -25,6 +25,7 @@ export interface RelatedStack {
    */
   readonly via: readonly string[];
   readonly conditions: readonly Condition[];
+  readonly summary: BriefSummary;
 }
 
 export interface StackOverview extends StackInput {
@@ -66,9 +67,10 @@ export async function getOverview(ctx: OperationContext, { stack }: StackInput):
   // The stored status must be shown even if git cannot be read.
   const commit = applied && (await summarizeCommit(deps, applied.revision));
   const stacks = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks;
-  const unrestored = findUnrestoredReplicas(ctx);
-  const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
-  const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });
+  const relate = (name: string, via: readonly string[]): RelatedStack => {
+    const { conditions, summary } = summarizeStacks(ctx, [name])[0]!;
+    return { stack: name, via, conditions, summary };
+  };
   const declared = stacks?.get(stack);
   const { running, failed, waiting, problem, nextStep } = await readSummary(
     ctx,

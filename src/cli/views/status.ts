@@ -7,38 +7,59 @@ import { formatRequestActivity } from '../../core/request/activity.ts';
 import { formatSize } from '../../core/size.ts';
 import { formatUnsetNames } from '../../core/state/desired.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
-import { formatRestored } from '../../core/state/revision.ts';
+import { type CommitSummary, formatRestored } from '../../core/state/revision.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { nameActivity } from '../../core/status/activity.ts';
 import { findCondition } from '../../core/status/condition.ts';
 import { formatStep } from '../../core/status/current-step.ts';
-import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
+import { formatAge, formatConditions, shortenRevision } from '../../core/status/format-condition.ts';
 import { groupWarnings } from '../../core/status/group-warnings.ts';
-import { findProblem, isServiceFailure } from '../../core/status/next-step.ts';
-import { findGateFailure, findGateLog, listObservations } from '../../core/status/rehearsal.ts';
+import { findGateLog, listObservations } from '../../core/status/rehearsal.ts';
 import { formatCauses, listOutsideCauses } from '../../core/status/run-cause.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
+import type { StackHold } from '../../core/status/stack-holds.ts';
+import { summarizeStatus } from '../../core/status/summary.ts';
+import type { RunningVersion } from '../../core/status/summary-facts.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
 import { formatHealthCheck, formatKeptLog } from './fault.ts';
-import { formatHold } from './plan.ts';
 import { formatTable } from './table.ts';
 
-/** Returns the message of a failing Healthy condition, unless the Ready condition already gives the same reason. */
-function describeOutage(status: StackSummary): string {
-  const healthy = findCondition(status.conditions, 'Healthy');
-  const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped';
-  return isDown && healthy.reason !== findCondition(status.conditions, 'Ready')?.reason ? healthy.message : '';
+/** The problem comes first. It differs from the Ready condition during a retry, and in an outage behind a hold. */
+function formatMessage({ conditions, summary: { problem } }: StackSummary): string {
+  const [ready, healthy] = [findCondition(conditions, 'Ready'), findCondition(conditions, 'Healthy')];
+  const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped' && healthy.reason !== ready?.reason;
+  const isUrgent = problem?.level === 'error' && problem.reason !== ready?.reason;
+  const messages = [isUrgent && problem.message, isDown && healthy.message, ready?.message];
+  return [...new Set(messages.filter(Boolean))].join('; ');
+}
+
+function formatRunning(running: RunningVersion | null): string {
+  if (!running) return '-';
+  const { revision, restored, upToDateWith } = running;
+  if (upToDateWith || !restored) return shortenRevision(upToDateWith ?? revision);
+  return restored.commit ? shortenRevision(restored.commit) : `archive:${restored.archive.slice(0, 12)}`;
+}
+
+/** The controller of an earlier release sends no summary, so one is made from what it does send. */
+function withSummary<Status extends StackSummary | StackStatus>(status: Status): Status {
+  if (status.summary) return status;
+  const { name: stack, conditions, holds, restoredFrom: archive } = status;
+  const revision = 'revision' in status ? status.revision : status.applied?.revision;
+  const running = revision ? { revision, ...(archive && { restored: { archive } }) } : null;
+  const unknown = { attempt: null, rollback: null, startHold: null, failed: null, waiting: null };
+  return { ...status, summary: summarizeStatus({ ...unknown, stack, conditions, holds, running }) };
 }
 
 const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
 
 export function formatStatuses(
   io: Painter & { readonly width: number },
-  statuses: readonly StackSummary[],
+  received: readonly StackSummary[],
   nowMs: number,
   listsRemoved = false,
 ): string {
+  const statuses = received.map(withSummary);
   const isRemoved = ({ conditions }: StackSummary): boolean => conditions[0]?.reason === 'Removed';
   const listed = statuses.filter((status) => listsRemoved || !isRemoved(status));
   const hasBackups = statuses.some(({ backup }) => backup);
@@ -50,12 +71,12 @@ export function formatStatuses(
       ...(hasNodes ? [status.project, isPseudoStack(status.name) ? '-' : status.node] : [status.name]),
       ready?.status ?? 'Unknown',
       ready?.reason ?? 'Unknown',
-      status.restoredFrom ? 'archive' : (status.revision?.slice(0, 7) ?? '-'),
+      formatRunning(status.summary.running),
       findCondition(status.conditions, 'Healthy')?.status ?? '-',
       findCondition(status.conditions, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
       ...(hasBackups ? [formatProtectionState(status)] : []),
-      [describeOutage(status), ready?.message].filter(Boolean).join('; '),
+      formatMessage(status),
     ];
   });
   const table = formatTable(
@@ -80,7 +101,7 @@ export function formatStatuses(
   const notes = statuses.flatMap((status) =>
     [
       ...formatRequest(status).map((line) => `request ${line}`),
-      ...formatGateHelp(status),
+      ...listHoldEnds(status, 'gate'),
       ...formatActivities(status, nowMs),
       ...formatSteps(status, nowMs),
       ...formatLeftBehind(io, status),
@@ -90,10 +111,7 @@ export function formatStatuses(
       ...formatJobProblems(io, status, nowMs),
     ].map((line) => `${isRemoved(status) ? 'removed stack ' : ''}${status.name}: ${line}`),
   );
-  const refused = listed
-    .flatMap(({ conditions }) => findCondition(conditions, 'Verified') ?? [])
-    .find(({ reason }) => reason === 'HistoryRewritten');
-  if (refused) notes.push(findProblem('', [refused])?.help ?? '');
+  notes.push(...new Set(listed.flatMap((status) => listHoldEnds(status, 'unverified'))));
   notes.push(...formatProtectionWarnings(io, statuses, nowMs));
   return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
 }
@@ -155,35 +173,30 @@ function formatUpdates(
   ];
 }
 
-/** Says what broke on the copy, what it logged, and what to do next. */
-function formatGateFailure({ name, conditions, lastRehearsal, nextStep }: StackStatus, message: string): string[] {
-  return [
-    oneLine(message),
-    ...findGateLog(conditions, lastRehearsal).map((line) => `| ${oneLine(line)}`),
-    ...(nextStep && !isServiceFailure(nextStep.reason)
-      ? [oneLine(nextStep.help)]
-      : formatGateHelp({ name, conditions })),
-  ];
-}
+const listHoldEnds = ({ summary }: StackSummary, kind: StackHold['kind']): string[] =>
+  summary.holds.flatMap((hold) => (hold.kind === kind ? hold.end.help : []));
 
-function formatGateHelp({ name, conditions }: Pick<StackSummary, 'name' | 'conditions'>): string[] {
-  const problem = findGateFailure(conditions) && findProblem(name, conditions);
-  return problem ? [problem.help] : [];
-}
+/** Says what broke on the copy, and what it logged. */
+const formatGateFailure = ({ conditions, lastRehearsal }: StackStatus, message: string): string[] => [
+  oneLine(message),
+  ...findGateLog(conditions, lastRehearsal).map((line) => `| ${oneLine(line)}`),
+];
 
 type Row = [key: string, text: string];
 
-export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
-  const { lastRun, nextStep } = status;
+export function formatStatus(io: Painter, received: StackStatus, nowMs: number): string {
+  const status = withSummary(received);
+  const { lastRun, summary } = status;
   // The gate's failure is shown once, at the end.
-  const held = findGateFailure(status.conditions)?.message;
+  const held = summary.holds.find(({ kind }) => kind === 'gate')?.message;
   const quote = (message: string): string => (message === held ? '(see below)' : message);
   const conditions = status.conditions.map((condition) => ({
     ...condition,
     message: quote(condition.message),
-    revision: status.restoredVersions?.[condition.revision] ? 'archive' : condition.revision,
+    revision: nameCommit(status, condition.revision),
   }));
   const rows: Row[] = [['stack', io.paint('bold', status.name)], ...formatDeployed(io, status, nowMs)];
+  rows.push(...formatStory(io, status, quote));
   if (status.attempt) {
     const { count, revision, lastFault } = status.attempt;
     rows.push([
@@ -192,33 +205,70 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
     ]);
   }
   rows.push(...formatOpenMatters(io, status, nowMs), ...formatUpkeep(io, status, nowMs));
-  for (const hold of status.holds) rows.push(['hold', formatHold(hold)]);
   if (lastRun)
     rows.push([
       'last run',
       `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(quote(lastRun.message))}` : ''}`,
     ]);
-  if (lastRun?.causes && listOutsideCauses(lastRun.causes).length > 0)
-    rows.push(['changed', oneLine(formatCauses(lastRun.causes))]);
-  // The messages of the other problems have their own advice.
-  if (nextStep && (isServiceFailure(nextStep.reason) || nextStep.reason === 'HistoryRewritten'))
-    rows.push(['next', oneLine(nextStep.help)]);
+  const causes = summary.failed?.causes ?? lastRun?.causes;
+  if (causes && listOutsideCauses(causes).length > 0) rows.push(['changed', oneLine(formatCauses(causes))]);
+  const next = summary.nextStep && oneLine(summary.nextStep.help);
+  if (next && !held) rows.push(['next', next]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
     ...(status.conditions.length > 0 ? ['', formatConditions(conditions, nowMs)] : []),
-    ...(held ? ['', ...formatGateFailure(status, held)] : []),
+    ...(held ? ['', ...formatGateFailure(status, held), next ?? ''] : []),
     ...(healthCheck === undefined ? [] : ['', ...formatHealthCheck(healthCheck)]),
     ...(status.keptLog ? ['', ...formatKeptLog(status.keptLog)] : []),
     ...(lastRun?.output ? ['', 'the database printed:', ...lastRun.output.map((line) => `| ${oneLine(line)}`)] : []),
   ].join('\n');
 }
 
-function formatVersion({ restoredVersions, restoredFrom, applied }: StackStatus, revision: string): string {
-  // A server of an earlier release sends only `restoredFrom`.
-  const deployed = restoredFrom && revision === applied?.revision ? { archive: restoredFrom } : null;
-  const restored = restoredVersions?.[revision] ?? deployed;
+/** The revision of a restore is no commit of the repository, so the commit that its archive had stands for it. */
+function nameCommit({ restoredVersions }: StackStatus, revision: string): string {
+  const restored = restoredVersions?.[revision];
+  return restored ? (restored.commit ?? 'archive') : revision;
+}
+
+function formatVersion({ restoredVersions }: StackStatus, revision: string): string {
+  const restored = restoredVersions?.[revision];
   return restored ? formatRestored(restored) : revision.slice(0, 12);
+}
+
+const formatChange = ({ id, subject, restored }: CommitSummary): string =>
+  restored ? formatRestored(restored) : oneLine(`${id.slice(0, 12)} (${subject})`);
+
+const CHANGE_NOTES = {
+  undeployed: '',
+  'rolled-back': ', rolled back',
+  deployed: ', deployed before the failure',
+  valid: '',
+  invalid: ', which is invalid',
+  removal: ', which removes the stack',
+} as const;
+
+/** Lists what has failed, what waits, and what holds the stack. */
+function formatStory(
+  io: Painter,
+  { summary, startHold, attempt }: StackStatus,
+  quote: (message: string) => string,
+): Row[] {
+  const { failed, waiting, problem, holds } = summary;
+  const rows: Row[] = [];
+  if (failed?.commit) rows.push(['failed', formatChange(failed.commit) + CHANGE_NOTES[failed.state]]);
+  if (problem?.isRetrying && !attempt?.lastFault) rows.push(['retrying', oneLine(problem.message)]);
+  if (waiting) rows.push(['waiting', formatChange(waiting.commit) + CHANGE_NOTES[waiting.state]]);
+  for (const { kind, service, message, untilMs, end } of holds) {
+    if (kind === 'start-check') {
+      for (const stake of startHold?.stakes ?? [message]) rows.push(['at stake', io.paint('yellow', oneLine(stake))]);
+      if (end.help !== summary.nextStep?.help) rows.push(['cure', oneLine(end.help)]);
+      continue;
+    }
+    const until = untilMs > 0 ? `, until ${new Date(untilMs).toISOString()}` : '';
+    rows.push(['hold', oneLine(`${service && `service ${service} `}${quote(message)}${until}`)]);
+  }
+  return rows;
 }
 
 function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] {
@@ -227,7 +277,10 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
   if (node !== LOCAL_NODE) rows.push(['node', node]);
   if (swarm) rows.push(['runtime', 'swarm']);
   if (applied) {
-    rows.push(['deployed', `${formatVersion(status, applied.revision)}, ${formatAge(nowMs - applied.atMs)} ago`]);
+    const { commit, restored, isPartlyReplaced } = status.summary.running ?? {};
+    const version = restored ? formatRestored(restored) : commit ? formatChange(commit) : applied.revision.slice(0, 12);
+    const note = isPartlyReplaced ? '; partly replaced since' : '';
+    rows.push(['deployed', `${version}, ${formatAge(nowMs - applied.atMs)} ago${note}`]);
     // These rows show the deployed spec. The conditions show the live state.
     for (const { name, image, replicas } of swarm?.services?.length ? [] : applied.desired.services)
       rows.push([
@@ -241,12 +294,6 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
 
 const toRows = (key: string, lines: readonly string[]): Row[] => lines.map((line) => [key, line]);
 
-function formatStartHold(io: Painter, { startHold }: StackStatus): Row[] {
-  if (!startHold) return [];
-  const stakes = startHold.stakes.map((stake) => io.paint('yellow', oneLine(stake)));
-  return [...toRows('at stake', stakes), ['next', oneLine(startHold.cure)]];
-}
-
 /** Lists the work that is under way, and what waits for a person. */
 const formatOpenMatters = (io: Painter, status: StackStatus, nowMs: number): Row[] => [
   ...toRows('request', formatRequest(status)),
@@ -255,7 +302,6 @@ const formatOpenMatters = (io: Painter, status: StackStatus, nowMs: number): Row
   ...(status.serviceFiles ?? []).map(
     ({ path, change }): Row => ['file', `${oneLine(path)}  owned by the service (${change})`],
   ),
-  ...formatStartHold(io, status),
   ...toRows('data', formatLeftBehind(io, status)),
   ...toRows('warning', formatUnsetVariables(io, status)),
   ...toRows('include', formatDroppedIncludes(status)),

@@ -6,18 +6,7 @@ import { type Condition, findCondition, type Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { findProblem, type NextStep, toNextStep } from './next-step.ts';
 import { describeFix } from './run-cause.ts';
-import type { SummaryFacts } from './summary.ts';
-
-export interface StandingRollback {
-  /** The revision that runs instead of git's. */
-  readonly to: string;
-  /** Whether the rollback lasts until the stack is resumed, whatever is committed. */
-  readonly isHeld: boolean;
-  /** Whether the rollback has been deployed. */
-  readonly isDone: boolean;
-  /** Says to which version the stack was rolled back, and why. */
-  readonly message: string;
-}
+import type { StandingRollback, SummaryFacts } from './summary-facts.ts';
 
 export interface StackHold {
   /** `held` is the hold of a restore or move, and `activity` a running backup or job. */

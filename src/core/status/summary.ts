@@ -2,45 +2,12 @@
 // `windlass get`, the dashboard, alerts and pull requests render this summary, so that they cannot disagree.
 
 import type { FaultCode } from '../fault.ts';
-import type { RequestActivity } from '../request/activity.ts';
-import type { HoldFacts } from '../start-check/stake.ts';
-import type { Attempt, Hold } from '../state/applied.ts';
-import type { CommitSummary, RestoredVersion } from '../state/revision.ts';
 import { type Condition, findCondition } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { findProblem, isServiceFailure, type NextStep, type StackProblem, toNextStep } from './next-step.ts';
-import type { RunCause } from './run-cause.ts';
-import { followRequest, listHolds, type StackHold, type StandingRollback } from './stack-holds.ts';
+import { followRequest, listHolds, type StackHold } from './stack-holds.ts';
 import { isFailure } from './status-events.ts';
-
-export interface RunningVersion {
-  /** The commit at which the version was deployed. It is no commit of the repository if `restored` is set. */
-  readonly revision: string;
-  readonly restored?: RestoredVersion;
-  /** The commit that made this version, which may be older than `revision`. Absent if git was not read. */
-  readonly commit?: CommitSummary;
-  /** The newest commit that is known to declare this version. Absent unless the stack is Ready. */
-  readonly upToDateWith?: string;
-  /** Set while an unfinished deploy has replaced containers, so that not all of them run this version. */
-  readonly isPartlyReplaced?: true;
-}
-
-export interface FailedChange {
-  /** `deployed` means that the deploy succeeded and a service has failed since, perhaps for another reason. */
-  readonly state: 'undeployed' | 'rolled-back' | 'deployed';
-  /** The commit that made the change. Null if the change came from outside git, or if git cannot be read. */
-  readonly commit: CommitSummary | null;
-  /** What started the change's deploy, if that is known. */
-  readonly causes?: readonly RunCause[];
-}
-
-/** A change in git that neither runs nor has failed in a deploy. */
-export interface WaitingChange {
-  /** `invalid` cannot be deployed, and `removal` takes the stack out of git. */
-  readonly state: 'valid' | 'invalid' | 'removal';
-  /** The commit that made the change. */
-  readonly commit: CommitSummary;
-}
+import type { FailedChange, RunningVersion, SummaryFacts, WaitingChange } from './summary-facts.ts';
 
 export interface StatusSummary {
   /** Null if the stack was never deployed. */
@@ -57,27 +24,6 @@ export interface StatusSummary {
 
 /** The part that a list of stacks has. A list does not read git, so it lacks the hold `suspended-in-git`. */
 export type BriefSummary = Pick<StatusSummary, 'running' | 'holds' | 'problem'>;
-
-export interface SummaryFacts extends Pick<StatusSummary, 'running' | 'failed' | 'waiting'> {
-  readonly stack: string;
-  readonly conditions: readonly Condition[];
-  /** The stored Ready condition, which keeps a failure while `conditions` show its retry. */
-  readonly storedReady?: Condition | undefined;
-  readonly attempt: Attempt | null;
-  /** The error of the last run that failed at the attempt's version. */
-  readonly lastFailure?: Pick<Condition, 'message' | 'sinceMs'> | undefined;
-  /** The stored holds that are in effect. */
-  readonly holds: readonly Hold[];
-  /** The `suspend` of stack.yaml, while it is in effect. */
-  readonly declaredSuspension?: Pick<Hold, 'reason' | 'untilMs'> | undefined;
-  readonly rollback: StandingRollback | null;
-  readonly startHold: HoldFacts | null;
-  readonly request?: RequestActivity | undefined;
-  /** What an unfinished restore or request needs in order to go on, if it has stalled. */
-  readonly stalledWork?: string | null;
-  /** The newest commit that may be deployed. Absent if git was not read. */
-  readonly newest?: string | undefined;
-}
 
 export function summarizeStatus(facts: SummaryFacts): StatusSummary {
   const { running, failed, waiting } = facts;

@@ -167,9 +167,10 @@ function storeWindows({ state }: Dependencies, { name, snapshot }: EvaluatedStac
 function judgeFirstDeploy({ store }: Dependencies, { name, health }: EvaluatedStack): HealthSummary {
   const summary = summarizeHealth(health);
   const fault = store.attempt(name)?.lastFault;
-  if (summary.state !== 'healthy' || fault === undefined) return summary;
+  if (summary.state !== 'healthy') return summary;
   if (fault === null) return { state: 'waiting', detail: 'the first deploy has not settled yet' };
-  return fault.code === 'SERVICE_CRASHED' ? { state: 'failed', reason: 'CrashLoop', detail: fault.message } : summary;
+  if (fault?.code === 'SERVICE_CRASHED') return { state: 'failed', reason: 'CrashLoop', detail: fault.message };
+  return { state: 'waiting', reason: 'Unknown', detail: 'no deploy has succeeded yet' };
 }
 
 function readHealth(

@@ -3,7 +3,7 @@
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isServiceFailure } from '../../core/status/next-step.ts';
-import type { FailedChange } from '../../core/status/summary.ts';
+import type { FailedChange } from '../../core/status/summary-facts.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listDeployedVersions } from '../reconcile/list-versions.ts';

@@ -9,15 +9,8 @@ import { findCondition } from '../../core/status/condition.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
 import { INVALID_REASONS } from '../../core/status/next-step.ts';
 import { mayBeByCommit } from '../../core/status/run-cause.ts';
-import type { StandingRollback } from '../../core/status/stack-holds.ts';
-import {
-  type BriefSummary,
-  type RunningVersion,
-  type StatusSummary,
-  type SummaryFacts,
-  summarizeStatus,
-  type WaitingChange,
-} from '../../core/status/summary.ts';
+import { type BriefSummary, type StatusSummary, summarizeStatus } from '../../core/status/summary.ts';
+import type { RunningVersion, StandingRollback, SummaryFacts, WaitingChange } from '../../core/status/summary-facts.ts';
 import { listChangingRuns } from '../../state/live-runs.ts';
 import { getRequester } from '../../state/records/rollback.ts';
 import { findRestoredVersion, nameRestoredVersions } from '../../state/restored-revisions.ts';
@@ -30,7 +23,7 @@ import { withNodeTimeout } from '../reconcile/node-data.ts';
 import { readRollback } from '../reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { findLastChange } from '../source/last-change.ts';
+import { findLastChange, formatImageChanges } from '../source/last-change.ts';
 import { readStartHold } from '../start-check/read-hold.ts';
 import { findFirstRun, selectFailingVersions } from './failing-versions.ts';
 
@@ -66,6 +59,7 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
   const failed = failing && {
     state: failing.state,
     commit: mayBeByCommit(failing.causes) ? failedCommit : null,
+    ...(failing.images.length > 0 && { images: failing.images }),
     ...(failing.causes && { causes: failing.causes }),
   };
   const suspension = snapshot?.fleet.stacks.get(stack)?.suspend;
@@ -83,14 +77,15 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
 }
 
 function selectFailure(deps: Dependencies, { stack, attempt, running, lastFailure, startHold }: SummaryFacts) {
-  const [state, , version] = selectFailingVersions(deps, stack) ?? [];
+  const [state, good, version] = selectFailingVersions(deps, stack) ?? [];
   const isHeld = attempt?.lastFault ? HOLD_CODES.includes(attempt.lastFault.code) : startHold !== null;
   const isInterrupted = !attempt?.lastFault || attempt.lastFault.code === 'CANCELLED';
   const hasFailed = !isHeld && (!isInterrupted || lastFailure !== undefined);
   const failing = version ?? (!running && attempt?.operation !== 'restore' ? attempt : null);
   if (!failing || ((state ?? 'undeployed') === 'undeployed' && !hasFailed)) return null;
   const causes = findFirstRun(deps, stack, failing)?.causes;
-  return { state: state ?? 'undeployed', revision: failing.revision, causes };
+  const images = formatImageChanges(good?.images ?? {}, version?.images ?? {});
+  return { state: state ?? 'undeployed', revision: failing.revision, causes, images };
 }
 
 /** Returns null if git's version is the one at `known`, as after a revert. */
@@ -168,10 +163,11 @@ function readStandingRollback(deps: Dependencies, stack: string): StandingRollba
   const isDone = deps.store.applied(stack)?.revision === to && attempt?.operation !== 'rollback' && !isUnfinished;
   const requester = getRequester(rollback);
   const text = `${isDone ? 'rolled' : 'to be rolled'} back to ${shortenRevision(to)}: ${reason}`;
+  const hold = isHeld ? '; no commit ends this rollback' : '';
   return {
     to,
     isHeld,
     isDone,
-    message: nameRestoredVersions(deps.state, requester ? `${text} by ${requester}` : text),
+    message: nameRestoredVersions(deps.state, `${text}${requester ? ` by ${requester}` : ''}${hold}`),
   };
 }

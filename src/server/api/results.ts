@@ -49,6 +49,7 @@ export interface ApiResults {
   diffStack: DiffResult;
   diffStackFiles: MountedFilesDiff | null;
   diffStackFailure: ResultOf<App['serving']['findFailingChange']>;
+  diffStackWaiting: ResultOf<App['serving']['findWaitingChange']>;
   listRefusals: ResultOf<App['serving']['listRefusals']>;
   getSource: ResultOf<App['serving']['describeSource']>;
   listRuns: readonly RunSummary[];

@@ -19,6 +19,14 @@ export const STACK_DETAIL_ROUTES: readonly Route[] = [
     handle: ({ app, stack }) => app.serving.findFailingChange({ stack }),
   }),
   defineRoute({
+    id: 'diffStackWaiting',
+    method: 'GET',
+    path: '/stacks/{id}/diff/waiting',
+    summary: 'Compare the change that waits in git with the deployed version, with secrets masked',
+    cost: 'plan',
+    handle: ({ app, stack }) => app.serving.findWaitingChange({ stack }),
+  }),
+  defineRoute({
     id: 'listRefusals',
     method: 'GET',
     path: '/stacks/{id}/refusals',

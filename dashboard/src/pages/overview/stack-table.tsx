@@ -64,7 +64,8 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
   );
 }
 
-function Version({ stack: { revision, restoredFrom, images = [], isPartlyReplaced } }: Pick<StackRow, 'stack'>) {
+function Version({ stack: { summary, images = [] } }: Pick<StackRow, 'stack'>) {
+  const { revision, restored, isPartlyReplaced } = summary.running ?? {};
   return (
     <td className="stack-version" title={images.map(({ image }) => image).join('\n')}>
       {images.slice(0, SHOWN_IMAGES).map((image) => (
@@ -74,8 +75,8 @@ function Version({ stack: { revision, restoredFrom, images = [], isPartlyReplace
       ))}
       {images.length > SHOWN_IMAGES && <span className="dimmed">+{images.length - SHOWN_IMAGES}</span>}
       <span className="stack-commit">
-        {restoredFrom ? 'archive ' : revision && 'commit '}
-        <span className="mono">{restoredFrom?.slice(0, 12) ?? revision?.slice(0, 7) ?? '–'}</span>
+        {restored ? 'archive ' : revision && 'commit '}
+        <span className="mono">{restored?.archive.slice(0, 12) ?? revision?.slice(0, 7) ?? '–'}</span>
       </span>
       {isPartlyReplaced && <span className="dimmed">partly replaced</span>}
     </td>

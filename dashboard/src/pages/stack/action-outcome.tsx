@@ -10,7 +10,7 @@ import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { ApiError, OutcomeUnknown } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState } from '../../components/states.tsx';
-import { type Appearance, findCondition } from '../../status/stack-status.ts';
+import type { Appearance } from '../../status/stack-status.ts';
 import type { Actions } from './use-actions.ts';
 
 const succeed = (label: string): Appearance => ({ label, tone: 'good' });
@@ -22,18 +22,17 @@ function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
 }
 
-/** The API only records a rollback, so its outcome is read from the stack's status. */
-function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance {
+/** The API only records a rollback, so its outcome is read from the stack's summary for as long as it stands. */
+function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance | undefined {
+  const rollback = status?.summary.holds.find((hold) => hold.rollback?.to === to)?.rollback;
+  if (!status || !rollback) return undefined;
   const commit = `commit ${to.slice(0, 7)}`;
-  const requested = { label: `Rollback to ${commit} requested`, tone: 'neutral' } as const;
-  if (!status) return requested;
-  const { applied, attempt, conditions } = status;
-  if (attempt?.revision === to)
-    return attempt.lastFault
-      ? { label: `The rollback to ${commit} failed`, tone: 'bad' }
-      : { label: `Rolling back to ${commit}`, tone: 'busy' };
-  const isSettled = findCondition({ conditions }, 'Ready')?.reason === 'RolledBack' && attempt === null;
-  return isSettled && applied?.revision === to ? succeed(`Rolled back to ${commit}`) : requested;
+  if (rollback.isDone) return succeed(`Rolled back to ${commit}`);
+  if (status.summary.problem?.reason === 'RollbackFailed')
+    return { label: `The rollback to ${commit} failed`, tone: 'bad' };
+  return status.attempt?.revision === to
+    ? { label: `Rolling back to ${commit}`, tone: 'busy' }
+    : { label: `Rollback to ${commit} requested`, tone: 'neutral' };
 }
 
 interface Props {

@@ -2,14 +2,14 @@
 
 import { Anchor } from '@mantine/core';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
-import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
 import type { ServiceInstance } from '../../../../src/app/stacks/services.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import { type CommitSummary, formatRestored } from '../../../../src/core/state/revision.ts';
 import type { RunRecord } from '../../../../src/core/status/event.ts';
 import { isServiceFailure } from '../../../../src/core/status/next-step.ts';
 import { findGateLog } from '../../../../src/core/status/rehearsal.ts';
-import { formatCauses, listOutsideCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
+import { formatCauses, listOutsideCauses } from '../../../../src/core/status/run-cause.ts';
+import type { FailedChange, WaitingChange } from '../../../../src/core/status/summary-facts.ts';
 import { findCondition } from '../../status/stack-status.ts';
 import { cleanLogLine } from './log-text.ts';
 import { CommitId } from './parts.tsx';
@@ -77,39 +77,48 @@ function listSymptoms({ state, health, exitCode, error }: ServiceInstance): read
   ].filter((symptom) => typeof symptom === 'string');
 }
 
-export function Cause({ status, overview }: { readonly status: StackStatus; readonly overview: StackOverview }) {
-  const { imageChanges, problem, causes } = overview;
-  const isByCommit = mayBeByCommit(causes);
-  const pendingChange = isByCommit ? overview.pendingChange : null;
-  const change = isByCommit || imageChanges.length > 0 ? overview.change : null;
-  const outside = formatCauses(listOutsideCauses(causes).filter(({ kind }) => kind !== 'image' || !change));
+const FAILED_LABELS: Readonly<Record<FailedChange['state'], string>> = {
+  undeployed: 'Failed change',
+  'rolled-back': 'Rolled back',
+  deployed: 'Deployed change',
+};
+
+const WAITING_LABELS: Readonly<Record<WaitingChange['state'], string>> = {
+  valid: 'Waiting change',
+  invalid: 'Invalid change',
+  removal: 'Removed by',
+};
+
+export function Cause({ status }: { readonly status: StackStatus }) {
+  const { problem, failed, waiting } = status.summary;
+  const outside = formatCauses(
+    listOutsideCauses(failed?.causes).filter(({ kind }) => kind !== 'image' || !failed?.images),
+  );
   const instances = useServices(status.name).data?.services.flatMap((service) => service.instances) ?? [];
   const healthy = findCondition({ conditions: status.conditions }, 'Healthy');
   const isFailing = [problem, healthy].some((found) => isServiceFailure(found?.reason));
   const failing = instances
     .filter((instance) => isFailing && (listSymptoms(instance).length > 0 || instance.restartCount > 0))
     .slice(0, MAX_FAILING_INSTANCES);
-  // A deploy that has changed no container did not bring the failing one.
-  const deployed = isFailing && !(pendingChange && status.attempt?.touched) ? change : null;
   const healthCheck =
     failing.find((instance) => instance.healthCheck)?.healthCheck ?? (isFailing && status.lastRun?.healthCheck);
   const gateLog = findGateLog(status.conditions, status.lastRehearsal).join('\n');
-  if (!pendingChange && !deployed && !outside && !gateLog && failing.length === 0 && !status.keptLog) return null;
+  if (!failed?.commit && !waiting && !outside && !gateLog && failing.length === 0 && !status.keptLog) return null;
   return (
     <div className="cause">
       <dl className="field-list">
-        {pendingChange && (
+        {failed?.commit && (
           <div>
-            <dt>{problem?.reason === 'RolledBack' ? 'Rolled back' : 'New change'}</dt>
+            <dt>{FAILED_LABELS[failed.state]}</dt>
             <dd>
-              <Commit commit={pendingChange} />
+              <Commit commit={failed.commit} />
             </dd>
           </div>
         )}
-        {deployed && (
+        {failed?.images && (
           <div>
-            <dt>{imageChanges.length > 0 ? 'New image' : 'Deployed change'}</dt>
-            <dd>{imageChanges.length > 0 ? imageChanges.join('\n') : <Commit commit={deployed} />}</dd>
+            <dt>New image</dt>
+            <dd>{failed.images.join('\n')}</dd>
           </div>
         )}
         {outside && (
@@ -134,6 +143,17 @@ export function Cause({ status, overview }: { readonly status: StackStatus; read
       {healthCheck && <HealthCheckOutput text={healthCheck} />}
       {gateLog && <ContainerOutput title="Last output on the copy" text={gateLog} />}
       {status.keptLog && <KeptLog log={status.keptLog} />}
+      {/* This comes after the logs, which are those of the failed version. */}
+      {waiting && (
+        <dl className="field-list">
+          <div>
+            <dt>{WAITING_LABELS[waiting.state]}</dt>
+            <dd>
+              <Commit commit={waiting.commit} />
+            </dd>
+          </div>
+        </dl>
+      )}
     </div>
   );
 }

@@ -16,8 +16,8 @@ const MAX_DRAWN = 12;
 
 export function DependenciesTab({ stack, status }: TabProps) {
   const isNarrow = useMediaQuery('(max-width: 52em)', undefined, { getInitialValueInEffect: false });
-  const toNode = (id: string, { stack: name, conditions }: Pick<RelatedStack, 'stack' | 'conditions'>): GraphNode => {
-    const { tone, label } = describeStack({ conditions });
+  const toNode = (id: string, { stack: name, ...state }: Omit<RelatedStack, 'via'>): GraphNode => {
+    const { tone, label } = describeStack(state);
     const content = (
       <a
         className="graph-node"
@@ -62,7 +62,11 @@ export function DependenciesTab({ stack, status }: TabProps) {
               <Graph
                 label="Dependency graph"
                 direction={isNarrow ? 'TB' : 'LR'}
-                nodes={[...before, toNode('self', { stack, conditions: status.conditions }), ...after]}
+                nodes={[
+                  ...before,
+                  toNode('self', { stack, conditions: status.conditions, summary: status.summary }),
+                  ...after,
+                ]}
                 edges={[
                   ...before.map(({ id }) => ({ from: id, to: 'self', label: '', isStrong: true })),
                   ...after.map(({ id }) => ({ from: 'self', to: id, label: '', isStrong: true })),

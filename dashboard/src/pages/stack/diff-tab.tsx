@@ -21,17 +21,28 @@ import type { TabProps } from './queries.ts';
 /** A commit that changes a suspended stack causes no event. A plan is too expensive to ask for more often. */
 const POLL_MS = 30_000;
 
-export function DiffTab({ stack }: TabProps) {
+function WaitingDiff({ stack }: { readonly stack: string }) {
+  const query = useApi<FailingChange | null>(stackPath(stack, 'diff/waiting'), { live: stack });
+  return <QueryView query={query}>{(change) => change && <FailingChangePanel change={change} />}</QueryView>;
+}
+
+export function DiffTab({ stack, status: { summary } }: TabProps) {
+  // The plan of a rolled back stack is that of the rollback's target, so it does not show what waits in git.
+  const rollback = summary.holds.find((hold) => hold.rollback)?.rollback;
+  const isPlanned = summary.waiting?.state !== 'invalid' && (rollback?.isHeld || summary.nextStep?.action !== 'wait');
+  const waiting = rollback && isPlanned && summary.waiting;
   const failure = useApi<FailingChange | null>(stackPath(stack, 'diff/failure'), { live: stack });
   return (
     <Stack gap="md">
+      {waiting && <WaitingDiff key={waiting.commit.id} stack={stack} />}
       <QueryView query={failure}>{(change) => change && <FailingChangePanel change={change} />}</QueryView>
-      {!failure.isPending && <PendingDiff stack={stack} />}
+      {!failure.isPending && <PendingDiff stack={stack} target={isPlanned ? rollback?.to : undefined} />}
     </Stack>
   );
 }
 
-function PendingDiff({ stack }: { readonly stack: string }) {
+/** `target` is the revision of the stack's rollback, if the plan is made for that. */
+function PendingDiff({ stack, target }: { readonly stack: string; readonly target: string | undefined }) {
   const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack, pollMs: POLL_MS });
   // A stack that a request created is not in git, and so in no plan.
   if (plan.error instanceof ApiError && plan.error.code === 'NOT_FOUND') return <UnplannedDiff stack={stack} />;
@@ -42,7 +53,8 @@ function PendingDiff({ stack }: { readonly stack: string }) {
           <>
             <Group justify="space-between" gap="xs">
               <Text size="sm" c="dimmed">
-                What is running, compared with git's newest <CommitId id={result.revision} />
+                What is running, compared with {target ? "the rollback's target, " : "git's newest "}
+                <CommitId id={target ?? result.revision} />
               </Text>
               <Button size="xs" variant="default" loading={plan.isFetching} onClick={() => plan.refetch()}>
                 Compare again

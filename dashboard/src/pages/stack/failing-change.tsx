@@ -5,17 +5,19 @@ import { formatCauses, listOutsideCauses, mayBeByCommit } from '../../../../src/
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
+import { Commit } from './cause.tsx';
 import { FieldChanges, FileChanges } from './changes.tsx';
 import { CommitId, Version } from './parts.tsx';
 
 const TITLES: Readonly<Record<FailingChange['state'], string>> = {
   undeployed: 'The change that failed',
   'rolled-back': 'The change that was rolled back',
+  waiting: 'The change that waits',
   deployed: 'The last change before the failure',
 };
 
 export function FailingChangePanel({ change }: { readonly change: FailingChange }) {
-  const { state, good, failing, run, services, settings, images, files } = change;
+  const { state, good, failing, commit, run, services, settings, images, files } = change;
   // The earlier values of host files and secrets are gone once a deploy has succeeded, but its run lists the changes.
   const recorded = services?.length || images.length > 0 ? [] : [...new Set(run?.changes)];
   const outside = formatCauses(listOutsideCauses(run?.causes));
@@ -28,7 +30,8 @@ export function FailingChangePanel({ change }: { readonly change: FailingChange 
           ) : (
             <>
               From <Version id={good} restored={change.restored} />, which deployed successfully, to{' '}
-              <CommitId id={failing} />.{outside && ` The ${outside} changed too.`}
+              {commit ? <Commit commit={commit} /> : <CommitId id={failing} />}.
+              {outside && ` The ${outside} changed too.`}
             </>
           )}
           {run && (

@@ -1,32 +1,31 @@
 // The top of the stack page: what is wrong and what to do, a running hook, and the main facts.
 
-import { Anchor, Button, Group, Paper } from '@mantine/core';
+import { Anchor, Button, Group, Paper, Text } from '@mantine/core';
 import type { ReactNode } from 'react';
+import type { Refusals } from '../../../../src/app/serving/refusals.ts';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { nameChecks } from '../../../../src/core/ask/summary.ts';
 import { formatUnsetNames } from '../../../../src/core/state/desired.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
-import { FAULT_REASONS } from '../../../../src/core/status/fault-reason.ts';
-import type { StackProblem } from '../../../../src/core/status/next-step.ts';
-import type { StartHold } from '../../../../src/operations/start-check/read-hold.ts';
+import type { StackHold } from '../../../../src/core/status/stack-holds.ts';
+import type { RunningVersion } from '../../../../src/core/status/summary-facts.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { RequestProgress } from '../../components/request-progress.tsx';
-import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { StackUpdateBanner } from '../../components/update-banner.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { formatReason, shortenIds } from '../../status/labels.ts';
+import { formatReason } from '../../status/labels.ts';
 import { PROTECTION } from '../../status/protection.ts';
-import { describeStack, findCondition, HEALTH, isRecovered, SYNC } from '../../status/stack-status.ts';
-import { nameAcceptance } from '../../status/start-hold.ts';
+import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
 import { requestHref } from '../requests/describe.tsx';
 import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
+import { NextStepLine, showTabs } from './next-step.tsx';
 import { CommitId, describeOutcome, Version } from './parts.tsx';
-import { useHookRuns, useOverview, useRefusals } from './queries.ts';
+import { useHookRuns, useRefusals } from './queries.ts';
 import type { Actions } from './use-actions.ts';
 
 const TONES = { info: 'paused', warning: 'warn', error: 'bad' } as const;
@@ -50,39 +49,47 @@ const DETAIL_TABS: Partial<Record<Reason, string>> = {
   RehearsalInconclusive: 'history',
 };
 
-/** Long banners push the tabs below the window, where a change of the tab would go unnoticed. */
-const showTabs = (): void => document.querySelector('.stack-tabs')?.scrollIntoView({ block: 'center' });
-
 const BannerLink = ({ href, children }: { readonly href: string; readonly children: ReactNode }) => (
   <Button component="a" href={href} size="xs" variant="default" onClick={showTabs}>
     {children}
   </Button>
 );
 
-function ProblemBanner({
-  stack,
-  problem,
-  hasChange,
-  children,
-}: {
-  readonly stack: string;
-  /** Whether the Diff tab shows the change that has led to the problem. */
-  readonly hasChange: boolean;
-  readonly problem: StackProblem;
-  readonly children: ReactNode;
-}) {
-  const { level, reason, message, help, sinceMs, isRetrying } = problem;
-  const tab = DETAIL_TABS[reason];
-  const tabs = new Set([...(hasChange ? ['diff'] : []), ...(tab ? [tab] : [])]);
+interface Props {
+  readonly status: StackStatus;
+  readonly actions: Actions;
+}
+
+const HOLD_STATES: Partial<Record<StackHold['kind'], string>> = {
+  'suspended-in-git': 'suspended',
+  suspended: 'suspended',
+  stopped: 'stopped',
+  held: 'held',
+};
+
+function nameHold({ kind, service, reason, rollback }: StackHold): string {
+  if (kind === 'start-check') return 'Held to prevent a loss';
+  if (rollback) return rollback.isDone ? 'The stack is rolled back' : 'A rollback is due';
+  const state = HOLD_STATES[kind];
+  return state ? `${service ? `Service ${service}` : 'The stack'} is ${state}` : formatReason(reason);
+}
+
+/** The first banner tells the whole story. `hold` is the one that the problem is about, if any. */
+function ProblemBanner({ status, actions, hold }: Props & { readonly hold: StackHold | undefined }) {
+  const { problem, failed, waiting, nextStep } = status.summary;
+  if (!problem) return null;
+  const { level, reason, message, sinceMs, isRetrying } = problem;
+  const stakes = hold?.kind === 'start-check' ? status.startHold?.stakes : undefined;
+  const tabs = new Set([...(failed || waiting ? ['diff'] : []), ...(DETAIL_TABS[reason] ? [DETAIL_TABS[reason]] : [])]);
   return (
     <Banner
       tone={TONES[level]}
-      title={isRetrying ? `${formatReason(reason)}, retrying automatically` : formatReason(reason)}
+      title={hold && stakes ? nameHold(hold) : `${formatReason(reason)}${isRetrying ? ', retrying' : ''}`}
       action={
         tabs.size > 0 && (
           <Group gap="xs">
             {[...tabs].map((name) => (
-              <BannerLink key={name} href={stackHref(stack, name)}>
+              <BannerLink key={name} href={stackHref(status.name, name)}>
                 Show {name}
               </BannerLink>
             ))}
@@ -90,16 +97,32 @@ function ProblemBanner({
         )
       }
     >
-      <div>
-        <Message text={message} /> {/* A screen reader would read the alert again whenever the age changes. */}
-        <span className="dimmed" aria-live="off">
-          (<RelativeTime ms={sinceMs} />)
-        </span>
-      </div>
-      {children}
-      <div className="next-step">
-        <b>Next step:</b> <Message text={help} />
-      </div>
+      {stakes?.map((stake) => (
+        <div key={stake}>
+          <Message text={stake} />
+        </div>
+      )) ?? (
+        <div>
+          <Message text={message} /> {/* A screen reader would read the alert again whenever the age changes. */}
+          <span className="dimmed" aria-live="off">
+            (<RelativeTime ms={sinceMs} />)
+          </span>
+        </div>
+      )}
+      <Cause status={status} />
+      {nextStep && <NextStepLine step={nextStep} status={status} actions={actions} />}
+    </Banner>
+  );
+}
+
+function HoldBanner({ status, actions, hold }: Props & { readonly hold: StackHold }) {
+  const { problem, nextStep } = status.summary;
+  const isFirst = !problem && nextStep?.help === hold.end.help;
+  const isLoss = hold.kind === 'start-check';
+  return (
+    <Banner tone={isLoss ? 'bad' : 'paused'} title={nameHold(hold)}>
+      <Message text={hold.message} />
+      {(isFirst || isLoss) && <NextStepLine step={hold.end} status={status} actions={actions} />}
     </Banner>
   );
 }
@@ -119,31 +142,6 @@ function Fact({
       <dd>{children}</dd>
       {note && <dd className="dimmed">{note}</dd>}
     </div>
-  );
-}
-
-function StartHoldBanner({ hold, actions }: { readonly hold: StartHold; readonly actions: Actions }) {
-  const accept = useMayAct(actions.stack) && (
-    <Button
-      size="xs"
-      variant="default"
-      loading={actions.calls.accept.isPending}
-      onClick={() => actions.propose({ action: 'accept', hold })}
-    >
-      {nameAcceptance(hold)}
-    </Button>
-  );
-  return (
-    <Banner tone="bad" title="Held to prevent a loss" action={accept}>
-      {hold.stakes.map((stake) => (
-        <div key={stake}>
-          <Message text={stake} />
-        </div>
-      ))}
-      <div className="next-step">
-        <b>Next step:</b> <Message text={hold.cure} />
-      </div>
-    </Banner>
   );
 }
 
@@ -169,38 +167,51 @@ export function LeftBehindBanner({
   );
 }
 
-/** The next step of a held stack is to resume it, which the API does not do for every hold. */
-function ResumeRefusal({ stack }: { readonly stack: string }) {
-  const refusal = useRefusals(stack).data?.resume;
-  if (!refusal) return null;
-  return (
-    <Banner tone="paused" title="The dashboard cannot resume this stack">
-      <Message text={`${refusal.message}; ${refusal.help}`} />
-    </Banner>
+const ACTION_NAMES: Readonly<Record<keyof Refusals, string>> = {
+  resume: 'Resume',
+  rollback: 'Roll back',
+  rollbackTo: 'Roll back',
+  backup: 'Back up',
+  restart: 'Restart',
+  job: 'Run',
+};
+
+/** Says why buttons are disabled, because a tooltip does not show on a touch screen or for the keyboard. */
+function DisabledActions({ status: { name, applied, jobs, summary } }: Pick<Props, 'status'>) {
+  const refusals = useRefusals(name).data;
+  if (!useMayAct(name) || !refusals) return null;
+  const offered: (keyof Refusals)[] = applied ? ['rollback', 'backup', 'restart'] : [];
+  if (applied && jobs) offered.push('job');
+  if (summary.holds.length > 0) offered.push('resume');
+  const reasons = Map.groupBy(
+    offered.filter((action) => refusals[action]),
+    (action) => `${refusals[action]?.message}; ${refusals[action]?.help}`,
   );
+  return [...reasons].map(([reason, disabled]) => (
+    <Text key={reason} size="xs" c="dimmed" className="wrap-anywhere">
+      Disabled: {disabled.map((action) => ACTION_NAMES[action]).join(', ')}. <Message text={reason} />
+    </Text>
+  ));
 }
 
-function DeployedVersion({ status: { applied, restoredVersions } }: { readonly status: StackStatus }) {
-  const restored = applied && restoredVersions?.[applied.revision];
-  if (restored) return `The version in ${formatRestored(restored)}`;
-  return applied ? <CommitId id={applied.revision} isBare /> : 'Never deployed';
+function DeployedVersion({ running }: { readonly running: RunningVersion | null }) {
+  if (running?.restored) return `The version in ${formatRestored(running.restored)}`;
+  if (running?.commit) return <CommitTitle commit={running.commit} />;
+  return running ? <CommitId id={running.revision} isBare /> : 'Never deployed';
 }
 
-export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
-  const { name: stack, node, applied, lastRun, lastRehearsal, holds, conditions, startHold } = status;
+export function StackSummary({ status, actions }: Props) {
+  const { name: stack, node, applied, lastRun, lastRehearsal, conditions, summary } = status;
+  const { running, failed, waiting, holds, problem } = summary;
   const [unprotected] = status.protection?.warnings ?? [];
-  const overview = useOverview(stack);
-  const problem = overview.data?.problem;
-  const commit = !status.restoredFrom && overview.data?.commit?.id === applied?.revision ? overview.data?.change : null;
+  const commit = running?.restored ? undefined : running?.commit;
   const runningHook = useHookRuns(stack).data?.find(({ outcome }) => outcome === 'running');
-  const state = describeStack({ conditions, revision: applied?.revision ?? null });
-  const target = findCondition({ conditions }, 'Ready')?.revision;
-  // A hold on one service, or one that the controller has yet to notice, is not the stack's problem.
-  const otherHolds = holds.filter(({ service }) => service !== '' || problem?.level !== 'info');
+  const state = describeStack({ conditions, summary });
+  const target = (waiting ?? (failed?.state === 'deployed' ? null : failed))?.commit;
+  const problemHold = holds.find(({ reason, service }) => reason === problem?.reason && service === '');
   const holdEndMs = holds.find(({ untilMs }) => untilMs > 0)?.untilMs;
   return (
     <>
-      {overview.error && !overview.data && <ErrorState error={overview.error} onRetry={overview.refetch} />}
       {status.request && (
         <RequestProgress
           activity={status.request}
@@ -208,28 +219,11 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
           action={<BannerLink href={requestHref(status.request.id)}>Show the request</BannerLink>}
         />
       )}
-      {startHold && <StartHoldBanner hold={startHold} actions={actions} />}
-      {problem && overview.data && !(startHold && problem.reason === FAULT_REASONS[startHold.code]) && (
-        <ProblemBanner
-          stack={stack}
-          hasChange={overview.data.hasFailingChange}
-          problem={
-            isRecovered({ conditions }) && problem.reason === 'RolledBack' ? { ...problem, level: 'warning' } : problem
-          }
-        >
-          <Cause status={status} overview={overview.data} />
-        </ProblemBanner>
-      )}
-      {holds.length > 0 && <ResumeRefusal stack={stack} />}
-      {!overview.isPending &&
-        otherHolds.map(({ kind, service, reason }) => (
-          <Banner
-            key={`${kind}/${service}`}
-            tone="paused"
-            title={`${service ? `Service ${service}` : 'The stack'} is ${kind}`}
-          >
-            {shortenIds(reason)}
-          </Banner>
+      <ProblemBanner status={status} actions={actions} hold={problemHold} />
+      {holds
+        .filter((hold) => hold !== problemHold)
+        .map((hold) => (
+          <HoldBanner key={`${hold.kind}/${hold.service}`} status={status} actions={actions} hold={hold} />
         ))}
       {status.leftBehind && (
         <LeftBehindBanner messages={status.leftBehind.map(({ message }) => message)} actions={actions} />
@@ -266,9 +260,9 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             <>
               {state.sync !== 'synced' && (
                 <Anchor inherit href={stackHref(stack, 'diff')} underline="always">
-                  {target && target !== applied?.revision ? (
+                  {target ? (
                     <>
-                      Compare with <Version id={target} restored={status.restoredVersions?.[target]} />
+                      Compare with <Version id={target.id} restored={target.restored} />
                     </>
                   ) : (
                     'Compare with git'
@@ -335,7 +329,8 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             applied && (
               <>
                 {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={applied.atMs} />
-                {commit && commit.id !== applied.revision && (
+                {running?.isPartlyReplaced && ', and partly replaced since'}
+                {commit && !running?.isPartlyReplaced && commit.id !== applied.revision && (
                   <>
                     {' '}
                     with the later <CommitId id={applied.revision} />
@@ -345,9 +340,10 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
             )
           }
         >
-          {commit ? <CommitTitle commit={commit} /> : <DeployedVersion status={status} />}
+          <DeployedVersion running={running} />
         </Fact>
       </Paper>
+      <DisabledActions status={status} />
     </>
   );
 }
