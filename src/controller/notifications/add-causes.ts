@@ -16,10 +16,12 @@ import {
   mayBeByCommit,
   type RunCause,
 } from '../../core/status/run-cause.ts';
+import type { StatusSummary } from '../../core/status/summary.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { findLastDeploy } from '../../operations/reconcile/deploy-causes.ts';
 import { readHealthRecord } from '../../operations/reconcile/health-record.ts';
 import { findLastChange, formatImageChanges, listImageChanges } from '../../operations/source/last-change.ts';
+import { readSummary } from '../../operations/status/read-summary.ts';
 import { listChangingRuns } from '../../state/live-runs.ts';
 import { findRestoredVersion, nameRestoredVersions } from '../../state/restored-revisions.ts';
 import type { ControllerScope } from '../scope.ts';
@@ -35,6 +37,8 @@ interface Origin {
   readonly commit?: CommitSummary | null;
   /** Whether `commit` has caused what the message reports. Otherwise it is only the stack's last change. */
   readonly isCause?: boolean;
+  /** The stack's summary, for a message about a failure or an outage. */
+  readonly summary?: StatusSummary;
 }
 
 /**
@@ -76,6 +80,28 @@ function findReportedDeploy(deps: Dependencies, draft: Draft, problem: Problem |
 
 /** Calls `keep` with each result that is better than the one before. */
 async function findOrigin(
+  scope: ControllerScope,
+  draft: Draft,
+  problem: Problem | undefined,
+  keep: (origin: Origin) => void,
+): Promise<void> {
+  const { stack, topic, reason, status } = draft;
+  let origin: Origin = {};
+  await findChange(scope, draft, problem, (found) => {
+    origin = found;
+    keep(found);
+  });
+  if (stack === undefined || status !== 'firing' || (topic !== 'deploy' && topic !== 'health')) return;
+  const summary = await readSummary(scope.ctx, stack);
+  // The stack may have moved on since the message was drafted.
+  if (summary.problem?.reason !== reason) return;
+  const { failed, waiting } = summary;
+  // The revision of the message is git's newest, which may be a fix that waits behind a rollback.
+  const isPassed = topic === 'deploy' && waiting?.state === 'valid' && failed?.state === 'rolled-back';
+  keep({ ...origin, ...(isPassed && { commit: failed.commit, isCause: true }), summary });
+}
+
+async function findChange(
   { deps, ctx, revision: active }: ControllerScope,
   draft: Draft,
   problem: Problem | undefined,
@@ -100,7 +126,8 @@ async function findOrigin(
   keep(isApplied && status === 'firing' ? { causes } : { causes, commit, isCause: !isApplied });
 }
 
-function addCause(deps: Dependencies, draft: Draft, { causes, commit, isCause }: Origin): Draft {
+function addCause(deps: Dependencies, draft: Draft, { causes, commit, isCause, summary }: Origin): Draft {
+  const { waiting, nextStep } = summary ?? {};
   const healthCheck = findHealthCheck(deps, draft);
   const restored = findRestoredVersion(deps.state, draft.revision);
   const values = listOutsideCauses(causes).filter(({ kind }) => kind !== 'image');
@@ -111,6 +138,9 @@ function addCause(deps: Dependencies, draft: Draft, { causes, commit, isCause }:
     ...listImages(deps, draft).map((change) => `image ${change}`),
     restored ? `restored from ${formatRestored(restored)}` : commit && describeCommit(commit, isCause),
     commit?.url,
+    waiting && waiting.commit.id !== commit?.id && `waiting: ${describeCommit(waiting.commit, true)}`,
+    // The message of a hold has its cure already.
+    nextStep && nextStep.action !== 'accept' && `next: ${nextStep.help}`,
     healthCheck && `the health check printed:\n${healthCheck}`,
   ];
   const message = lines.filter(Boolean).join('\n');
