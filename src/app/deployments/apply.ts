@@ -49,6 +49,8 @@ export interface ApplyResult {
 
 export interface ApplySummary {
   readonly deployed: number;
+  /** The updates that git had taken back before they changed a container. */
+  readonly dropped: number;
   /** The error of each stack that failed, without those that were cancelled. */
   readonly failed: ReadonlyMap<string, Fault>;
   readonly cancelled: number;
@@ -147,7 +149,7 @@ async function execute(
 }
 
 function summarise(
-  { prunePlan }: PlanView,
+  { prunePlan, dropped = [] }: PlanView,
   { outcome, removed, kept, failures }: Awaited<ReturnType<typeof applyPlan>>,
 ): ApplySummary {
   const notStarted = outcome?.notStarted ?? [];
@@ -156,8 +158,11 @@ function summarise(
     ...removed.map((run) => run.stack),
     ...kept.map(({ predecessor }) => predecessor.stack),
   ]);
+  const succeeded = (outcome?.runs ?? []).filter((run) => run.outcome === 'succeeded');
+  const deployed = succeeded.filter(({ stack }) => !dropped.includes(stack)).length;
   return {
-    deployed: (outcome?.runs ?? []).filter((run) => run.outcome === 'succeeded').length,
+    deployed,
+    dropped: succeeded.length - deployed,
     failed: new Map([...failures].filter(([, { code }]) => code !== 'CANCELLED')),
     cancelled: [...failures].filter(([name, { code }]) => code === 'CANCELLED' && !notStarted.includes(name)).length,
     notStarted: notStarted.length,

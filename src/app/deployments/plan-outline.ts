@@ -75,6 +75,8 @@ export interface PlanOutline {
   readonly digest: string;
   /** A message for each stack to deploy or uninstall whose deploy window is closed. Absent if all windows are open. */
   readonly closedWindows?: Readonly<Record<string, string>> | undefined;
+  /** The stacks whose only work is to end an update that git has taken back before it changed a container. */
+  readonly dropped?: readonly string[] | undefined;
   /** The stacks with risks or changed settings. Only `addReviews` sets it. */
   readonly reviews?: readonly NamedReview[] | undefined;
   /** The rollback of each stack that has one in effect. Absent if there are none. */

@@ -4,11 +4,15 @@ import { listBackupRisks } from '../../core/plan/backup-risks.ts';
 import { type Risk, type StackReview, toRisks } from '../../core/plan/review.ts';
 import { isHookChange, listSettingChanges } from '../../core/plan/setting-changes.ts';
 import { listRollbackRisks } from '../../core/protect/rollback-hazards.ts';
+import { createHoldFault, readHoldFacts } from '../../core/start-check/stake.ts';
+import { dropAccepted } from '../../operations/accepted-stakes.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { resolveRevision } from '../../operations/deploy/resolve-revision.ts';
 import { findRollbackEnd } from '../../operations/deploy/rollback-end.ts';
 import { findRollbackHazards } from '../../operations/deploy/rollback-hazards.ts';
+import { listBackupStakes } from '../../operations/deploy/steps/safeguards.ts';
 import { computeHooksDigest } from '../../operations/hooks/hooks-digest.ts';
+import { isAttemptOf } from '../../operations/images/stack-images.ts';
 import { digestJobInputs } from '../../operations/jobs/deployed-jobs.ts';
 import { listAccess, listAccessRisks, listDataRisks, listRemovalRisks } from '../../operations/preview/stack-risks.ts';
 import { describeHoldEnd, findEndedHold } from '../../operations/reconcile/bound-holds.ts';
@@ -16,6 +20,7 @@ import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve
 import { ignoreUnresolved } from '../../operations/resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getTreeDir } from '../../operations/stack-paths.ts';
+import { readBriefSummary } from '../../operations/status/read-summary.ts';
 import type { PlanView } from './plan.ts';
 import type { NamedReview } from './plan-outline.ts';
 
@@ -78,6 +83,7 @@ async function reviewStack(
   const endedHold = await findEndedHold(ctx, name, view.snapshot);
   const rollbackEnd = isChanged ? await findRollbackEnd(ctx, evaluated) : null;
   const risks = [
+    ...toRisks('held', view.work.includes(evaluated) ? await listDeployHolds(ctx, evaluated) : []),
     ...toRisks('hold', endedHold ? [describeHoldEnd(endedHold)] : []),
     ...toRisks('rollback', rollbackEnd ? [rollbackEnd] : []),
     ...listDataRisks(evaluated.leftBehind ?? []),
@@ -89,6 +95,23 @@ async function reviewStack(
     ...(isChanged || hasPendingHooks ? ((await findNewAccess(ctx, evaluated).catch(ignoreUnresolved)) ?? []) : []),
   ];
   return { settings, risks };
+}
+
+/** Describes the holds that only a deploy meets: those that this change has met already, and a backup that lacks data. */
+async function listDeployHolds(parent: OperationContext, evaluated: EvaluatedStack): Promise<readonly string[]> {
+  const { name, attempt } = evaluated;
+  const ctx = parent.forStack(evaluated.stack);
+  const { deps } = ctx;
+  const { signal } = new AbortController();
+  const stakes = await listBackupStakes({ ctx, deps }, evaluated, signal).catch(ignoreUnresolved);
+  const predicted = createHoldFault(name, dropAccepted(deps, evaluated, stakes ?? []));
+  const facts = predicted && readHoldFacts(predicted);
+  if (facts) return [deps.redact(`${facts.code}: ${facts.stakes.join('; ')}; ${facts.cure}`)];
+  // A commit that changes only settings may be the cure, so a hold is known to stand only for the commit that met it.
+  if (!isAttemptOf(attempt, evaluated) || attempt?.revision !== evaluated.snapshot.revision.commit) return [];
+  return readBriefSummary(deps, name)
+    .holds.filter(({ kind }) => kind === 'gate' || kind === 'start-check')
+    .map(({ message, end }) => `${message}; ${end.help}`);
 }
 
 /**

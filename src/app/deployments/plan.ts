@@ -19,6 +19,7 @@ import { listInterruptedStacks } from '../../operations/lifecycle/resume-interru
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
+import { dropsUpdate } from '../../operations/reconcile/needs-work.ts';
 import { MANUAL_POLICY, type Policy } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { listDeployWindows } from '../../operations/reconcile/stack-facts.ts';
@@ -157,6 +158,7 @@ export async function createPlan(
     byRequest: listRequestStacks(ctx.deps, snapshot.fleet).map(({ stack }) => stack),
     handovers,
     digest,
+    dropped: work.filter(dropsUpdate).map(({ name }) => name),
     ...(await describeClosedWindows(ctx, snapshot, work, prune ? prunePlan.removable : [])),
     ...(await describeRollbacks(ctx, snapshot, evaluations)),
   };

@@ -29,6 +29,7 @@ export interface PlanDetailsJson
     | 'snapshot'
     | 'unknown'
     | 'dormant'
+    | 'dropped'
     | 'prunePlan'
     | 'byRequest'
     | 'handovers'
@@ -103,6 +104,7 @@ export function encodePlanDetails({ view, steps, hasWork }: SharedPlanDetails): 
     unreachable: mapValues(toEntries(view.unreachable), encodeFault),
     unknown: view.unknown,
     dormant: view.dormant,
+    dropped: view.dropped,
     hooks: toEntries(view.hooks),
     lostHooks: toEntries(view.lostHooks),
     prunePlan: {

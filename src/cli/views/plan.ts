@@ -120,8 +120,12 @@ function formatStack(io: Painter, view: PlanOutline, stack: StackOutline): strin
       ...formatWaiting(io, view.waiting.get(stack.name)),
       '',
     );
-  if (stack.kind === 'evaluated' && stack.diff.changes.length === 0 && view.work.includes(stack) && stack.attempt)
-    lines.push(`${name}: finish the last deploy (wait until it is stable)`, ...formatHooks(io, view, stack.name), '');
+  if (stack.kind === 'evaluated' && stack.diff.changes.length === 0 && view.work.includes(stack) && stack.attempt) {
+    const work = view.dropped?.includes(stack.name)
+      ? 'drop the update that was never deployed; no container changes'
+      : 'finish the last deploy (wait until it is stable)';
+    lines.push(`${name}: ${work}`, ...formatHooks(io, view, stack.name), '');
+  }
   return lines;
 }
 
@@ -219,7 +223,9 @@ export const formatRemoved = ({ stack, message }: RunRecord): string =>
 function formatSummary(view: PlanOutline): string {
   const parts = [...countChanges(view)].map(([verb, count]) => `${count} to ${verb}`);
   if (view.interrupted.size > 0) parts.push(`${plural(view.interrupted.size, 'interrupted stack')} to finish`);
-  const unchanged = view.work.filter((stack) => stack.diff.changes.length === 0);
+  const { dropped = [] } = view;
+  if (dropped.length > 0) parts.push(`${plural(dropped.length, 'update')} to drop`);
+  const unchanged = view.work.filter(({ name, diff }) => diff.changes.length === 0 && !dropped.includes(name));
   const toFinish = unchanged.filter((stack) => stack.attempt !== null).length;
   if (toFinish > 0) parts.push(`${plural(toFinish, 'deploy')} to finish`);
   if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);

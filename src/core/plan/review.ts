@@ -2,6 +2,7 @@
 import type { FieldChange } from '../diff/change.ts';
 
 export const RISK_LABELS = {
+  held: 'held',
   data: 'data left behind',
   hold: 'ends a hold',
   rollback: 'ends a rollback',

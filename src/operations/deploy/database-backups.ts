@@ -45,7 +45,7 @@ export const isDownOrHalfDeployed = (deps: Dependencies, update: EvaluatedStack)
 
 /** Lists the stacks with a database that the old or the new version uses, and that this update has not dealt with. */
 export async function listDueProviders(
-  { ctx, deps }: DeployRun,
+  { ctx, deps }: Pick<DeployRun, 'ctx' | 'deps'>,
   update: EvaluatedStack,
   signal: AbortSignal,
 ): Promise<readonly Provider[]> {
@@ -69,8 +69,10 @@ export async function listDueProviders(
   return providers;
 }
 
-export const selectBackedUp = ({ deps }: DeployRun, providers: readonly Provider[]): readonly Provider[] =>
-  providers.filter(({ declared }) => declared && hasBackups(deps.state, declared));
+export const selectBackedUp = (
+  { deps }: Pick<DeployRun, 'deps'>,
+  providers: readonly Provider[],
+): readonly Provider[] => providers.filter(({ declared }) => declared && hasBackups(deps.state, declared));
 
 /** Backs the providers up, or warns. Throws if the update must wait for a backup that has failed. */
 export async function backUpProviders(

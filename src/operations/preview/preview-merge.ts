@@ -13,12 +13,14 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { readHoldFacts } from '../../core/start-check/stake.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../../state/inventory.ts';
+import { listBackupStakes } from '../deploy/steps/safeguards.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
 import { planPrune } from '../lifecycle/prune-plan.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { listStoppedByBackup } from '../rehearse/preview-stops.ts';
 import type { StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { getEvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 import { mergeInMemory } from './merged-source.ts';
 import { PlaceholderPorts } from './placeholder-ports.ts';
@@ -100,8 +102,8 @@ const listStakes = (evaluation: StackEvaluation): readonly string[] =>
   (evaluation.kind === 'refused' && readHoldFacts(evaluation.fault)?.stakes) || [];
 
 /**
- * Adds which services the update's backup would stop. They are found from the deployed stack, so nothing from the pull
- * request reaches the real engine or secrets.
+ * Adds which services the update's backup would stop, and whether it would lack data. The backup is planned from the
+ * deployed stack, so nothing from the pull request reaches the real engine or secrets.
  */
 async function addBackupStops(
   { ctx, signal }: SectionInput,
@@ -111,9 +113,15 @@ async function addBackupStops(
   if (evaluation.kind !== 'evaluated' || report.outcome !== 'changed') return report;
   if (!previewHooks(evaluation).some(({ actions }) => actions.includes('backup'))) return report;
   const { stops, mayKeepRunning } = await listStoppedByBackup(ctx, report.name, signal);
-  return stops.length > 0
-    ? { ...report, notes: [...(report.notes ?? []), `The backup ${formatBackupStops(stops, mayKeepRunning)}.`] }
-    : report;
+  const notes = stops.length > 0 ? [`The backup ${formatBackupStops(stops, mayKeepRunning)}.`] : [];
+  const own = ctx.forStack(report.name);
+  const stakes = await listBackupStakes({ ctx: own, deps: own.deps }, evaluation, signal, true).catch(ignoreUnresolved);
+  // A stake's message is not quoted, because it may name a private path.
+  if (stakes?.length)
+    notes.push(
+      `The update will be held with \`BACKUP_INCOMPLETE\`, because its backup lacks data that it can change. \`windlass backups coverage ${report.name}\` names that data.`,
+    );
+  return notes.length > 0 ? { ...report, notes: [...(report.notes ?? []), ...notes] } : report;
 }
 
 interface Selection {

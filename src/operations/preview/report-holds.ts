@@ -5,14 +5,16 @@
 import type { StackReport } from '../../core/markdown/plan.ts';
 import { toRisks } from '../../core/plan/review.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import type { StackHold } from '../../core/status/stack-holds.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
 import { describeRollbackEnd, listReturningServices } from '../deploy/rollback-end.ts';
-import { selectActiveHold } from '../guards/active-holds.ts';
+import { isUnexpired } from '../guards/active-holds.ts';
 import { listOpenPullRequests } from '../pull-requests/follow.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { describeHoldEnd, findBoundHold } from '../reconcile/bound-holds.ts';
 import { readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { readBriefSummary } from '../status/read-summary.ts';
 import type { PreviewNodes } from './preview-nodes.ts';
 import { usesChangedFile } from './tracked-inputs.ts';
 
@@ -25,9 +27,10 @@ export async function reportHolds(
   const { deps } = input.ctx;
   const { name, stack, applied, snapshot } = evaluated;
   const rollback = readRollback(deps, name);
-  const hold = selectActiveHold(stack, deps.store.holds(name), deps.clock.nowMs());
-  const isUnready = deps.store.conditions(name).some(({ type, status }) => type === 'Ready' && status === 'False');
-  if (!report.diff || !(hold || rollback || isUnready)) return report;
+  const { holds, problem } = readBriefSummary(deps, name);
+  // The pull request itself may add or remove `suspend`, so the merged declaration decides that.
+  const isSuspendedInGit = stack.suspend ? isUnexpired(stack.suspend, deps.clock.nowMs()) : false;
+  if (!report.diff || !(holds.length > 0 || isSuspendedInGit || rollback || problem)) return report;
 
   const readVersion = (commit: string) => nodes.forNode(getNodeName(name)).resolver.readVersion(name, commit);
   const proposed = await readVersion(snapshot.revision.commit);
@@ -42,11 +45,10 @@ export async function reportHolds(
   let { outcome } = report;
   const endedHold = isSame ? undefined : findBoundHold(deps, name);
   if (endedHold) risks.push(...toRisks('hold', [describeHoldEnd(endedHold)]));
-  if (hold && hold.kind !== endedHold?.kind)
-    notes.push(`The stack is ${hold.kind}, so it is not deployed until it is resumed.`);
-  if (rollback?.isHeld)
-    notes.push(`The stack is rolled back, and nothing is deployed until \`windlass resume ${name}\`.`);
-  else if (rollback && !rollback.isImageOnly && rollback.jobs === undefined) {
+  if (isSuspendedInGit)
+    notes.push('The stack is suspended in stack.yaml, so it is not deployed until `suspend` is removed.');
+  notes.push(...holds.flatMap((hold) => (hold.kind === endedHold?.kind ? [] : describeHold(name, hold))));
+  if (rollback && !rollback.isHeld && !rollback.isImageOnly && rollback.jobs === undefined) {
     const rejected = await readVersion(rollback.revision);
     if (rejected && proposed?.digest === rejected.digest && !mayChange)
       notes.push('This version was rolled back, so it is not deployed again.');
@@ -73,6 +75,18 @@ export async function reportHolds(
     }
   }
   return { ...report, outcome, risks, notes };
+}
+
+/** A hold's own message is not quoted, because it may name private paths or quote the stack's data. */
+function describeHold(stack: string, { kind, service, rollback, end }: StackHold): readonly string[] {
+  const details = `\`windlass get ${stack}\` says why`;
+  if (rollback?.isHeld)
+    return [`The stack is rolled back, and nothing is deployed until \`windlass resume ${stack}\`.`];
+  if (kind === 'start-check')
+    return [`The stack is held to prevent a loss, which may hold this change too; ${details}.`];
+  if (kind === 'gate') return [`An earlier update has not passed its rehearsal, and is part of this one; ${details}.`];
+  if (service !== '' || !['suspended', 'stopped', 'held'].includes(kind)) return [];
+  return [`The stack is ${kind}, so it is not deployed until that ends: ${end.help}.`];
 }
 
 /**

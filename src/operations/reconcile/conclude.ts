@@ -55,6 +55,7 @@ const countHeal = ({ healTimes, nowMs }: StackFacts, policy: Policy): readonly n
 
 function concludeSuccess(facts: StackFacts, policy: Policy): Conclusion {
   const { changes } = facts;
+  if (facts.dropsUpdate) return { ...NO_FOLLOW_UP, outcome: { kind: 'in-sync' } };
   if (!facts.isDrift || facts.isRevert || changes === 0) return { ...NO_FOLLOW_UP, outcome: { kind: 'deployed' } };
   const healTimes = facts.isOwnDrift ? null : countHeal(facts, policy);
   return { ...NO_FOLLOW_UP, outcome: { kind: 'healed', healsInARow: healTimes?.length ?? 1, changes }, healTimes };

@@ -2,13 +2,20 @@
 
 import type { Applied } from '../../core/state/applied.ts';
 import { computeHooksDigest } from '../hooks/hooks-digest.ts';
-import { dropRecordedUpdates, hasImageUpdates } from '../images/stack-images.ts';
+import { dropRecordedUpdates, hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { digestJobInputs } from '../jobs/deployed-jobs.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** Whether the stack needs a deploy, even if only to update its applied record. */
 export function needsWork(evaluated: EvaluatedStack): boolean {
   return evaluated.diff.changes.length > 0 || evaluated.attempt !== null || !isRecorded(evaluated, evaluated.applied);
+}
+
+/** Whether git has taken back an update before it changed a container, so that only its record is left to remove. */
+export function dropsUpdate(evaluated: EvaluatedStack): boolean {
+  const { attempt, applied, diff } = evaluated;
+  if (!attempt || attempt.touched || diff.changes.length > 0) return false;
+  return !isAttemptOf(attempt, evaluated) && isRecorded(evaluated, applied);
 }
 
 /** Whether the applied record matches the desired state and the declared hooks. */

@@ -16,7 +16,7 @@ import { determineDeployOperation, hasChangedPrePhase } from '../hooks/due-phase
 import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { needsWork } from './needs-work.ts';
+import { dropsUpdate, needsWork } from './needs-work.ts';
 import { readHealTimes } from './update-status.ts';
 import { isRollback } from './wanted-version.ts';
 
@@ -28,6 +28,8 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly isDrift: boolean;
   /** Whether that drift is the work of an unfinished deploy, which git or a rollback has taken back. */
   readonly isRevert?: boolean;
+  /** Whether the deploy only ends an update that has changed no container. */
+  readonly dropsUpdate?: boolean;
   /** Whether the deploy carries out a manual or automatic rollback. */
   readonly isRollback?: boolean;
   /** Whether only some of the drift is repaired, without the steps and the stored attempt of a deploy. */
@@ -78,6 +80,7 @@ export function collectStackFacts(
     isDrift,
     isRevert: isDrift && attempt !== null && determineDeployOperation(evaluated, attempt) !== 'heal',
     isRollback: isRollback(evaluated),
+    dropsUpdate: dropsUpdate(evaluated),
     isOwnDrift: isDrift && isLeftByDeploy(deps, evaluated),
     changes: diff.changes.length,
     hasAttempt: evaluated.attempt !== null,

@@ -4,12 +4,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { App } from '../../../src/app/app.ts';
+import { previewPlan } from '../../../src/app/deployments/preview.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault, type FaultCode } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { createCoverageCheck } from '../../../src/operations/backup/unarchived-data.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
+import { createSpecSection } from '../../../src/operations/pull-requests/spec-section.ts';
 import { readStartHold } from '../../../src/operations/start-check/read-hold.ts';
+import { readSummary } from '../../../src/operations/status/read-summary.ts';
 import type { PayloadSource, Payloads } from '../../../src/ports/payloads.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const image = 'windlass-test/web:1';
@@ -84,6 +90,39 @@ describe('data that the backup lacks', () => {
   });
 
   describe.each(WAYS)('with %s', (_, settings) => {
+    it('foretells the hold in a pull request and a plan, and deploys nothing for its revert', async () => {
+      const host = createHost();
+      const { sim } = host;
+      const first = render(release(host.orders, '1'), settings);
+      await host.apply(first);
+      const base = sim.source.head ?? '';
+      const ctx = new OperationContext(host.getDeps());
+      ctx.findUnarchivedData = createCoverageCheck(ctx);
+      const snapshot = await ctx.reader.read(base);
+      const head = sim.source.push(render(release(host.orders, '2'), settings));
+      const pull = { base, head, changedPaths: ['shop/compose.yaml'], mergeCommit: null };
+      const section = await sim.run(createSpecSection()({ ...pull, ctx, source: sim.source, snapshot, signal: never }));
+      expect(section?.markdown).toMatch(/BACKUP.{1,2}INCOMPLETE/);
+      const { details } = await sim.run(previewPlan(ctx, { stacks: [] }));
+      expect(details.view.reviews?.[0]?.risks).toEqual([
+        { kind: 'held', summary: expect.stringContaining(host.orders) },
+      ]);
+
+      expect(await host.apply()).toBe('BACKUP_INCOMPLETE');
+      expect(await sim.run(readSummary(ctx, 'shop'))).toMatchObject({
+        failed: null,
+        waiting: { commit: { id: head } },
+        holds: [{ kind: 'start-check' }],
+        nextStep: { action: 'accept' },
+      });
+
+      sim.source.push(first);
+      const { out, err } = await windlass(sim, ['apply', '--yes']);
+      expect(out + err).toContain('drop the update that was never deployed');
+      expect(out + err).toContain('0 deployed, 1 update dropped');
+      expect(await sim.run(readSummary(ctx, 'shop'))).toMatchObject({ waiting: null, holds: [], problem: null });
+    });
+
     it.each(['includes', 'excludes'])('holds the update until a commit %s the folder', async (cure) => {
       const host = createHost();
       await host.apply(render(release(host.orders, '1'), settings));

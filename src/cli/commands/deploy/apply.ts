@@ -85,13 +85,14 @@ export const command: Command = {
     if (result === null) return getPlanExitCode(view);
     if (json) io.json(result);
     if (summary === null) return getApplyExitCode(view);
-    const { deployed, failed, cancelled, notStarted, notUninstalled } = summary;
+    const { deployed, dropped, failed, cancelled, notStarted, notUninstalled } = summary;
     for (const [stack, fault] of failed) io.log(formatFault(io.stderrPainter, fault, { stack }));
     for (const run of result.removed) io.log(formatRemoved(run));
     for (const handover of summary.postponed) io.log(formatPostponedHandover(handover));
     io.log(
       [
         `${deployed} deployed`,
+        ...(dropped > 0 ? [`${plural(dropped, 'update')} dropped`] : []),
         ...(result.removed.length > 0 ? [`${result.removed.length} uninstalled`] : []),
         ...(failed.size > 0 ? [`${failed.size} failed`] : []),
         ...(view.unknown.length > 0 ? [`${view.unknown.length} unknown`] : []),

@@ -6,6 +6,7 @@ import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { flattenActions, type HookAction } from '../../../core/hook/action.ts';
 import type { Safeguards } from '../../../core/hook/safeguards.ts';
+import type { Stake } from '../../../core/start-check/stake.ts';
 import { lacksSubnets } from '../../../core/status/circumstance.ts';
 import { isGateCode } from '../../../core/status/limited-attempts.ts';
 import {
@@ -230,7 +231,7 @@ export function backUpBeforeUpdate(run: DeployRun): Step<DeployTarget> {
 }
 
 /** Lists the actions of `pre_update`, if this deploy has yet to run them for an update of a live stack. */
-function listDueActions({ deps }: DeployRun, evaluated: EvaluatedStack): readonly HookAction[] {
+function listDueActions({ deps }: Pick<DeployRun, 'deps'>, evaluated: EvaluatedStack): readonly HookAction[] {
   const attempt = deps.store.attempt(evaluated.name);
   if (deps.isCopy || attempt?.migration || !findDuePhases(evaluated, attempt).before.includes('pre_update')) return [];
   return renderPhaseActions(evaluated.stack, evaluated.snapshot, 'pre_update').actions;
@@ -255,25 +256,46 @@ export const requireWholeBackup = (run: DeployRun, step: Step<DeployTarget>): St
 });
 
 async function checkCoverage(run: DeployRun, ctx: StepContext, stack: string): Promise<void> {
+  const { evaluated } = await loadDue(run, ctx, stack);
+  assertAccepted(run.deps, evaluated, await listBackupStakes(run, evaluated, ctx.signal));
+}
+
+/**
+ * Lists the data that the update can change, and that the backups before it would lack. It changes nothing. The stacks
+ * of the update's databases are found by resolving its jobs, which `isOwnOnly` rules out for an untrusted update.
+ */
+export async function listBackupStakes(
+  run: Pick<DeployRun, 'ctx' | 'deps'>,
+  evaluated: EvaluatedStack,
+  signal: AbortSignal,
+  isOwnOnly = false,
+): Promise<readonly Stake[]> {
   const { deps } = run;
-  const { signal } = ctx;
-  const { evaluated, takesBackup } = await loadDue(run, ctx, stack);
-  if (deps.isCopy || isFix(deps, evaluated) || !areSafeguardsDue(evaluated, deps.store.attempt(stack))) return;
+  const attempt = deps.store.attempt(evaluated.name);
+  if (deps.isCopy || isFix(deps, evaluated) || !areSafeguardsDue(evaluated, attempt)) return [];
   // An action in a branch may not run, and is judged by its archive.
   const hasAction = listDueActions(run, evaluated).some(
     ({ kind, onFailure }) => kind === 'backup' && onFailure === 'abort',
   );
-  const providers = await (hasAction ? listDueProviders(run, evaluated, signal) : loadProviders(run, ctx, stack));
+  const providers = isOwnOnly ? [] : await (hasAction ? listDueProviders : listProviders)(run, evaluated, signal);
   const backedUp = providers.flatMap(({ name, declared }) => (declared && optsOut(declared) ? [] : name));
-  const stacks = takesBackup || hasAction ? [stack, ...backedUp] : backedUp;
-  assertAccepted(deps, evaluated, (await run.ctx.findUnarchivedData?.(evaluated, { stacks }, signal)) ?? []);
+  const stacks =
+    findDueSafeguards(evaluated, attempt).takesBackup || hasAction ? [evaluated.name, ...backedUp] : backedUp;
+  return (await run.ctx.findUnarchivedData?.(evaluated, { stacks }, signal)) ?? [];
 }
 
-async function loadProviders(run: DeployRun, ctx: StepContext, stack: string): Promise<readonly Provider[]> {
-  const { evaluated, takesBackup } = await loadDue(run, ctx, stack);
-  if (takesBackup) return listDueProviders(run, evaluated, ctx.signal);
-  if (!guardsOnlyDatabases(evaluated) || !areSafeguardsDue(evaluated, run.deps.store.attempt(stack))) return [];
-  return selectBackedUp(run, await listDueProviders(run, evaluated, ctx.signal));
+const loadProviders = async (run: DeployRun, ctx: StepContext, stack: string): Promise<readonly Provider[]> =>
+  listProviders(run, (await loadDue(run, ctx, stack)).evaluated, ctx.signal);
+
+async function listProviders(
+  run: Pick<DeployRun, 'ctx' | 'deps'>,
+  evaluated: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<readonly Provider[]> {
+  const attempt = run.deps.store.attempt(evaluated.name);
+  if (findDueSafeguards(evaluated, attempt).takesBackup) return listDueProviders(run, evaluated, signal);
+  if (!guardsOnlyDatabases(evaluated) || !areSafeguardsDue(evaluated, attempt)) return [];
+  return selectBackedUp(run, await listDueProviders(run, evaluated, signal));
 }
 
 async function backUpOwnData(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): Promise<void> {
