@@ -77,6 +77,7 @@ export interface Store {
   events(filter: {
     readonly stack?: string;
     readonly afterSeq?: number;
+    readonly beforeSeq?: number | undefined;
     readonly limit?: number;
   }): readonly StackEvent[];
   putRun(run: RunRecord): void;

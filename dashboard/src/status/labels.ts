@@ -1,33 +1,7 @@
 // Plain words for the controller's reasons, triggers and IDs.
 import type { DeployedImage } from '../../../src/core/images/deployed-images.ts';
-import type { EventReason } from '../../../src/core/status/event.ts';
 
-/** Only the reasons that stay unclear when their name is split into words. */
-const REASONS: Partial<Record<EventReason, string>> = {
-  Progressing: 'Deploying',
-  InvalidSpec: 'Invalid configuration',
-  RenderFailed: 'Missing value or template error',
-  DependencyNotReady: 'Waiting for another stack',
-  EngineUnreachable: 'Docker unreachable',
-  EngineRecovered: 'Docker reachable again',
-  SourceUnreachable: 'Git unreachable',
-  SourceRecovered: 'Following git again',
-  ImageMissing: 'Image unavailable',
-  CrashLoop: 'Crashing',
-  OneShotFailed: 'One-shot service failed',
-  SettleTimeout: 'Not stable in time',
-  OutsideWindow: 'Waiting for a deploy window',
-  UninstallFailed: 'Removal failed',
-  PruneGuarded: 'Removal needs confirmation',
-  NotVerified: 'Commit not verified',
-  Held: 'On hold',
-  Removed: 'Removed, data kept',
-};
-
-export function formatReason(reason: string): string {
-  const words = reason.replace(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
-  return REASONS[reason as EventReason] ?? words;
-}
+export { formatReason } from '../../../src/core/status/format-reason.ts';
 
 const TRIGGERS: readonly (readonly [RegExp, string])[] = [
   [/^rollback$/, 'after a failed deploy'],

@@ -103,8 +103,8 @@ export function openStore(input: StoreInput): StateStore {
   const eventColumns = 'SELECT seq, at_ms, stack, level, reason, message, revision FROM events';
   const eventsAfter = database.prepare(`${eventColumns} WHERE seq > ? ORDER BY seq LIMIT ?`);
   const eventsOfStackAfter = database.prepare(`${eventColumns} WHERE stack = ? AND seq > ? ORDER BY seq LIMIT ?`);
-  const eventsLast = database.prepare(`${eventColumns} ORDER BY seq DESC LIMIT ?`);
-  const eventsOfStackLast = database.prepare(`${eventColumns} WHERE stack = ? ORDER BY seq DESC LIMIT ?`);
+  const eventsLast = database.prepare(`${eventColumns} WHERE seq < ? ORDER BY seq DESC LIMIT ?`);
+  const eventsOfStackLast = database.prepare(`${eventColumns} WHERE stack = ? AND seq < ? ORDER BY seq DESC LIMIT ?`);
 
   const sameRun = database.prepare('SELECT 1 FROM runs WHERE id = ? AND body = ?');
   const upsertRun = database.prepare(
@@ -217,14 +217,15 @@ export function openStore(input: StoreInput): StateStore {
       });
       return { ...event, seq: Number(seq) };
     },
-    /** Returns the events after `afterSeq`, or else the latest `limit` events, oldest first. */
-    events({ stack, afterSeq, limit = DEFAULT_PAGE }) {
+    /** Returns the events after `afterSeq`, or else the latest `limit` events before `beforeSeq`, oldest first. */
+    events({ stack, afterSeq, beforeSeq = Number.MAX_SAFE_INTEGER, limit = DEFAULT_PAGE }) {
       if (afterSeq !== undefined) {
         const rows =
           stack === undefined ? eventsAfter.all(afterSeq, limit) : eventsOfStackAfter.all(stack, afterSeq, limit);
         return rows.map(toEvent);
       }
-      const rows = stack === undefined ? eventsLast.all(limit) : eventsOfStackLast.all(stack, limit);
+      const rows =
+        stack === undefined ? eventsLast.all(beforeSeq, limit) : eventsOfStackLast.all(stack, beforeSeq, limit);
       return rows.reverse().map(toEvent);
     },
     putRun(run) {

@@ -2,6 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import type { StackEvent } from '../../core/status/event.ts';
+import type { EventFilter } from '../../core/status/event-filter.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StreamCall } from '../call.ts';
 import { type ApiClient, createEndedEarlyFault } from './api-client.ts';
@@ -11,20 +12,21 @@ const MAX_OUTAGE_MS = 2 * 60_000;
 const TRANSIENT_CODES: readonly string[] = ['API_UNREACHABLE', 'UNAVAILABLE'];
 
 export interface FollowInput {
-  readonly stack: string | undefined;
+  readonly filter: EventFilter;
   readonly listRecent: () => Promise<readonly StackEvent[]>;
 }
 
 export async function followRemoteEvents(
   client: ApiClient,
   clock: Clock,
-  { stack, listRecent }: FollowInput,
+  { filter: { stack, level, search }, listRecent }: FollowInput,
   { stop, note, onItem }: StreamCall<StackEvent>,
 ): Promise<void> {
   let after: number | undefined;
   let lostAtMs: number | null = null;
   const readStream = async (): Promise<never> => {
-    const request = { method: 'GET', path: ['events', 'stream'], query: { stack, after, stacks: false } } as const;
+    const query = { stack, level, search, after, stacks: false };
+    const request = { method: 'GET', path: ['events', 'stream'], query } as const;
     for await (const { event, data } of client.stream(request, stop, note)) {
       lostAtMs = null;
       // The server starts at a lower number if its state directory was replaced.

@@ -3,6 +3,7 @@
 
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
+import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { ApiConnection, ApiRequest } from '../../ports/api-connection.ts';
@@ -14,7 +15,7 @@ import type { DiffResult } from '../deployments/diff.ts';
 import type { PlanResult } from '../deployments/plan-result.ts';
 import type { RollbackPlan } from '../deployments/rollback-plan.ts';
 import type { RequestView } from '../requests/list.ts';
-import type { HistoryInput } from '../stacks/history.ts';
+import type { EventsInput } from '../stacks/events.ts';
 import type { Suspension } from '../stacks/holds.ts';
 import type { JobOutput, JobRunResult } from '../stacks/jobs.ts';
 import type { ContainerLogLine } from '../stacks/logs.ts';
@@ -32,6 +33,16 @@ import { followRemoteEvents } from './follow-events.ts';
 import type { SharedServices } from './shared-services.ts';
 
 type Query = NonNullable<ApiRequest['query']>;
+
+const MAX_EVENTS_PER_PAGE = 1_000;
+
+const formatTime = (ms: number | undefined): string | undefined =>
+  ms === undefined ? undefined : new Date(ms).toISOString();
+
+const withExactStack = (input: EventsInput): EventsInput =>
+  input.stack === undefined || isPseudoStack(input.stack)
+    ? input
+    : { ...input, stack: formatStackAddress(input.stack) };
 
 /** Checks the address and the token first. `stop` cancels the methods that take no `Call`. */
 export async function connectServices(
@@ -53,7 +64,13 @@ export async function connectServices(
       if (removed && error instanceof Fault && error.code === 'USAGE') return get<T>(path, { node });
       throw error;
     });
-  const listEvents = ({ stack, limit }: HistoryInput): Promise<StackEvent[]> => getList(['events'], limit, { stack });
+  const listEvents = async ({ limit, beforeSeq, sinceMs, untilMs, ...filter }: EventsInput): Promise<StackEvent[]> => {
+    const query = { ...filter, before: beforeSeq, since: formatTime(sinceMs), until: formatTime(untilMs) };
+    const page = await getList<StackEvent>(['events'], Math.min(limit, MAX_EVENTS_PER_PAGE), query);
+    if (page.length === limit || page.length < MAX_EVENTS_PER_PAGE) return page;
+    const older = { ...filter, sinceMs, untilMs, beforeSeq: page[0]?.seq, limit: limit - page.length };
+    return [...(await listEvents(older)), ...page];
+  };
   // The ID of a stack on the local node is a bare name, which as an address also selects the same stack on other nodes.
   // So the node is added, unless the controller has yet to fetch the stack and its node is unknown.
   const toExactAddress = async (id: string): Promise<string> => {
@@ -78,9 +95,11 @@ export async function connectServices(
           if (error instanceof Fault && error.code === 'USAGE') return getList(below(stack, 'history'), limit);
           throw error;
         }),
-      events: listEvents,
-      followEvents: (input, call) =>
-        followRemoteEvents(client, clock, { stack: input.stack, listRecent: () => listEvents(input) }, call),
+      events: (input) => listEvents(withExactStack(input)),
+      followEvents(input, call) {
+        const filter = withExactStack(input);
+        return followRemoteEvents(client, clock, { filter, listRecent: () => listEvents(filter) }, call);
+      },
       async wait({ stacks, type, timeoutMs, revision, failFast }, call) {
         // Reads never fetch, so `head` could be an older commit than the one just pushed.
         if (revision === 'head')
@@ -91,7 +110,7 @@ export async function connectServices(
         return client.call({ method: 'GET', path: ['cli', 'wait'], query }, call.stop, call.note);
       },
       async logs({ stack, sinceMs, ...input }, { stop, note, onItem }) {
-        const query = { ...input, since: sinceMs === undefined ? undefined : new Date(sinceMs).toISOString() };
+        const query = { ...input, since: formatTime(sinceMs) };
         try {
           for await (const { event, data } of client.stream(
             { method: 'GET', path: below(stack, 'logs'), query },

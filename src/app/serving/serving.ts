@@ -4,14 +4,15 @@ import { Fault } from '../../core/fault.ts';
 import { redactJson } from '../../core/redact-json.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
+import type { EventFilter, EventMatcher } from '../../core/status/event-filter.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { summarizeCommit } from '../../operations/source/last-change.ts';
 import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
 import type { Call } from '../call.ts';
 import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '../deployments/reconcile.ts';
 import { expose } from '../expose.ts';
-import { showEvent } from '../stacks/events.ts';
 import { findFailingChange, findWaitingChange } from '../stacks/failing-change.ts';
+import { matchEvents, showEvent } from '../stacks/events.ts';
 import { requireStack, requireStackOrData } from '../stacks/lookup.ts';
 import { runningControllers } from '../system/running-controller.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
@@ -59,6 +60,7 @@ export function createServingService(ctx: OperationContext, controllerCtx: Opera
     resume: expose(ctx, resumeKeepingData),
     planRollback: expose(ctx, planServedRollback),
     requestRollback: expose(ctx, requestRollback),
+    matchEvents: (filter: EventFilter): EventMatcher => matchEvents(ctx, filter),
     getLatestEventSeq: (): number => getLatestEventSeq(deps.store),
     /** Synchronous, so that a caller can join a subscription without missing or repeating an event. */
     readEventsAfter: (afterSeq: number, limit: number) =>

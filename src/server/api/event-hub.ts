@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { App } from '../../app/app.ts';
 import type { SummaryChanges } from '../../app/serving/summary-cache.ts';
 import type { StackEvent } from '../../core/status/event.ts';
+import type { EventMatcher } from '../../core/status/event-filter.ts';
 import type { EventStream, StreamMessage } from '../context.ts';
 import { createMessage } from './messages.ts';
 
@@ -15,8 +16,7 @@ const MAX_REPLAYED_CHARACTERS = 500_000;
 export interface Subscription {
   /** The last event that the client has. By default, it gets only new events. */
   readonly afterSeq: number | undefined;
-  /** Limits the events to one stack. */
-  readonly stack: string | undefined;
+  readonly matches: EventMatcher;
   readonly wantsSummaries: boolean;
   /** A removed stack whose data is kept counts as changed, and not as removed. */
   readonly wantsRemoved: boolean;
@@ -66,7 +66,7 @@ export class EventHub {
   }
 
   /** Sends a client the past events after `fromSeq`, up to the point from which it gets live events. */
-  #replay({ stream, stack, afterSeq: latestSeq }: Client, fromSeq: number): void {
+  #replay({ stream, matches, afterSeq: latestSeq }: Client, fromSeq: number): void {
     // The ID lets a client that is disconnected before its first event resume from here.
     const seq = Math.min(fromSeq, latestSeq);
     stream.send(createMessage('ready', { seq }, seq));
@@ -84,8 +84,7 @@ export class EventHub {
     const replayed = events.slice(lastDropped + 1);
     const missed = latestSeq - fromSeq - replayed.length;
     if (missed > 0) stream.send(createMessage('gap', { missed }));
-    for (const event of replayed)
-      if (stack === undefined || event.stack === stack) stream.send(createMessage('event', event, event.seq));
+    for (const event of replayed) if (matches(event)) stream.send(createMessage('event', event, event.seq));
   }
 
   #start(afterSeq: number): AbortController {
@@ -117,7 +116,7 @@ export class EventHub {
   #sendEvent(event: StackEvent): void {
     this.#broadcast(
       createMessage('event', event, event.seq),
-      ({ afterSeq, stack }) => event.seq > afterSeq && (stack === undefined || stack === event.stack),
+      ({ afterSeq, matches }) => event.seq > afterSeq && matches(event),
     );
   }
 

@@ -5,15 +5,23 @@ import type { ContainerLogLine, LogsInput } from '../../app/stacks/logs.ts';
 import { Fault } from '../../core/fault.ts';
 import { parseMoment } from '../../core/spec/moment.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
+import { EVENT_LEVELS } from '../../core/status/event-filter.ts';
 import { refuseBusy } from '../errors.ts';
 import { createMessage, StreamReply } from './messages.ts';
-import { flag, integer, text } from './parameters.ts';
+import { flag, integer, oneOf, text } from './parameters.ts';
 import { defineRoute, type Route, type RouteRequest } from './route.ts';
 
 const MAX_LOG_BYTES = 8 * 1024 * 1024;
 const LOG_TIMEOUT_MS = 30_000;
 
-const stackFilter = text('Only the events of this stack.');
+const EVENT_FILTERS = {
+  stack: text('Only the events of this stack.'),
+  level: oneOf('Only the events of this level or a more severe one.', EVENT_LEVELS),
+  search: text('Only the events that have all of these words in their stack, reason, message or commit.'),
+};
+
+const parseTime = (app: App, name: string, time: string | undefined): number | undefined =>
+  time === undefined ? undefined : parseMoment(name, time, app.system.nowMs(), 'ago');
 
 type FilteredRequest = RouteRequest<{ readonly stack: string | undefined }, unknown>;
 
@@ -54,9 +62,25 @@ export const STREAM_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/events',
     summary: 'List the most recent events, oldest first, like `windlass events`',
-    query: { stack: stackFilter, limit: integer('The number of events.', { min: 1, max: 1_000, byDefault: 50 }) },
-    handle: async (request) =>
-      request.app.stacks.events({ stack: await resolveFilter(request), limit: request.query.limit }),
+    query: {
+      ...EVENT_FILTERS,
+      since: text('Only the events since an ISO time, or since a duration ago such as `10m`.'),
+      until: text('Only the events until an ISO time, or until a duration ago.'),
+      before: integer('Only the events before this `seq`. Pass that of the first event to get the previous page.', {
+        min: 0,
+        max: Number.MAX_SAFE_INTEGER,
+        byDefault: undefined,
+      }),
+      limit: integer('The number of events.', { min: 1, max: 1_000, byDefault: 50 }),
+    },
+    async handle(request) {
+      const { app } = request;
+      const { level, search, since, until, before, limit } = request.query;
+      const sinceMs = parseTime(app, 'since', since);
+      const untilMs = parseTime(app, 'until', until);
+      const stack = await resolveFilter(request);
+      return app.stacks.events({ stack, level, search, sinceMs, untilMs, beforeSeq: before, limit });
+    },
   }),
   defineRoute({
     id: 'streamEvents',
@@ -64,7 +88,7 @@ export const STREAM_ROUTES: readonly Route[] = [
     path: '/events/stream',
     summary: 'Follow events and the status of all stacks',
     query: {
-      stack: stackFilter,
+      ...EVENT_FILTERS,
       after: integer('Resume after this event. The header `Last-Event-ID` takes precedence.', {
         min: 0,
         max: Number.MAX_SAFE_INTEGER,
@@ -80,8 +104,9 @@ export const STREAM_ROUTES: readonly Route[] = [
       const stack = await resolveFilter(request);
       // Read one event first, which throws for an unknown stack before the stream opens.
       if (stack !== undefined) await app.stacks.events({ stack, limit: 1 });
+      const matches = app.serving.matchEvents({ stack, level: query.level, search: query.search });
       return new StreamReply((stream) =>
-        events.serve(stream, { afterSeq, stack, wantsSummaries: query.stacks, wantsRemoved: query.removed }),
+        events.serve(stream, { afterSeq, matches, wantsSummaries: query.stacks, wantsRemoved: query.removed }),
       );
     },
   }),
@@ -98,7 +123,7 @@ export const STREAM_ROUTES: readonly Route[] = [
     },
     messages: ['log', 'note', 'end', 'error'],
     async handle({ app, stack, query: { since, ...query }, call, share }) {
-      const sinceMs = since === undefined ? undefined : parseMoment('since', since, app.system.nowMs(), 'ago');
+      const sinceMs = parseTime(app, 'since', since);
       const input = { stack, ...query, sinceMs, requiresRedaction: true };
       if (!query.follow) return share('inspect', () => collectLogs(app, input, call));
       await app.serving.requireStack(stack);
