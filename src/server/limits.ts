@@ -36,6 +36,7 @@ export interface Limits {
   readonly streams: number;
   /** The unsent data at which a stream's client is disconnected. */
   readonly streamBufferBytes: number;
+  /** The dashboard takes a few missed heartbeats for an outage. */
   readonly heartbeatMs: number;
 }
 
@@ -56,5 +57,5 @@ export const LIMITS: Limits = {
   requests: 384,
   streams: 100,
   streamBufferBytes: 2 * MIB,
-  heartbeatMs: 15_000,
+  heartbeatMs: 2_000,
 };

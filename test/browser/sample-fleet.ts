@@ -141,6 +141,17 @@ export class SampleFleet {
     await this.startController();
   }
 
+  /** Runs `work` while the controller keeps its connections open and answers nothing. */
+  async whileFrozen(work: () => Promise<void>): Promise<void> {
+    const pid = Number(this.#read('controller.pid'));
+    process.kill(pid, 'SIGSTOP');
+    try {
+      await work();
+    } finally {
+      process.kill(pid, 'SIGCONT');
+    }
+  }
+
   readLog(): string {
     return this.#read('controller.log');
   }

@@ -4,6 +4,7 @@ import { setUpDashboard } from '../browser/dashboard.ts';
 import { describeActions } from './dashboard/actions.ts';
 import { describeBackups } from './dashboard/backups.ts';
 import { describeFrame } from './dashboard/frame.ts';
+import { describeLiveData } from './dashboard/live-data.ts';
 import { describeOnCall } from './dashboard/on-call.ts';
 import { describeOverview } from './dashboard/overview.ts';
 import { describeRequests } from './dashboard/requests.ts';
@@ -24,5 +25,6 @@ describeOverview(ui);
 describeStack(ui);
 describeActions(ui);
 describeFrame(ui);
+describeLiveData(ui);
 // It comes last, because it changes the controller's settings and leaves a stack rolled back.
 describeOnCall(ui);

@@ -28,8 +28,43 @@ interface RequestOptions {
 export const stackPath = (id: string, below?: string): string =>
   `stacks/${encodeURIComponent(id)}${below === undefined ? '' : `/${below}`}`;
 
-export async function getJson<T>(path: string, options: RequestOptions = {}): Promise<T> {
-  return await (await send(path, options, { headers: { accept: 'application/json' } })).json();
+/** The controller ends its slowest reads after two minutes, so a longer wait means that the connection is dead. */
+const READ_LIMIT_MS = 130_000;
+/** Four missed heartbeats. A frozen controller, or a connection that a proxy has dropped, reports no error. */
+const SILENCE_LIMIT_MS = 8_000;
+
+/** The controller has accepted a connection, and then sent nothing. */
+export class NoResponse extends ApiError {
+  constructor() {
+    super(0, 'UNREACHABLE', 'the controller does not respond');
+  }
+}
+
+/** Aborts the signal of `work` once `limitMs` have passed without a call of `reset`. */
+async function limitSilence<T>(
+  limitMs: number,
+  stop: AbortSignal | undefined,
+  work: (signal: AbortSignal, reset: () => void) => Promise<T>,
+): Promise<T> {
+  const silent = new AbortController();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const reset = (): void => {
+    clearTimeout(timer);
+    timer = setTimeout(() => silent.abort(), limitMs);
+  };
+  reset();
+  try {
+    return await work(AbortSignal.any(stop ? [stop, silent.signal] : [silent.signal]), reset);
+  } catch (error) {
+    throw silent.signal.aborted ? new NoResponse() : error;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+export function getJson<T>(path: string, { params, signal: stop }: RequestOptions = {}): Promise<T> {
+  const init = { headers: { accept: 'application/json' } };
+  return limitSilence(READ_LIMIT_MS, stop, async (signal) => (await send(path, { params, signal }, init)).json());
 }
 
 /** The connection broke after the controller had accepted an action, so the action may well have succeeded. */
@@ -60,8 +95,19 @@ interface StreamOptions extends RequestOptions {
 }
 
 /** Reads server-sent events until the server ends the stream. `EventSource` would hide heartbeats and errors. */
-export async function readStream(path: string, options: StreamOptions): Promise<void> {
-  await readEvents(await send(path, options, { headers: { accept: 'text/event-stream' } }), options);
+export function readStream(
+  path: string,
+  { params, signal: stop, onMessage, onActivity }: StreamOptions,
+): Promise<void> {
+  return limitSilence(SILENCE_LIMIT_MS, stop, async (signal, reset) => {
+    await readEvents(await send(path, { params, signal }, { headers: { accept: 'text/event-stream' } }), {
+      onMessage,
+      onActivity() {
+        reset();
+        onActivity?.();
+      },
+    });
+  });
 }
 
 async function readEvents(response: Response, { onMessage, onActivity }: StreamOptions): Promise<void> {

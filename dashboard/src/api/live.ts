@@ -2,16 +2,12 @@
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import type { StackEvent } from '../../../src/core/status/event.ts';
 import { createStore } from '../store.ts';
-import { readStream } from './client.ts';
+import { NoResponse, readStream } from './client.ts';
 import { getNowMs } from './clock.ts';
 import { loadStacks, queryClient, STACKS_KEY } from './queries.ts';
+import { cancelLoads, markChanged, reloadPanels } from './refresh.ts';
 
-/** Three missed heartbeats. A connection that a proxy or a sleeping laptop dropped reports no error. */
-const SILENCE_LIMIT_MS = 45_000;
-const CONNECT_LIMIT_MS = 10_000;
 const RETRY_DELAYS_MS = [500, 1_000, 2_000, 5_000, 10_000];
-/** A rollout changes many stacks in a row, and must not cause a request for each. */
-const REFRESH_DELAY_MS = 1_000;
 
 export type Connection =
   | { readonly state: 'connecting' | 'live' }
@@ -56,7 +52,7 @@ async function connectWithRetries(stop: AbortSignal): Promise<void> {
     connection.set({ state: 'disconnected', lastSeenMs, reason });
     // The list is still worth showing if only the stream is refused, as it is beyond the limit of open streams.
     if (queryClient.getQueryData(STACKS_KEY) === undefined)
-      await fetchStacks().then(
+      void fetchStacks().then(
         () => {
           lastSeenMs = getNowMs();
         },
@@ -75,22 +71,18 @@ const fetchStacks = () => queryClient.fetchQuery({ queryKey: STACKS_KEY, queryFn
 /** Follows one connection, and returns why it ended. */
 async function followStream(stop: AbortSignal, onCurrent: () => void): Promise<string> {
   const broken = new AbortController();
-  const abortAfter = (ms: number) => setTimeout(() => broken.abort(new Error('the controller does not respond')), ms);
-  let watchdog = abortAfter(CONNECT_LIMIT_MS);
-  const startedAtMs = Date.now();
   let isOpen = false;
   // The list is loaded after the stream has opened, and changes wait for it, so that none falls between the two.
   let waiting: StackChanges[] | null = [];
   const loadCurrentState = async (): Promise<void> => {
+    // What was asked for before the stream opened may have missed changes.
+    reloadPanels();
+    await queryClient.cancelQueries({ queryKey: STACKS_KEY });
     await fetchStacks();
     if (broken.signal.aborted || stop.aborted) return;
     for (const changes of waiting ?? []) applyChanges(changes);
     waiting = null;
     onCurrent();
-    // What was loaded before this connection may have missed changes.
-    void queryClient.invalidateQueries({
-      predicate: ({ state }) => state.fetchStatus === 'idle' && state.dataUpdatedAt < startedAtMs,
-    });
     connection.set({ state: 'live' });
   };
   try {
@@ -98,8 +90,6 @@ async function followStream(stop: AbortSignal, onCurrent: () => void): Promise<s
       params: { removed: true },
       signal: AbortSignal.any([stop, broken.signal]),
       onActivity() {
-        clearTimeout(watchdog);
-        watchdog = abortAfter(SILENCE_LIMIT_MS);
         if (!isOpen) loadCurrentState().catch((error: unknown) => broken.abort(error));
         else if (waiting === null) onCurrent();
         isOpen = true;
@@ -108,16 +98,16 @@ async function followStream(stop: AbortSignal, onCurrent: () => void): Promise<s
         if (event === 'stacks') {
           if (waiting) waiting.push(JSON.parse(data));
           else applyChanges(JSON.parse(data));
-        } else if (event === 'event') scheduleRefresh((JSON.parse(data) as StackEvent).stack);
-        else if (event === 'gap') void queryClient.invalidateQueries();
+        } else if (event === 'event') markChanged((JSON.parse(data) as StackEvent).stack);
+        else if (event === 'gap') reloadPanels();
       },
     });
     return 'the controller closed the connection';
   } catch (error) {
+    if (error instanceof NoResponse) void cancelLoads();
     // The browser reports a stream that breaks off as a TypeError without detail.
     return error instanceof Error && !(error instanceof TypeError) ? error.message : 'the connection was lost';
   } finally {
-    clearTimeout(watchdog);
     broken.abort();
   }
 }
@@ -129,23 +119,5 @@ function applyChanges({ changed, removed }: StackChanges): void {
     for (const name of removed) byName.delete(name);
     return [...byName.values()];
   });
-  for (const name of [...changed.map((stack) => stack.name), ...removed]) scheduleRefresh(name);
-}
-
-const outdatedStacks = new Set<string>();
-
-function scheduleRefresh(stack: string): void {
-  if (outdatedStacks.size === 0) setTimeout(refreshOutdated, REFRESH_DELAY_MS);
-  outdatedStacks.add(stack);
-}
-
-function refreshOutdated(): void {
-  const names = new Set<unknown>([true, ...outdatedStacks]);
-  outdatedStacks.clear();
-  for (const query of queryClient.getQueryCache().findAll({ predicate: ({ meta }) => names.has(meta?.live) })) {
-    const live = query.meta?.live;
-    // A response that is under way may predate the change, but cancelling it would starve a slow query.
-    if (query.state.fetchStatus === 'fetching') scheduleRefresh(typeof live === 'string' ? live : '');
-    else void queryClient.invalidateQueries({ queryKey: query.queryKey, exact: true });
-  }
+  for (const name of [...changed.map((stack) => stack.name), ...removed]) markChanged(name);
 }

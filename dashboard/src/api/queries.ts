@@ -1,12 +1,25 @@
 // The hooks through which pages read data and run actions.
 
-import { QueryClient, type UseQueryResult, useMutation, useQuery } from '@tanstack/react-query';
+import {
+  QueryClient,
+  type UseInfiniteQueryResult,
+  type UseQueryResult,
+  useInfiniteQuery,
+  useMutation,
+  useQuery,
+} from '@tanstack/react-query';
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import { type AccessRole, coversStack, hasRole } from '../../../src/core/sign-in/permission.ts';
+import { formatStackAddress } from '../../../src/core/state/stack-address.ts';
+import { FLEET, isPseudoStack } from '../../../src/core/state/stack-id.ts';
+import type { StackEvent } from '../../../src/core/status/event.ts';
 import type { Session } from '../../../src/server/api/results.ts';
 import { ApiError, getJson, type Params, postJson } from './client.ts';
 import { setControllerTime } from './clock.ts';
 import { access } from './session.ts';
+
+/** Not every change has an event, so no data on a page gets older than this. */
+const MAX_AGE_MS = 30_000;
 
 const isTransient = (error: Error): boolean => error instanceof ApiError && [0, 429].includes(error.status);
 
@@ -28,21 +41,44 @@ access.subscribe(() => queryClient.clear());
 export interface QueryOptions {
   readonly params?: Params;
   readonly enabled?: boolean;
-  /** Reloads the data when the stack with this ID changes or has an event; with `true`, when any stack does. */
-  readonly live?: string | true;
-  /** Also reloads at this interval, for data that changes without an event. */
+  /** The ID of the only stack whose changes and events reload the data. By default, those of every stack do. */
+  readonly live?: string | true | undefined;
+  /** Reloads at a shorter interval than other data, because the data often changes without an event. */
   readonly pollMs?: number | false;
 }
 
+/** Puts a query under the rule of `refresh.ts`. No page can opt out of it. */
+const keepCurrent = ({ live = true, pollMs }: QueryOptions) => ({
+  meta: { live },
+  refetchInterval: Math.min(pollMs || MAX_AGE_MS, MAX_AGE_MS),
+});
+
 /** Reads a route below /api/v1. */
 export function useApi<T>(path: string, options: QueryOptions = {}): UseQueryResult<T> {
-  const { params = {}, enabled = true, live, pollMs = false } = options;
+  const { params = {}, enabled = true } = options;
   return useQuery({
     queryKey: [path, params],
     queryFn: ({ signal }) => getJson<T>(path, { params, signal }),
     enabled,
-    refetchInterval: pollMs,
-    meta: { live },
+    ...keepCurrent(options),
+  });
+}
+
+const EVENTS_PER_PAGE = 200;
+
+/** Reads the events that `filter` selects, oldest first. `fetchNextPage` adds older ones. */
+export function useEvents(filter: Params, stack: string | undefined): UseInfiniteQueryResult<readonly StackEvent[]> {
+  // A bare name would be ambiguous if another node has a stack of the same name.
+  const address = stack === undefined || isPseudoStack(stack) ? stack : formatStackAddress(stack);
+  const params = { ...filter, stack: address, limit: EVENTS_PER_PAGE };
+  return useInfiniteQuery({
+    queryKey: ['event-pages', params],
+    queryFn: ({ signal, pageParam: before }) =>
+      getJson<readonly StackEvent[]>('events', { params: { ...params, before }, signal }),
+    initialPageParam: undefined as number | undefined,
+    getNextPageParam: (page) => (page.length === EVENTS_PER_PAGE ? page[0]?.seq : undefined),
+    select: ({ pages }) => pages.toReversed().flat(),
+    ...keepCurrent({ live: stack }),
   });
 }
 
@@ -53,17 +89,24 @@ export function useStacks(): UseQueryResult<readonly StackSummary[]> {
   return useQuery<readonly StackSummary[]>({ queryKey: STACKS_KEY, queryFn: loadStacks, enabled: false });
 }
 
+/** It takes no signal, because leaving a page must not cancel the load on which the live connection builds. */
 export const loadStacks = (): Promise<readonly StackSummary[]> => getJson('stacks', { params: { removed: true } });
+
+let controllerVersion: string | undefined;
 
 export function useSession(): UseQueryResult<Session> {
   return useQuery({
     queryKey: ['session'],
-    async queryFn() {
-      const session = await getJson<Session>('session');
+    async queryFn({ signal }) {
+      const session = await getJson<Session>('session', { signal });
       setControllerTime(session.nowMs);
+      controllerVersion ??= session.version;
+      // The outage was an upgrade, and this page may misread the answers of the new version.
+      if (session.version !== controllerVersion) location.reload();
       return session;
     },
-    staleTime: Number.POSITIVE_INFINITY,
+    staleTime: MAX_AGE_MS,
+    ...keepCurrent({ live: FLEET }),
   });
 }
 

@@ -11,6 +11,8 @@ const PROBLEMS: Readonly<Record<SignInProblem, string>> = {
   'provider-failed': "The sign-in through the identity provider failed. The controller's log says why.",
 };
 
+const RETRY_MS = 2_000;
+
 export interface Access extends SignInState {
   /** Why the sign-in page is shown again. */
   readonly problem?: string | undefined;
@@ -76,7 +78,16 @@ async function openSession(): Promise<void> {
     access.set(state.isSignedIn && token === undefined ? state : { ...state, isSignedIn: false, problem });
   } catch (error) {
     showSignIn((error as Error).message);
+    setTimeout(recoverSession, RETRY_MS);
   }
+}
+
+/** The controller could not say whether the browser is signed in, so the sign-in form may be needless. */
+async function recoverSession(): Promise<void> {
+  const state = await loadState().catch(() => null);
+  if (access.get()?.isSignedIn) return;
+  if (state === null) setTimeout(recoverSession, RETRY_MS);
+  else access.set(state);
 }
 
 function toPageUrl(hash: string): URL {

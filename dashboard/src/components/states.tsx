@@ -1,7 +1,7 @@
 // What a page shows instead of its data: while it loads, when there is none, and when it cannot be read.
 import { Button, Center, Loader, Stack, Text } from '@mantine/core';
 import type { UseQueryResult } from '@tanstack/react-query';
-import { Inbox, type LucideIcon } from 'lucide-react';
+import { Inbox, type LucideIcon, Unplug } from 'lucide-react';
 import type { ReactNode } from 'react';
 import { ApiError } from '../api/client.ts';
 import { useConnection } from '../api/live.ts';
@@ -61,14 +61,16 @@ export function ErrorState({ error, title = 'Cannot load the data', onRetry }: E
 }
 
 interface QueryViewProps<T> {
-  readonly query: UseQueryResult<T>;
+  readonly query: Pick<UseQueryResult<T>, 'data' | 'error'> & { readonly refetch: () => unknown };
   readonly children: (data: T) => ReactNode;
 }
 
 /** Renders a query's data. After a failed reload the old data stays, below a message that says so. */
 export function QueryView<T>({ query: { data, error, refetch }, children }: QueryViewProps<T>) {
   const isDisconnected = useConnection().state === 'disconnected';
-  if (data === undefined) return error ? <ErrorState error={error} onRetry={refetch} /> : <LoadingState />;
+  if (data === undefined && error) return <ErrorState error={error} onRetry={refetch} />;
+  if (data === undefined)
+    return isDisconnected ? <EmptyState icon={Unplug} title="Waiting for the controller" /> : <LoadingState />;
   return (
     <>
       {error && !isDisconnected && (

@@ -2,17 +2,21 @@
 import { Button } from '@mantine/core';
 import { Unplug } from 'lucide-react';
 import { reconnectNow, useConnection } from '../api/live.ts';
+import { useIsBehind } from '../api/refresh.ts';
 import { Banner } from '../components/banner.tsx';
 import { RelativeTime } from '../components/relative-time.tsx';
 
 const INDICATORS = {
   connecting: { label: 'Connecting', tone: 'neutral' },
   live: { label: 'Live', tone: 'good' },
+  behind: { label: 'Delayed', tone: 'warn' },
   disconnected: { label: 'Offline', tone: 'bad' },
 } as const;
 
 export function ConnectionIndicator() {
-  const { label, tone } = INDICATORS[useConnection().state];
+  const { state } = useConnection();
+  const isBehind = useIsBehind();
+  const { label, tone } = INDICATORS[state === 'live' && isBehind ? 'behind' : state];
   return (
     <span className="connection" data-tone={tone} role="status" aria-label="Connection">
       {label}

@@ -1,4 +1,4 @@
-// Keeps the navigation usable when a page fails to load or to render.
+// Keeps the navigation usable when a page fails to render.
 import { Component, type ReactNode } from 'react';
 import { ErrorState } from '../components/states.tsx';
 
@@ -22,7 +22,6 @@ export class ErrorBoundary extends Component<Props, { error: Error | null }> {
   override render(): ReactNode {
     const { error } = this.state;
     if (error === null) return this.props.children;
-    // After an upgrade of the controller, only a reload finds the page's new files.
     return <ErrorState title="Cannot show this page" error={error} onRetry={() => location.reload()} />;
   }
 }

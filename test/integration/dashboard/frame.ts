@@ -64,7 +64,7 @@ export function describeFrame(ui: Dashboard): void {
           document.dispatchEvent(new Event('visibilitychange'))`);
       const closed = page.waitForEvent('requestfailed', (request) => request.url().includes('/events/stream'));
       await Promise.all([closed, setHidden(true)]);
-      const [response] = await Promise.all([page.waitForResponse(/\/events\?limit=300/), setHidden(false)]);
+      const [response] = await Promise.all([page.waitForResponse(/\/events\?limit=/), setHidden(false)]);
       expect(response.status()).toBe(200);
     });
 

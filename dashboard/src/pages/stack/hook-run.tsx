@@ -15,7 +15,7 @@ import { QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { Graph, type GraphNode } from './graph.tsx';
 import { type DrawnState, drawHookRun } from './hook-graph.ts';
-import { cleanLogLine } from './log-text.ts';
+import { splitLog } from './log-text.ts';
 import { LogView } from './log-view.tsx';
 import { describeOutcome, formatDuration, OutcomeBadge, Version } from './parts.tsx';
 
@@ -172,10 +172,7 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
 
 function ActionLog({ action, result }: { readonly action: HookActionProgress; readonly result: string }) {
   const { id, name, log, message, tries, branch, isTailOnly } = action;
-  const lines = useMemo(
-    () => (log === '' ? [] : log.split('\n').map((line, key) => ({ key, text: cleanLogLine(line) }))),
-    [log],
-  );
+  const lines = useMemo(() => splitLog(log), [log]);
   const facts = [
     message,
     branch && `took the ${branch === 'yes' ? 'then' : 'else'} branch`,

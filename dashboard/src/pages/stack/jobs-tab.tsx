@@ -17,6 +17,7 @@ import { formatTrigger } from '../../status/labels.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import { ActionButton } from './action-button.tsx';
 import { Dialog } from './dialog.tsx';
+import { splitLog } from './log-text.ts';
 import { LogView } from './log-view.tsx';
 import { describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
@@ -132,13 +133,7 @@ function JobCard({ stack, job }: { readonly stack: string; readonly job: JobStat
 function JobOutput({ stack, name, path }: { readonly stack: string; readonly name: string; readonly path: string }) {
   return (
     <QueryView query={useApi<JobLog>(`${path}/log`, { live: stack, pollMs: POLL_MS })}>
-      {({ text }) => (
-        <LogView
-          label={`Output of ${name}`}
-          placeholder="No output"
-          lines={(text === '' ? [] : text.split('\n')).map((text, key) => ({ key, text }))}
-        />
-      )}
+      {({ text }) => <LogView label={`Output of ${name}`} placeholder="No output" lines={splitLog(text)} />}
     </QueryView>
   );
 }

@@ -23,6 +23,10 @@ export function cleanLogLine(line: string): string {
   return escapeLine(isCut ? `${text.slice(0, MAX_LINE_LENGTH)}…` : text);
 }
 
+/** Turns the whole output of a job or hook into the lines of a log view. */
+export const splitLog = (log: string): readonly { readonly key: number; readonly text: string }[] =>
+  log === '' ? [] : log.split('\n').map((line, key) => ({ key, text: cleanLogLine(line) }));
+
 /** Drops the oldest lines beyond the limit. */
 export const appendLines = <T>(lines: readonly T[], added: readonly T[]): readonly T[] =>
   [...lines, ...added].slice(-MAX_LOG_LINES);
