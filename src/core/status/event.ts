@@ -152,6 +152,12 @@ export interface RunRecord {
   readonly hooks?: readonly HookRecord[];
 }
 
+/** A return to the deployed version in git runs the hooks of a rollback and is stored as one, but nobody has rolled back. */
+export const nameOperation = ({ operation, causes = [] }: Pick<RunRecord, 'operation' | 'causes'>): string =>
+  operation === 'rollback' && causes.length > 0 && causes.every(({ kind }) => kind !== 'rollback')
+    ? 'revert'
+    : operation;
+
 /** Whether the run's hooks ran on a temporary copy of the stack. Their logs were then removed with that copy. */
 export const runsHooksOnCopy = ({ operation }: Pick<RunRecord, 'operation'>): boolean =>
   operation === 'drill' || operation === 'rehearsal';

@@ -73,8 +73,12 @@ export const dropEngineTriggers = (trigger: string): string =>
     .filter((part) => !ENGINE_TRIGGER.test(part))
     .join(', ');
 
-/** An engine event can wake the controller first, but it explains no run whose causes are changed inputs. */
-export function correctTrigger(trigger: string, causes: readonly RunCause[] = []): string {
+/**
+ * An engine event can wake the controller first, but it explains no run whose causes are changed inputs. Neither does the
+ * retry of another version, if this run is the first try of its own.
+ */
+export function correctTrigger(trigger: string, causes: readonly RunCause[] = [], isFirstTry = false): string {
   const derived = new Set(causes.flatMap(({ kind }) => CAUSE_TRIGGERS[kind] ?? []));
-  return derived.size === 0 ? trigger : dropEngineTriggers(trigger) || [...derived].join(', ');
+  const own = trigger.split(', ').filter((part) => !isFirstTry || part !== 'retry');
+  return derived.size === 0 ? trigger : dropEngineTriggers(own.join(', ')) || [...derived].join(', ');
 }

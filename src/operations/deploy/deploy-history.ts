@@ -4,11 +4,12 @@ import { formatChange } from '../../core/plan/format.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { HookRecord, KeptLog, RunRecord } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
-import type { RunCause } from '../../core/status/run-cause.ts';
+import { correctTrigger, type RunCause } from '../../core/status/run-cause.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { DeclinedError } from '../../engine/pipeline.ts';
 import { attempts } from '../../state/attempts.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
+import { isAttemptOf } from '../images/stack-images.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { type DeployFailure, describeFailure } from './deploy-faults.ts';
 import type { DeployOptions, DeployOutcome } from './deploy-options.ts';
@@ -17,6 +18,8 @@ import { findFailedCommand, getFaultLog, readFailureLog, withLog } from './failu
 import { recordStart } from './record-start.ts';
 import { hasChangedNothing } from './rollback-target.ts';
 import { endSkip } from './skipped-rehearsal.ts';
+
+const RESTORE_UNDONE = 'the restore did not succeed, and the previous version runs again';
 
 export class DeployHistory {
   /** Names the deploy in the journal. The ID of each stack's run begins like it. */
@@ -49,12 +52,13 @@ export class DeployHistory {
   /** Stores the attempt, and then the run. */
   begin(run: DeployRun, stack: string): void {
     const evaluated = run.stacks.get(stack)!;
+    const isFirstTry = !isAttemptOf(run.deps.store.attempt(stack), evaluated);
     const operation = recordStart(run, evaluated);
     const recorder = new RunRecorder(run.deps, stack);
     recorder.start({
       id: `${this.id.slice(0, 12)}-${stack}`,
-      operation: this.#options.operation ?? nameRun(operation, evaluated),
-      trigger: this.#options.trigger,
+      operation: this.#options.undoesRestore ? 'restart' : (this.#options.operation ?? nameRun(operation, evaluated)),
+      trigger: correctTrigger(this.#options.trigger, this.#causes.get(stack), isFirstTry),
       causes: this.#causes.get(stack),
       revision: evaluated.snapshot.revision.commit,
       ...describeChanges(run, evaluated),
@@ -74,7 +78,8 @@ export class DeployHistory {
     if (error) this.#recordFailure(run, stack, describeFailure(run, stack, error, this.#options));
     else if (this.#recorders.has(stack)) {
       const planned = this.#options.stacks.find(({ name }) => name === stack)!;
-      this.#finishRun(run, stack, 'succeeded', endSkip(run.deps, planned));
+      const message = endSkip(run.deps, planned);
+      this.#finishRun(run, stack, 'succeeded', this.#options.undoesRestore ? RESTORE_UNDONE : message);
     }
   }
 

@@ -19,6 +19,8 @@ export interface DeployOptions {
    * selects the hooks.
    */
   readonly operation?: 'restore';
+  /** Set if the deploy starts the previous version after a restore was undone. The history lists it as a restart. */
+  readonly undoesRestore?: boolean;
   /**
    * Set if the caller holds the stack's lease and has checked that nothing blocks the deploy, as a restore always has.
    */

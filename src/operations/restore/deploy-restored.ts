@@ -123,23 +123,27 @@ export function beginRestoreAttempt(
   return attempts(store, evaluated.name).beginRestore(getAttemptTarget(evaluated), operation, clock.nowMs(), steps);
 }
 
-/** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
+/**
+ * Deploys one stack with the hooks of `operation`, resuming a matching attempt. `undo` is the heal that starts the
+ * previous version after a failed restore. Throws the deploy's Fault.
+ */
 export async function deployForRestore(
   parent: OperationContext,
   evaluated: EvaluatedStack,
-  operation: 'restore' | 'heal',
+  operation: 'restore' | 'heal' | 'undo',
   signal: AbortSignal,
   clients?: StoppedClients,
 ): Promise<EvaluatedStack> {
   const ctx = parent.forStack(evaluated.name);
   const { store } = ctx.deps;
-  const attempt = beginRestoreAttempt(ctx.deps, evaluated, operation);
+  const attempt = beginRestoreAttempt(ctx.deps, evaluated, operation === 'undo' ? 'heal' : operation);
   const outcome = await deploy({
     ctx,
     stacks: [{ ...evaluated, attempt }],
     layers: [[evaluated.name]],
     trigger: 'restore',
     operation: 'restore',
+    undoesRestore: operation === 'undo',
     signal,
     clients,
   });

@@ -49,7 +49,7 @@ export async function startPreviousVersion(
   // The switch has removed the one-shots, so they run again, on data that a failed release may have migrated.
   const excusableOneShots = [...(toDeployedVersion(applied).completed ?? []), ...listPreStartNames(applied.desired)];
   if (needsWork(evaluated))
-    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'heal', signal, new EarlyStart(journal));
+    await deployForRestore(ctx, { ...evaluated, excusableOneShots }, 'undo', signal, new EarlyStart(journal));
   journal.report(target, 'rolled back to its previous data');
 }
 

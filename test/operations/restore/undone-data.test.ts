@@ -120,6 +120,9 @@ it('shows the restore as failed although the previous version has started, until
   await faultOf(run(world, planned));
   const readLastRun = async () => (await getStack(world.ctx, { stack: 'shop' })).lastRun;
   expect(await readLastRun()).toMatchObject({ operation: 'restore', outcome: 'failed' });
+  const runs = world.sim.deps.store.runs({ stack: 'shop' }).map(({ operation, outcome }) => `${operation} ${outcome}`);
+  expect(runs[0]).toBe('restart succeeded');
+  expect(runs).not.toContain('restore succeeded');
   await world.sim.clock.advance(1000);
   await run(world, await plan(world, { archive }), 'r2');
   expect(await readLastRun()).toMatchObject({ operation: 'restore', outcome: 'succeeded' });

@@ -5,7 +5,7 @@ import { History, Undo2 } from 'lucide-react';
 import { useState } from 'react';
 import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
-import { BACKUP_OPERATIONS, runsHooksOnCopy } from '../../../../src/core/status/event.ts';
+import { BACKUP_OPERATIONS, nameOperation, runsHooksOnCopy } from '../../../../src/core/status/event.ts';
 import { formatCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useMayAct } from '../../api/queries.ts';
@@ -37,12 +37,14 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
     live: stack,
     pollMs: POLL_MS,
   });
-  const canReturnTo = ({ operation, outcome, revision, restored }: RunSummary): boolean =>
+  const canReturnTo = ({ operation, outcome, revision, digest, restored }: RunSummary): boolean =>
     isOperator &&
     !restored &&
     operation === 'deploy' &&
     outcome === 'succeeded' &&
-    revision !== status.applied?.revision;
+    revision !== status.applied?.revision &&
+    // A heal moves the applied revision on to later commits that have the same version.
+    digest !== status.applied?.desired.digest;
   return (
     <QueryView query={query}>
       {(runs) =>
@@ -93,7 +95,7 @@ interface RunProps {
 
 function Run({ attempts, isCutOff, onRollBack }: RunProps) {
   const [run] = attempts;
-  const { stack, operation, revision, startedAtMs, endedAtMs, outcome, message, hooks = [] } = run;
+  const { stack, revision, startedAtMs, endedAtMs, outcome, message, hooks = [] } = run;
   // The changes come from the first attempt, because a retry lists only those that were still left to make.
   const { trigger, changes, causes } = attempts.at(-1) ?? run;
   const commit = mayBeByCommit(causes) ? run.commit : undefined;
@@ -106,7 +108,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
       </span>
       <div className="history-run">
         <div className="history-title">
-          <b>{run.job === undefined ? operation : `job ${run.job}`}</b>
+          <b>{run.job === undefined ? nameOperation(run) : `job ${run.job}`}</b>
           {revision && revision !== commit?.id && (
             <span>
               at <Version id={revision} restored={run.restored} />

@@ -5,7 +5,7 @@ import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { formatCommit } from '../../../core/state/revision.ts';
-import { BACKUP_OPERATIONS, type RunRecord } from '../../../core/status/event.ts';
+import { BACKUP_OPERATIONS, nameOperation, type RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { CAUSE_TRIGGERS, formatCauses, listOutsideCauses } from '../../../core/status/run-cause.ts';
@@ -39,7 +39,7 @@ export const command: Command = {
           runs.map((run) => [
             new Date(run.startedAtMs).toISOString().slice(0, 19),
             run.stack,
-            run.operation,
+            nameOperation(run),
             formatVersion(run),
             run.rehearsal?.outcome ?? run.outcome,
             run.endedAtMs > 0 ? formatAge(run.endedAtMs - run.startedAtMs) : '-',
@@ -73,6 +73,7 @@ function formatTrigger({ trigger, causes = [] }: RunRecord): string {
 function formatChanges({ operation, job, message, changes, hooks = [] }: RunRecord): string {
   if (job !== undefined) return message === '' ? job : `${job}: ${message}`;
   if (operation === 'rehearsal') return message || 'on a copy of the data';
+  if (operation === 'restart' && !message) return changes.join(', ');
   return [message || plural(changes.length, 'change'), ...hooks.map(formatHook)].join('; ');
 }
 
@@ -96,7 +97,7 @@ function formatKeptLogs(runs: readonly RunSummary[]): string {
   );
   const lines = [...versions.values()].flatMap(([run]) => {
     if (!run?.log) return [];
-    const title = `${new Date(run.startedAtMs).toISOString().slice(0, 19)} ${run.operation} ${formatVersion(run)}`;
+    const title = `${new Date(run.startedAtMs).toISOString().slice(0, 19)} ${nameOperation(run)} ${formatVersion(run)}`;
     return ['', title, ...formatKeptLog(run.log).map((line) => `  ${line}`)];
   });
   return lines.length === 0 ? '' : `\n${lines.join('\n')}`;

@@ -169,7 +169,7 @@ async function rollBackUpgrade(journal: UpgradeJournal): Promise<void> {
   try {
     const evaluated = await evaluateWithImages(ctx, plan.target, applied.revision);
     await rewriteAppliedFiles(ctx, evaluated);
-    if (evaluated.diff.changes.length > 0) await deployForRestore(ctx, evaluated, 'heal', new AbortController().signal);
+    if (evaluated.diff.changes.length > 0) await deployForRestore(ctx, evaluated, 'undo', new AbortController().signal);
   } catch (error) {
     // The old files are back, so a failed heal here must not keep the stack from its next heal or commit.
     journal.report(plan.target, `not healed yet: ${ctx.deps.redact(asFault(error, 'UPGRADE_FAILED').message)}`);
