@@ -5,9 +5,11 @@ import { Fault } from '../../core/fault.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
+import { findCondition } from '../../core/status/condition.ts';
 import { describeClosedWindow, selectWindows } from '../../core/status/deploy-window.ts';
 import { isAncestryFault } from '../../core/status/rejection.ts';
 import { formatCauses, isByValues } from '../../core/status/run-cause.ts';
+import type { WaitingChange } from '../../core/status/summary-facts.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
 import { findPostponingHold } from '../../operations/deploy/rollback.ts';
@@ -22,6 +24,7 @@ import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findLastChange, summarizeCommit } from '../../operations/source/last-change.ts';
+import { readSummary } from '../../operations/status/read-summary.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { completeCommitId } from './commit-ids.ts';
@@ -39,6 +42,10 @@ export interface RollbackPlan extends StackInput {
   readonly to: CommitSummary;
   /** The last commit up to `to` that changed the stack. The commit `to` itself may concern something else. */
   readonly toChange: CommitSummary;
+  /** A newer change in git that was never deployed. It is not the version that the rollback leaves. */
+  readonly waiting?: WaitingChange;
+  /** Set if `from` is the version that runs, and its services are healthy. */
+  readonly leavesHealthy?: true;
   /** True if `from` was never deployed successfully, so the target is the applied revision. */
   readonly isUndeployed: boolean;
   /**
@@ -102,9 +109,14 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
   );
   const causes = findLastDeploy(ctx.deps, stack)?.causes ?? [];
   const keptValues = formatCauses(causes.filter((cause) => isByValues([cause])));
+  const from = await describeChange(leaves);
+  const { waiting, running } = await readSummary(ctx, stack);
+  const isHealthy = findCondition(ctx.deps.store.conditions(stack), 'Healthy')?.status === 'True';
   const plan: RollbackPlan = {
     stack,
-    from: await describeChange(leaves),
+    from,
+    ...(waiting && waiting.commit.id !== from.id && { waiting }),
+    ...(isHealthy && !isUndeployed && leaves === running?.revision && { leavesHealthy: true }),
     to: orBare(target, await summarizeCommit(ctx.deps, target)),
     toChange: await describeChange(target),
     isUndeployed,

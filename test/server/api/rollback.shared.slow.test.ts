@@ -1,6 +1,7 @@
 // Rollbacks through the API and with `--server`: what runs is what was shown.
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { StackReconciler } from '../../../src/controller/stack-reconciler.ts';
+import { nameOperation } from '../../../src/core/status/event.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { EffectiveRevisions } from '../../../src/operations/reconcile/effective-revision.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
@@ -120,6 +121,50 @@ it('rolls a suspended stack back with --server once it is resumed, and follows g
   await waitForRevision(commits[1]);
   await post('/stacks/shop/resume');
   await waitForRevision(commits[2]);
+});
+
+it('says that the healthy release still runs after an invalid push, and can be resumed afterwards', async () => {
+  const { sim, server, get, post, commits, waitForRevision } = await serveVersions();
+  const invalid = sim.source.push({ 'stacks/shop/compose.yaml': compose('ports: [nonsense]') });
+  await server.startController();
+  await sim.run(sim.clock.sleep(1_000));
+  const { body: plan } = await get(PATH);
+  expect(plan.from.id).toBe(commits[2]);
+  expect(plan.leavesHealthy).toBe(true);
+  expect(plan.waiting).toMatchObject({ state: 'invalid', commit: { id: invalid } });
+  const env = { WINDLASS_SERVER: server.url, WINDLASS_API_TOKEN: OPERATOR_TOKEN };
+  const { err } = await sim.run(windlass(null, ['rollback', 'shop'], { env }));
+  expect(err).toContain(
+    `${invalid.slice(0, 7)} is invalid, and was never deployed; ${commits[2]?.slice(0, 7)} still runs`,
+  );
+
+  await post(PATH, { digest: plan.digest });
+  await waitForRevision(commits[1]);
+  await sim.run(sim.clock.sleep(5_000));
+  const { summary, resume } = (await get('/stacks/shop')).body;
+  expect(summary.holds).toMatchObject([{ kind: 'rollback', rollback: { to: commits[1], isDone: true } }]);
+  expect(summary.waiting).toMatchObject({ state: 'invalid', commit: { id: invalid } });
+  expect(resume).toEqual({ lifted: [], endsRollback: true });
+});
+
+it('lists a pushed revert as such, even if the retry of the failed deploy finds it', async () => {
+  const { sim, server, get, post, push } = await serveVersions();
+  sim.source.push({ 'stacks/shop/compose.yaml': compose('command: [sh, -c, "exit 1"]') });
+  await server.startController();
+  await sim.run(sim.clock.sleep(20_000));
+  expect(sim.deps.store.attempt('shop')?.touched).toBe(true);
+  const { reconcile } = StackReconciler.prototype;
+  const spy = vi.spyOn(StackReconciler.prototype, 'reconcile');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: StackReconciler, name) {
+    return reconcile.call(this, name, new Set(['retry']));
+  });
+  push(3);
+  await post('/reconcile');
+  await sim.run(sim.clock.sleep(60_000));
+  const [run] = (await get('/stacks/shop/history')).body;
+  expect(nameOperation(run)).toBe('revert');
+  expect(run.trigger).toBe('new revision');
 });
 
 it('does not deploy what it has evaluated before a rollback', async () => {

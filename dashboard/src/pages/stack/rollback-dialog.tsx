@@ -3,6 +3,7 @@ import { Checkbox, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { useId } from 'react';
 import type { RollbackPlan } from '../../../../src/app/deployments/rollback-plan.ts';
+import { describeUndeployedPush } from '../../../../src/core/status/describe-rollback.ts';
 import { getJson, stackPath } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState, LoadingState } from '../../components/states.tsx';
@@ -56,9 +57,19 @@ function Plan({
   hold,
   closedWindow,
   keptValues,
+  waiting,
+  leavesHealthy,
+  staysHeld,
 }: RollbackPlan) {
+  const warning = describeUndeployedPush({ from, isUndeployed, waiting, leavesHealthy });
   return (
     <>
+      {waiting && warning && (
+        <Banner tone="warn" title="This does not undo the newest push, but the release before it">
+          <Commit commit={waiting.commit} />
+          <div>The {warning}. To undo only the push, revert it in git.</div>
+        </Banner>
+      )}
       <dl className="field-list">
         <dt>From</dt>
         <dd>
@@ -87,11 +98,14 @@ function Plan({
       <Changes changes={diff.changes} untouched={diff.untouched} warnings={diff.warnings} />
       <DueHooks hooks={hooks} />
       <Text size="sm">
-        <b>A rollback does not bring back data.</b> It lasts until the stack changes in git or is resumed.
+        <b>A rollback does not bring back data.</b> It lasts until the stack{' '}
+        {staysHeld ? 'is resumed, like the rollback before it' : 'changes in git or is resumed'}.
         {keptValues && ` It does not undo the change of the ${keptValues}.`}
         {replacesImages && ' The images that it leaves are skipped until that resume.'}
       </Text>
-      <Checkbox name="hold" label="Hold this version until the stack is resumed, even if it changes in git" />
+      {!staysHeld && (
+        <Checkbox name="hold" label="Hold this version until the stack is resumed, even if it changes in git" />
+      )}
     </>
   );
 }

@@ -5,6 +5,7 @@ import type { RollbackPlan } from '../../../app/deployments/rollback-plan.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import type { Fault } from '../../../core/fault.ts';
 import { formatStackDiff } from '../../../core/plan/format.ts';
+import { describeUndeployedPush } from '../../../core/status/describe-rollback.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, durationFlag, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
@@ -64,6 +65,8 @@ export const command: Command = {
           const painter = io.stderrPainter;
           const changes = shown.keepsContainers ? [`${stack}: only its jobs or hooks change`] : formatStackDiff(diff);
           io.log([...paintDiff(painter, changes), ...formatPhases(painter, hooks)].join('\n'));
+          const warning = describeUndeployedPush(shown);
+          if (warning) io.log(`${painter.paint('yellow', 'warning')}: ${warning}`);
           if (shown.replacesRestore) io.log('this replaces the restored version; the restored data stays');
           if (shown.keptValues) io.log(`a rollback does not undo the change of the ${oneLine(shown.keptValues)}`);
           if (shown.closedWindow) io.log(`${shown.closedWindow}; the rollback goes ahead`);
