@@ -15,6 +15,7 @@ import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import { findInInventory } from '../state/inventory.ts';
+import { findLastRestart } from '../state/live-runs.ts';
 import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
 import type { FleetStatus } from './fleet-status.ts';
 import { HealthWatch } from './health-watch.ts';
@@ -256,7 +257,9 @@ export class NodeMonitor {
    * observed: the engine for a Compose stack, or the Swarm for a Swarm stack.
    */
   async observeStack(stack: string): Promise<ObservedIndex | null> {
-    if (this.#shared?.stacks.includes(stack)) return this.#shared.index;
+    const shared = this.#shared?.stacks.includes(stack) ? this.#shared.index : null;
+    if (shared && (findLastRestart(this.#scope.deps.store, stack)?.endedAtMs ?? -1) < shared.observed.atMs)
+      return shared;
     try {
       const index = assumeEmptyEngine(await this.observeStacks([stack]));
       if (!this.isUnobserved(stack, index.observed)) return index;

@@ -41,7 +41,8 @@ import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '..
 import { recordRunningInputs } from '../operations/resolve/running-inputs.ts';
 import { hideSecretFiles } from '../operations/resolve/secret-files.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
-import { isLockedExclusively } from '../state/leases.ts';
+import { isLocked, isLockedExclusively } from '../state/leases.ts';
+import { findLastRestart } from '../state/live-runs.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { nameRestoredVersions } from '../state/restored-revisions.ts';
 import { isRepairedSince, listUnfinishedRestores } from '../state/unfinished-restores.ts';
@@ -83,6 +84,8 @@ interface Reconcile {
    * `ActivityWatch.mark`. If it changes, the observation is stale.
    */
   readonly activities: string;
+  /** When the stack's last restart had ended before the engine was observed, or 0 if it was running. */
+  readonly restartedAtMs: number | undefined;
   /** When the stack's rollback was asked for, as known before the evaluation. */
   readonly rollbackAskedAtMs: number | undefined;
   /**
@@ -163,6 +166,7 @@ export class StackReconciler {
       snapshot,
       restoring: listUnfinishedRestores(deps),
       activities: this.#activities.mark(name),
+      restartedAtMs: findLastRestart(deps.store, name)?.endedAtMs,
       rollbackAskedAtMs: readRollback(deps, name)?.request?.atMs,
     };
     this.#activities.queueOnChange(name, run.activities);
@@ -257,6 +261,8 @@ export class StackReconciler {
 
   /** Brings the stack to `evaluated`, which is its desired revision, or its applied one during a deferral. */
   async #reconcileEvaluated(run: Reconcile, evaluated: EvaluatedStack): Promise<ReconcileResult> {
+    // A running restart has stopped containers itself, and queues the stack when it ends.
+    if (run.restartedAtMs === 0 && isLocked(this.#scope.deps, run.name)) return { kind: 'after', ms: RETRY_MS };
     const predecessorWindows = await listPredecessorWindows(this.#scope.ctx, evaluated, run.snapshot);
     const healsFirst = this.#isUpdateBlocked(run, evaluated) && (await this.#mayHealFirst(evaluated));
     const grace = await this.#partialHealer.trackStops(evaluated);
@@ -314,7 +320,8 @@ export class StackReconciler {
    * Whether other work on the stack has changed, or someone has asked for a rollback, since this reconcile began. An
    * evaluation from before a manual rollback would deploy the rejected version once more.
    */
-  #isStale({ name, activities, rollbackAskedAtMs }: Reconcile): boolean {
+  #isStale({ name, activities, restartedAtMs, rollbackAskedAtMs }: Reconcile): boolean {
+    if (findLastRestart(this.#scope.deps.store, name)?.endedAtMs !== restartedAtMs) return true;
     const request = readRollback(this.#scope.deps, name)?.request;
     return this.#activities.mark(name) !== activities || (request !== undefined && request.atMs !== rollbackAskedAtMs);
   }

@@ -19,7 +19,7 @@ export function findLastRun(
   stack: string,
 ): RunRecord | null {
   const [run = null] = listOutermostRuns(store, stack);
-  if (run?.outcome !== 'succeeded' || !['restore', 'backup'].includes(run.operation)) return run;
+  if (run?.outcome !== 'succeeded' || !['restore', 'backup', 'restart'].includes(run.operation)) return run;
   // A later restore may have taken the place of a rollback, which then ends after it.
   const [restore] = state.request.restores
     .list()
@@ -33,9 +33,13 @@ export function findLastRun(
 export const listLiveRuns = (store: Store, filter: RunFilter): readonly RunRecord[] =>
   store.runs({ ...filter, exceptOperations: ['rehearsal'] });
 
-/** Also leaves out backups and drills, which do not change what is deployed. */
+/** Also leaves out backups, drills and restarts, which do not change what is deployed. */
 export const listChangingRuns = (store: Store, filter: RunFilter): readonly RunRecord[] =>
-  store.runs({ ...filter, exceptOperations: ['rehearsal', 'backup', 'drill'] });
+  store.runs({ ...filter, exceptOperations: ['rehearsal', 'backup', 'drill', 'restart'] });
+
+/** Returns the newest restart. An observation from before its end may show containers that it had stopped. */
+export const findLastRestart = (store: Store, stack: string): RunRecord | undefined =>
+  store.runs({ stack, operations: ['restart'], limit: 1 })[0];
 
 /** Returns the log that the last finished deploy has kept, or a run after it. */
 export const findKeptLog = (store: Store, stack: string): RunRecord['log'] =>

@@ -136,8 +136,11 @@ export async function connectServices(
         return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
       },
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),
-      restart: ({ stack, service }, call) =>
-        client.call({ method: 'POST', path: below(stack, 'restart'), body: { service } }, call.signal, call.note),
+      restart({ stack, service, recreate }, call) {
+        // An older controller refuses parameters that it does not know.
+        const body = { service, ...(recreate && { recreate }) };
+        return client.call({ method: 'POST', path: below(stack, 'restart'), body }, call.signal, call.note);
+      },
       cancel: ({ stack }, call) =>
         client.call({ method: 'POST', path: below(stack, 'cancel') }, call.signal, call.note),
       acknowledge: ({ stack, ...body }) =>

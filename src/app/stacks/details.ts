@@ -5,6 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { FLEET, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import type { StackProblem } from '../../core/status/next-step.ts';
 import { findGateFailure, isClear, type Rehearsal } from '../../core/status/rehearsal.ts';
@@ -30,6 +31,7 @@ import { getRequester } from '../../state/records/rollback.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { listUndoneWrites } from '../../state/undone-writes.ts';
 import type { StackInput } from '../call.ts';
+import { planResume } from './holds.ts';
 import { requireStack } from './lookup.ts';
 import {
   identifyStack,
@@ -48,6 +50,8 @@ import {
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 'hasData'> {
   /** What runs, what has failed, what waits, every hold, and the next step. */
   readonly summary: StatusSummary;
+  /** What a resume would do. Absent if the stack has neither a stored hold nor a rollback. */
+  readonly resume?: ResumeEffect;
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
   /** Null if the stack has neither archives nor a backup schedule. */
@@ -139,6 +143,7 @@ export async function getStack(
   const attempt = store.attempt(name);
   const summary = await readSummary(ctx, name, listed);
   const { problem, nextStep } = summary;
+  const isResumable = listed.holds.length > 0 || summary.holds.some(({ kind }) => kind === 'rollback');
   return {
     ...identifyStack(name),
     summary,
@@ -148,6 +153,7 @@ export async function getStack(
     ...(restoredVersions && { restoredVersions }),
     attempt,
     holds: listed.holds,
+    ...(isResumable && { resume: await planResume(ctx, { stack: name }) }),
     ...withLeftBehind(listed.leftBehind),
     ...withUnsetVariables(listed.unsetVariables),
     ...withUpdates(listed.availableUpdates),

@@ -46,8 +46,10 @@ export async function suspendStack(
 
 /** Says what a resume would do now, and changes nothing. */
 export async function planResume(ctx: OperationContext, { stack, keepRollback }: ResumeInput): Promise<ResumeEffect> {
-  const declared = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks.get(stack)?.suspend;
-  return selectResumed(ctx, stack, declared ? isUnexpired(declared, ctx.deps.clock.nowMs()) : false, keepRollback);
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
+  const declared = fleet?.stacks.get(stack)?.suspend;
+  const isDeclared = declared ? isUnexpired(declared, ctx.deps.clock.nowMs()) : fleet?.suspensions?.has(stack);
+  return selectResumed(ctx, stack, isDeclared, keepRollback);
 }
 
 /**

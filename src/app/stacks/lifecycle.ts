@@ -5,6 +5,7 @@ import { getProjectName } from '../../core/state/stack-id.ts';
 import { getReplicas } from '../../core/swarm/spec-fields.ts';
 import { findService } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { formatLossyRestart, type RestartOptions } from '../../operations/lifecycle/recreate.ts';
 import { scaleStack } from '../../operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
 import type { LifecycleAction } from '../../operations/runtime/control-types.ts';
@@ -17,24 +18,22 @@ import { notifyController } from '../system/controller-link.ts';
 import { requireStack } from './lookup.ts';
 import { type ReplacedRelease, replaceRejectedRelease } from './start-rolled-back.ts';
 
-export interface RunStateInput extends StackInput {
+export interface RunStateInput extends StackInput, RestartOptions {
   readonly action: LifecycleAction;
-  /** Limits a restart to this service. */
-  readonly service?: string | undefined;
-  /** Lets Swarm delete the anonymous volumes of the tasks that end. */
-  readonly withoutData?: boolean;
 }
 
 export interface RunStateResult extends StackInput {
   readonly act: LifecycleAction;
   readonly containers: readonly string[];
+  /** Set if a restart has replaced the containers. */
+  readonly isRecreated?: true;
   /** The reason why the services' post_start and pre_stop hooks were skipped, if they were. */
   readonly unhooked?: string;
   /** Set if a start has not started the containers, because they were those of a release that was rolled back. */
   readonly replaced?: ReplacedRelease;
 }
 
-export interface ScaleInput extends Omit<RunStateInput, 'action' | 'service'> {
+export interface ScaleInput extends Omit<RunStateInput, 'action' | 'service' | 'recreate'> {
   /** The new replica count of each service. */
   readonly replicas: Readonly<Record<string, number>>;
 }
@@ -45,23 +44,31 @@ export interface ScaleResult extends StackInput {
 
 export async function changeRunState(
   ctx: OperationContext,
-  { stack, action, service, withoutData }: RunStateInput,
+  { stack, action, ...options }: RunStateInput,
   call: Call,
 ): Promise<RunStateResult> {
+  const { service, recreate, withoutData } = options;
   await requireStack(ctx, stack);
   const replaced = action === 'start' ? await replaceRejectedRelease(ctx, stack, call) : null;
   if (replaced) return { stack, act: action, containers: [], replaced };
   if (action !== 'start' && !withoutData) {
     const command =
-      action === 'stop'
-        ? `windlass stack stop ${stack} --without-data`
-        : `windlass stack restart ${service === undefined ? stack : `${stack} ${service}`} --without-data`;
+      action === 'stop' ? `windlass stack stop ${stack} --without-data` : formatLossyRestart(stack, options);
     const services = service === undefined ? undefined : [service];
     await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command, services);
   }
-  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, call.signal, service);
+  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, call.signal, {
+    ...options,
+    trigger: call.trigger,
+  });
   await notifyController(ctx, stack);
-  return { stack, act: action, containers, ...(unhooked === null ? {} : { unhooked }) };
+  return {
+    stack,
+    act: action,
+    containers,
+    ...(recreate && { isRecreated: true }),
+    ...(unhooked === null ? {} : { unhooked }),
+  };
 }
 
 export const restartServices = (

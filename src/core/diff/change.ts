@@ -32,6 +32,7 @@ export const CAUSES = {
   'network-altered': 'its network was recreated manually with different options',
   'network-missing': 'its network is missing',
   'volume-missing': 'a volume is not mounted',
+  requested: 'an operator asked for a new container',
   paused: 'it is paused',
   stopped: 'it is stopped',
   'never-started': 'it was created but never started',

@@ -28,6 +28,8 @@ export interface DiffInput {
   readonly failedOneShots?: readonly string[] | undefined;
   /** The completed one-shots that run again if they have no container. */
   readonly dueOneShots?: readonly string[] | undefined;
+  /** The services for which an operator has asked for new containers. */
+  readonly recreates?: readonly string[] | undefined;
   /** All services of the Compose files, including those whose profile is not enabled. */
   readonly declaredServices?: readonly string[] | undefined;
   /** Reads a service's `x-windlass.stopForOneShots`, which is not part of the desired state. */

@@ -69,7 +69,7 @@ export function findRecreateReason(
     const unlimited = findUnremovableLimit(getExpectedResources(context, service, container), detail.resources);
     if (unlimited) return { cause: 'resources-changed', detail: unlimited };
   }
-  return null;
+  return context.recreates?.includes(service.name) ? { cause: 'requested' } : null;
 }
 
 function explainNewDefinition(before: DesiredService | undefined, service: DesiredService): RecreateReason {

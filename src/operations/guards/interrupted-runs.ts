@@ -16,6 +16,7 @@ const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
   'rollback',
   'uninstall',
   'scale',
+  'restart',
   'hook',
   'test',
   'backup',

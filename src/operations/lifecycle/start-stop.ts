@@ -6,12 +6,13 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { makeWay } from '../guards/make-way.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
-import { withStackAccess } from '../guards/with-stack-run.ts';
+import { withStackRun } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
+import type { LifecycleAction, RunStateChange, RunStateRequest } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
 import { checkManualStart } from '../start-check/manual-start.ts';
 import { unquiesceStack } from './quiesce.ts';
+import { checkReplacedTasks, type RestartOptions, recreateContainers } from './recreate.ts';
 
 /**
  * Completed one-shot services are not started again, and replica counts stay as they are even if git declares others.
@@ -23,23 +24,34 @@ export async function runLifecycleAction(
   stack: string,
   action: LifecycleAction,
   signal: AbortSignal,
-  service?: string,
+  options: RestartOptions & { readonly trigger?: string } = {},
 ): Promise<RunStateChange> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
   const operation = action === 'stop' ? 'stop' : 'start';
   if (action !== 'start')
     await makeWay(deps, { stack, operation, name: `a ${action}`, endsDeploys: false }, { signal });
-  return withStackAccess(deps, [{ operation, stack }], { signal, outermost: true }, async (signal) => {
+  return withStackRun(deps, { operation, stack }, { signal, outermost: true }, async (signal, run) => {
     endRemedyTurn(deps, stack);
     // A Compose project of this name may exist without being managed by Windlass.
     if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
     await resumeInterruptedHooks(ctx, [stack], { signal });
     await unquiesceStack(ctx, stack, signal);
-    return getStackControl(ctx, stack).changeRunState(ctx, {
+    const applied = deps.store.applied(stack);
+    const startRestart = async (services: readonly string[]): Promise<void> => {
+      if (applied?.runtime === 'swarm') await checkReplacedTasks(ctx, applied, services, options);
+      run.start({
+        operation: 'restart',
+        trigger: options.trigger ?? 'cli',
+        revision: applied?.revision ?? '',
+        digest: applied?.desired.digest ?? '',
+        changes: [...new Set(services)].map((name) => `${options.recreate ? 'recreate' : 'restart'} ${name}`),
+      });
+    };
+    const request: RunStateRequest = {
       stack,
       action,
-      service,
+      service: options.service,
       signal,
       async beforeChange(services) {
         if (action !== 'stop') await checkManualStart(ctx, stack, services);
@@ -51,10 +63,15 @@ export async function runLifecycleAction(
             untilMs: 0,
             service: '',
           });
+        if (action === 'restart' && services.length > 0) await startRestart(services);
       },
       afterChange() {
         if (action === 'start') deps.store.deleteHold(stack, 'stopped', '');
       },
-    });
+    };
+    if (!options.recreate || applied?.runtime === 'swarm')
+      return getStackControl(ctx, stack).changeRunState(ctx, request);
+    if (!applied) throw stackNotDeployedFault(stack);
+    return recreateContainers(ctx, applied, request, options);
   });
 }

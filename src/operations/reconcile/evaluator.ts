@@ -337,11 +337,16 @@ export class StackEvaluator {
 
   /**
    * Evaluates the stack against a new observation. It is resolved again only if it had secrets still to be generated.
+   * The services in `recreates` get new containers even if nothing differs.
    */
-  async reevaluate(evaluated: EvaluatedStack, index: ObservedIndex): Promise<EvaluatedStack> {
+  async reevaluate(
+    evaluated: EvaluatedStack,
+    index: ObservedIndex,
+    recreates?: readonly string[],
+  ): Promise<EvaluatedStack> {
     const resolved =
       evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolveAgain(evaluated);
-    return this.#compareAgain({ ...evaluated, resolved, index });
+    return this.#compareAgain({ ...evaluated, resolved, index }, recreates);
   }
 
   /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
@@ -373,12 +378,12 @@ export class StackEvaluator {
   }
 
   /** Compares the stack again, and carries over what was decided for its deploy, such as an allowed loss of data. */
-  async #compareAgain(evaluated: EvaluatedStack): Promise<EvaluatedStack> {
+  async #compareAgain(evaluated: EvaluatedStack, recreates?: readonly string[]): Promise<EvaluatedStack> {
     const { stack, snapshot, resolved, index, rolledBackFrom, allowedLoss, excusableOneShots } = evaluated;
     if (evaluated.images.outside) await trackOutsideImages(this.#deps, stack.name, index);
     const images = followRecordedImages(this.#deps, evaluated);
     return {
-      ...(await this.#compare(stack, snapshot, resolved, images, index)),
+      ...(await this.#compare(stack, snapshot, resolved, images, index, recreates)),
       rolledBackFrom,
       allowedLoss,
       acceptsLoss: evaluated.acceptsLoss === true,
@@ -393,6 +398,7 @@ export class StackEvaluator {
     resolved: Resolved,
     selection: ImageSelection,
     observation: ObservedIndex,
+    recreates?: readonly string[],
   ): Promise<EvaluatedStack> {
     const unobserved = findObservationFault(observation.observed, stack);
     if (unobserved) throw unobserved;
@@ -400,7 +406,14 @@ export class StackEvaluator {
     const { store, state } = this.#deps;
     const { desired } = resolved;
     if (lacksContainersForDiff(desired, index))
-      return this.#compare(stack, snapshot, resolved, selection, await this.#node.observer.observe([desired.project]));
+      return this.#compare(
+        stack,
+        snapshot,
+        resolved,
+        selection,
+        await this.#node.observer.observe([desired.project]),
+        recreates,
+      );
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
     const images = withOutsideImages(this.#deps, stack.name, dropRecordedUpdates(selection, applied));
@@ -421,6 +434,7 @@ export class StackEvaluator {
       isReverting,
       failedOneShots,
       dueOneShots: isEmptied ? desired.services.map(({ name }) => name) : attempt?.dueOneShots,
+      recreates,
       declaredServices: stack.declaredServices,
       stopsForOneShots: (service) => renderDeclaration(stack, snapshot).extensions[service]?.stopForOneShots,
       edited: await this.listEditedFiles({ stack, snapshot, resolved, index }),
@@ -428,7 +442,7 @@ export class StackEvaluator {
     };
     const comparison = this.#node.runtime(stack.runtime).compare(input);
     const rebuilding = unpinLostBuilds(images, comparison.diff, index, applied === null && !attempt?.touched);
-    if (rebuilding) return this.#compare(stack, snapshot, resolved, rebuilding, index);
+    if (rebuilding) return this.#compare(stack, snapshot, resolved, rebuilding, index, recreates);
     const evaluated: EvaluatedStack = {
       kind: 'evaluated',
       name: stack.name,

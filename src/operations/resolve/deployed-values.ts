@@ -24,12 +24,14 @@ async function recallChangedFiles(deps: Dependencies, stack: string): Promise<De
 
 /**
  * Resolves with today's host files. If that fails or loses values, and the deployed files do better, it uses those.
- * A new value that takes nothing away is used at once, because a job may be the only one that reads it.
+ * A new value that takes nothing away is used at once, because a job may be the only one that reads it. With
+ * `keepsAll`, such a value counts as a fault too.
  */
 export async function keepDeployedValues<Result extends { readonly desired: Desired }>(
   deps: Dependencies,
   stack: string,
   resolve: (deployedFiles?: DeployedFiles) => Promise<Result>,
+  keepsAll = false,
 ): Promise<Result> {
   const deployed = deps.store.applied(stack)?.desired;
   if (!deployed?.hostInputs) return resolve();
@@ -37,7 +39,8 @@ export async function keepDeployedValues<Result extends { readonly desired: Desi
     if (result instanceof InvalidStack) return Number.POSITIVE_INFINITY;
     const { desired } = result;
     const lostFiles = deployed.hostInputs?.filter((path) => !desired.hostInputs?.includes(path)) ?? [];
-    return lostFiles.length + listNewGaps(desired, deployed, deps.state.controller.salt.get() ?? '').length;
+    const changed = keepsAll && desired.digest !== deployed.digest ? 1 : 0;
+    return changed + lostFiles.length + listNewGaps(desired, deployed, deps.state.controller.salt.get() ?? '').length;
   };
   const current = await resolve().catch((error: unknown) => {
     if (error instanceof InvalidStack) return error;

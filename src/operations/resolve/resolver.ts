@@ -41,8 +41,11 @@ export interface ResolveOptions {
   readonly allowBlocked?: boolean;
   /** Overrides the stack's data locations. */
   readonly generation?: Generation;
-  /** Uses the host env files of the last deploy if today's would take a value away. For all work but a deploy. */
-  readonly keepsValues?: boolean | undefined;
+  /**
+   * Uses the host env files of the last deploy if today's would take a value away, or with `all` if they would change
+   * anything. For all work but a deploy.
+   */
+  readonly keepsValues?: boolean | 'all' | undefined;
 }
 
 /** Compose cannot confine the `pre_start` hooks of a sandboxed stack, so Windlass runs them as jobs instead. */
@@ -86,7 +89,9 @@ export class Resolver {
     options: ResolveOptions = {},
   ): Promise<Resolved> {
     const resolve = (files?: DeployedFiles) => this.#resolve(stack, snapshot, signal, options, files);
-    return options.keepsValues ? keepDeployedValues(this.#deps, stack.name, resolve) : resolve();
+    return options.keepsValues
+      ? keepDeployedValues(this.#deps, stack.name, resolve, options.keepsValues === 'all')
+      : resolve();
   }
 
   async #resolve(

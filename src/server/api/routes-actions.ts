@@ -116,8 +116,12 @@ export const ACTION_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/stacks/{id}/restart',
     summary: 'Restart a service or a whole stack, like `windlass stack restart`',
-    body: { service: text('The service. By default, all running ones.') },
-    action: ({ service }) => (service === undefined ? 'restart' : `restart of service ${service}`),
+    body: {
+      service: text('The service. By default, all running ones.'),
+      recreate: flag('Replace the containers, keeping their version, image, values and volumes.'),
+    },
+    action: ({ service, recreate }) =>
+      `${recreate ? 'recreation' : 'restart'}${service === undefined ? '' : ` of service ${service}`}`,
     handle: ({ app, stack, body, call }) => app.stacks.restart({ stack, ...body }, call),
   }),
   defineRoute({

@@ -232,6 +232,24 @@ describe('a database in a container', () => {
     expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
   });
 
+  it.each(['compose', 'swarm'])(
+    'holds a restart that replaces it on %s, until the loss is accepted',
+    async (runtime) => {
+      await deploy('shop', { app: APP }, {}, `runtime: ${runtime}`);
+      if (runtime === 'swarm') {
+        const [task] = sim.world.swarm.liveTasks('shop_app');
+        vi.spyOn(sim.world.engine, 'nextId').mockReturnValueOnce(task!.Status.ContainerStatus!.ContainerID!);
+      }
+      write(DATABASE, runtime === 'swarm' ? sim.world.addExternalContainer('shop_app.1') : 'shop-app-1');
+      sim.world.clearCalls();
+      const { err } = await run('stack restart shop app --recreate');
+      expect(err).toContain('DATABASE_IN_CONTAINER');
+      expect(err).toContain('`windlass stack restart shop app --recreate --without-data`');
+      expect(sim.world.mutatingCalls()).toEqual([]);
+      expect((await run('stack restart shop app --recreate --without-data')).code).toBe(0);
+    },
+  );
+
   it('holds the update of a Swarm service', async () => {
     await deploy('shop', { app: APP }, {}, 'runtime: swarm');
     // The simulated Swarm creates no containers for its tasks.

@@ -21,13 +21,14 @@ function printRunState({ io, json }: Pick<CommandContext, 'io' | 'json'>, result
   return 0;
 }
 
-function summarizeRunState({ stack, act, containers, replaced }: RunStateResult): string {
+function summarizeRunState({ stack, act, containers, replaced, isRecreated }: RunStateResult): string {
   if (replaced) {
     const version = `${replaced.commit.slice(0, 12)} instead of the release that was rolled back`;
     if (replaced.isDeployed) return `started ${stack} at ${version}`;
     return `the controller deploys ${version}; run \`windlass wait ${stack}\` for the result`;
   }
   if (containers.length === 0) return 'nothing to do';
+  if (isRecreated) return `recreated ${plural(containers.length, 'container')}`;
   return `${act === 'stop' ? 'stopped' : `${act}ed`} ${plural(containers.length, 'container')}`;
 }
 
@@ -57,10 +58,13 @@ export const restart: Command = {
   arity: [1, 2],
   drains: true,
   remote: true,
-  flags: WITHOUT_DATA,
+  flags: {
+    recreate: { type: 'boolean', help: 'replace the containers, keeping their version, image, values and volumes' },
+    'without-data': { type: 'boolean', help: 'accept the loss of data that only a replaced container or task has' },
+  },
   localFlags: ['without-data'],
   async run({ io, json, flags, args: [stack = '', service], openServices, call }) {
-    const input = { stack, service, withoutData: flags['without-data'] === true };
+    const input = { stack, service, recreate: flags['recreate'] === true, withoutData: flags['without-data'] === true };
     return printRunState({ io, json }, await (await openServices('state')).stacks.restart(input, call));
   },
 };
