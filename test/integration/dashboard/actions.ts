@@ -50,6 +50,22 @@ export function describeActions(ui: Dashboard): void {
           'true <nil>',
         );
 
+        await findButton(page, 'Suspend').click();
+        await dialog.getByLabel('Reason').fill('   ');
+        expect(await dialog.locator('input:invalid').count()).toBe(1);
+        await dialog.getByLabel('Reason').fill('Looking into it');
+        await confirm(page, 'Suspend');
+        await page.getByText('Looking into it').first().waitFor(SLOW);
+        const resume = page.locator('.stack-actions').getByRole('button', { name: 'Resume' });
+        const [resumed] = await Promise.all([page.waitForResponse('**/resume'), resume.click()]);
+        expect(resumed.request().postDataJSON()).toEqual({ keepRollback: true });
+        await findButton(page, 'Suspend').waitFor(SLOW);
+        await resume.click();
+        await dialog.getByText('The change that was rolled back is deployed again').waitFor();
+        await dialog.getByText(subject).waitFor();
+        await ui.checkLayout(page, 'resume-rollback');
+        await confirm(page, 'Cancel');
+
         const undone = page.getByRole('region', { name: 'The change that was rolled back' });
         await undone.getByRole('insertion').getByText(`the relay refuses us ${MARKUP}`).waitFor(SLOW);
 
@@ -174,6 +190,18 @@ export function describeActions(ui: Dashboard): void {
       await page.getByText(`Restarted ${shop}-worker-1`).waitFor(SLOW);
       expect(readStarts()).toEqual([web, expect.not.stringContaining(worker ?? '')]);
       await ui.checkLayout(page, 'restarted');
+
+      const readId = () => docker('inspect', '-f', '{{.Id}}', `${shop}-worker-1`);
+      const id = readId();
+      await findButton(page, 'Restart worker').click();
+      await page.getByRole('checkbox', { name: 'Recreate the containers' }).check();
+      await confirm(page, 'Restart');
+      await page.getByText(`Recreated ${shop}-worker-1`).waitFor(SLOW);
+      expect(readId()).not.toBe(id);
+      await page.getByRole('link', { name: 'History', exact: true }).click();
+      const runs = page.getByRole('list', { name: 'Runs' });
+      await runs.getByText('recreate worker', { exact: true }).waitFor(SLOW);
+      await runs.getByText('restart worker', { exact: true }).waitFor();
     });
 
     it('shows the running work of a stack, and cancels it', { tags: 'release-only' }, async () => {

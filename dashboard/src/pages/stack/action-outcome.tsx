@@ -3,6 +3,7 @@
 import { Button, CloseButton } from '@mantine/core';
 import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { nameActivity } from '../../../../src/core/status/activity.ts';
@@ -20,6 +21,11 @@ function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult
   if (!partial) return succeed(`Backed up to archive ${name}`);
   const reasons = gaps.map(({ detail, help }) => `${detail}: ${help}`);
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
+}
+
+function nameResume({ lifted, endsRollback, remains }: ResumeResult): string {
+  if (lifted.length === 0 && !endsRollback) return 'There was nothing to resume';
+  return remains ? `No longer ${lifted.map(({ kind }) => kind).join(' or ')}; nothing else was ended` : 'Resumed';
 }
 
 /** The API only records a rollback, so its outcome is read from the stack's summary for as long as it stands. */
@@ -50,14 +56,18 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
     {
       goal: 'resume the stack',
       call: resume,
-      done: succeed(resume.data?.lifted.length ? 'Resumed' : 'Resumed; no hold was lifted'),
+      done: resume.data && succeed(nameResume(resume.data)),
     },
     { goal: 'back up the stack', call: backup, done: backup.data && describeBackup(backup.data) },
     { goal: 'roll back the stack', call: rollback, done: rollback.data && describeRollback(rollback.data, status) },
     {
       goal: 'restart the service',
       call: restart,
-      done: restart.data && succeed(`Restarted ${restart.data.containers.join(', ') || 'nothing'}`),
+      done:
+        restart.data &&
+        succeed(
+          `${restart.data.isRecreated ? 'Recreated' : 'Restarted'} ${restart.data.containers.join(', ') || 'nothing'}`,
+        ),
     },
     {
       goal: 'cancel the running work',

@@ -1,14 +1,14 @@
 // The buttons of the operator's actions on a stack, and their confirmations.
 
-import { Button, NativeSelect, Text, TextInput } from '@mantine/core';
+import { Button, Checkbox, NativeSelect, Text, TextInput } from '@mantine/core';
 import { Archive, FastForward, type LucideIcon, Pause, Play, RefreshCw, Undo2 } from 'lucide-react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { findGateFailure } from '../../../../src/core/status/rehearsal.ts';
 import { useMayAct } from '../../api/queries.ts';
-import { findCondition } from '../../status/stack-status.ts';
 import { nameAcceptance, toAcceptRequest } from '../../status/start-hold.ts';
 import { ActionButton } from './action-button.tsx';
 import { Dialog } from './dialog.tsx';
+import { ResumeDialog } from './resume-dialog.tsx';
 import { RollbackDialog } from './rollback-dialog.tsx';
 import type { Actions, Proposal } from './use-actions.ts';
 
@@ -25,9 +25,6 @@ interface Props {
   readonly actions: Actions;
 }
 
-const isRolledBack = ({ conditions }: StackStatus): boolean =>
-  ['RolledBack', 'RollbackFailed'].includes(findCondition({ conditions }, 'Ready')?.reason ?? '');
-
 /** Returns the commit that waits for its rehearsal, or that the gate holds. */
 function findGatedCommit({ conditions, activities, attempt }: StackStatus): string | undefined {
   const isRehearsed = activities?.some(({ kind, trigger }) => kind === 'rehearsal' && trigger === 'deploy');
@@ -38,10 +35,12 @@ export function ActionButtons({ status, actions }: Props) {
   const isOperator = useMayAct(status.name);
   if (!useMayAct(status.name, 'reconciler')) return null;
   const { calls, proposal, propose, run } = actions;
-  const { holds, applied } = status;
+  const { holds, applied, resume, summary } = status;
   const isSuspended = holds.some(({ kind }) => kind === 'suspended');
-  // Resuming also ends a rollback and starts a stopped stack.
-  const needsConfirmation = isRolledBack(status) || holds.some(({ kind }) => kind !== 'suspended');
+  const isSuspendedInGit = summary.holds.some(({ kind }) => kind === 'suspended-in-git');
+  const isRolledBack = summary.holds.some(({ kind }) => kind === 'rollback');
+  // Resuming may also end a rollback or start a stopped stack.
+  const needsConfirmation = resume?.endsRollback || (resume?.lifted ?? holds).some(({ kind }) => kind !== 'suspended');
   // Resuming a stack that waits for its restore would deploy it empty.
   const awaitsData = applied === null && status.request !== undefined;
   const commit = findGatedCommit(status);
@@ -51,7 +50,8 @@ export function ActionButtons({ status, actions }: Props) {
       children: label,
       leftSection: <Icon size={16} />,
       loading: calls[action].isPending,
-      onClick: () => (action === 'resume' && !needsConfirmation ? run(action) : propose({ action })),
+      onClick: () =>
+        action === 'resume' && !needsConfirmation ? run(action, { keepRollback: true }) : propose({ action }),
     };
     if (action === 'suspend') return <Button variant="default" {...button} />;
     return <ActionButton stack={status.name} action={action} {...button} />;
@@ -75,8 +75,8 @@ export function ActionButtons({ status, actions }: Props) {
           Skip the rehearsal
         </Button>
       )}
-      {applied && createButton('rollback', isRolledBack(status) ? 'Go further back' : 'Roll back', Undo2)}
-      {!isSuspended && createButton('suspend', 'Suspend', Pause)}
+      {applied && createButton('rollback', isRolledBack ? 'Go further back' : 'Roll back', Undo2)}
+      {!isSuspended && !isSuspendedInGit && createButton('suspend', 'Suspend', Pause)}
       {(isSuspended || (needsConfirmation && !awaitsData)) && createButton('resume', 'Resume', Play)}
       {applied && createButton('backup', 'Back up', Archive)}
       {proposal && <Confirmation status={status} actions={actions} proposal={proposal} />}
@@ -85,7 +85,7 @@ export function ActionButtons({ status, actions }: Props) {
 }
 
 function Confirmation({ status, actions, proposal }: Props & { readonly proposal: Proposal }) {
-  const { name, holds } = status;
+  const { name } = status;
   const { propose, run } = actions;
   const { action, ...body } = proposal;
   const describe = (confirm: string, subject = name) => ({
@@ -104,22 +104,21 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
           onSubmit={(form) => run('suspend', { reason: form.get('reason'), until: form.get('until') || undefined })}
         >
           <Text size="sm">The containers keep running. Commits are not deployed and drift is not repaired.</Text>
-          <TextInput name="reason" label="Reason" required maxLength={200} autoComplete="off" data-autofocus />
+          <TextInput
+            name="reason"
+            label="Reason"
+            required
+            pattern=".*\S.*"
+            title="Say why the stack is suspended"
+            maxLength={200}
+            autoComplete="off"
+            data-autofocus
+          />
           <NativeSelect name="until" label="Duration" data={DURATIONS} />
         </Dialog>
       );
     case 'resume':
-      return (
-        <Dialog {...describe('Resume')}>
-          <Text size="sm">The stack is then deployed as git declares it. This ends:</Text>
-          <ul className="plain-list">
-            {isRolledBack(status) && <li>the rollback to an older revision</li>}
-            {holds.map(({ kind, service, reason }) => (
-              <li key={`${kind}/${service}`}>{[service, kind, reason].filter(Boolean).join(': ')}</li>
-            ))}
-          </ul>
-        </Dialog>
-      );
+      return <ResumeDialog status={status} actions={actions} />;
     case 'skipRehearsal':
       return (
         <Dialog {...describe('Deploy', `${name} without a rehearsal`)}>
@@ -156,11 +155,19 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
       );
     case 'restart':
       return (
-        <Dialog {...describe('Restart', proposal.service)}>
+        <Dialog
+          {...describe('Restart', proposal.service)}
+          onSubmit={(form) => run('restart', { ...body, recreate: form.has('recreate') })}
+        >
           <Text size="sm">
             Its containers restart one at a time, followed by the services that share their network or ask to be
             restarted with them. The version stays the same.
           </Text>
+          <Checkbox
+            name="recreate"
+            label="Recreate the containers"
+            description="They keep their image, values and volumes. Files outside the volumes are lost."
+          />
         </Dialog>
       );
     case 'cancel':

@@ -1,0 +1,62 @@
+// Shows what a resume ends, what it leaves in place and which change it deploys, and confirms that.
+import { Text } from '@mantine/core';
+import { useState } from 'react';
+import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import { REMAINING } from '../../../../src/core/status/describe-resume.ts';
+import type { StatusSummary } from '../../../../src/core/status/summary.ts';
+import { Banner } from '../../components/banner.tsx';
+import { Commit } from './cause.tsx';
+import { Dialog } from './dialog.tsx';
+import type { Actions } from './use-actions.ts';
+
+interface Props {
+  readonly status: StackStatus;
+  readonly actions: Actions;
+}
+
+export function ResumeDialog({ status, actions: { propose, run } }: Props) {
+  // A suspension that ends while the dialog is open must not turn the confirmation into that of a rollback's end.
+  const [{ lifted, endsRollback, remains }] = useState(status.resume ?? { lifted: [], endsRollback: false });
+  const { name, summary } = status;
+  const ended = summary.holds.filter(({ kind }) =>
+    kind === 'rollback' ? endsRollback : lifted.some((hold) => hold.kind === kind),
+  );
+  return (
+    <Dialog
+      title={`Resume ${name}`}
+      confirm="Resume"
+      onClose={() => propose(null)}
+      onSubmit={() => run('resume', { keepRollback: !endsRollback })}
+    >
+      <Text size="sm">{ended.length > 0 ? 'This ends:' : 'There is nothing to end.'}</Text>
+      <ul className="plain-list">
+        {ended.map(({ kind, service, message }) => (
+          <li key={`${kind}/${service}`}>{[service, message].filter(Boolean).join(': ')}</li>
+        ))}
+      </ul>
+      {remains ? (
+        <Text size="sm">The stack {REMAINING[remains].replaceAll('`', '')}.</Text>
+      ) : (
+        <NextDeploy {...summary} />
+      )}
+    </Dialog>
+  );
+}
+
+function NextDeploy({ waiting, failed }: StatusSummary) {
+  if (waiting)
+    return (
+      <Text size="sm">
+        {waiting.state === 'invalid'
+          ? 'Nothing is deployed while this change is invalid: '
+          : 'The change that waits goes ahead: '}
+        <Commit commit={waiting.commit} />
+      </Text>
+    );
+  if (failed?.state !== 'rolled-back') return <Text size="sm">The stack is then deployed as git declares it.</Text>;
+  return (
+    <Banner tone="warn" title="The change that was rolled back is deployed again">
+      {failed.commit && <Commit commit={failed.commit} />}
+    </Banner>
+  );
+}
