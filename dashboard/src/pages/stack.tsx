@@ -16,6 +16,7 @@ import { useEffect, useRef } from 'react';
 import type { StackStatus } from '../../../src/app/stacks/details.ts';
 import { ApiError, stackPath } from '../api/client.ts';
 import { useApi, useStacks } from '../api/queries.ts';
+import { Message } from '../components/message.tsx';
 import { Page } from '../components/page.tsx';
 import { EmptyState, QueryView } from '../components/states.tsx';
 import { StatusBadge } from '../components/status-badge.tsx';
@@ -75,7 +76,9 @@ export default function StackPage({ id, tab: chosenTab, item }: Props) {
     return (
       <Page title={id}>
         <EmptyState title="There is no such stack">
-          <p>{query.error.message}</p>
+          <p>
+            <Message text={query.error.message} />
+          </p>
           <Anchor href="#/">Go to the stacks</Anchor>
         </EmptyState>
       </Page>

@@ -7,6 +7,7 @@ import { isPseudoStack } from '../../../../src/core/state/stack-id.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import { formatStep } from '../../../../src/core/status/current-step.ts';
 import { Banner } from '../../components/banner.tsx';
+import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { FleetUpdateBanner } from '../../components/update-banner.tsx';
 import { formatReason } from '../../status/labels.ts';
@@ -37,7 +38,9 @@ export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummar
     <>
       {fleet?.status === 'False' && (
         <Banner tone="bad" title={SOURCE_TITLES[fleet.reason] ?? formatReason(fleet.reason)}>
-          <div>{fleet.message}</div>
+          <div>
+            <Message text={fleet.message} />
+          </div>
           <div aria-live="off">
             {fleet.reason !== 'InvalidSpec' && 'New commits are not deployed. '}This began{' '}
             <RelativeTime ms={fleet.sinceMs} />.
@@ -51,7 +54,9 @@ export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummar
       ))}
       {outage && (
         <Banner tone="warn" title={describeOutage(nodes, cutOff.length)}>
-          <div>{outage.message}</div>
+          <div>
+            <Message text={outage.message} />
+          </div>
           <Anchor href="#/nodes" inherit>
             Show the nodes
           </Anchor>

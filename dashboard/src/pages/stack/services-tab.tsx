@@ -15,7 +15,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { formatReason, shortenIds } from '../../status/labels.ts';
+import { formatReason } from '../../status/labels.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import { ActionButton } from './action-button.tsx';
 import { formatRestarts, HealthCheckOutput } from './cause.tsx';
@@ -206,7 +206,9 @@ export function ServicesTab({ stack, status: { conditions }, actions }: TabProps
                 <b>{type}</b>
                 <span>{status}</span>
                 <span title={reason}>{formatReason(reason)}</span>
-                <span className="dimmed grow">{shortenIds(message)}</span>
+                <span className="dimmed grow">
+                  <Message text={message} />
+                </span>
                 <span className="dimmed">
                   <RelativeTime ms={sinceMs} />
                 </span>
