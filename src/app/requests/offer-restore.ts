@@ -2,7 +2,7 @@
 import { ignoreFault } from '../../core/fault.ts';
 import type { RestoreCommand } from '../../core/request/commands.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
-import { findPolicyRule } from '../../core/trust/policy/policy-rule.ts';
+import { countsOwnApproval } from '../../core/trust/policy/policy-rule.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { choosePublishFlag } from '../../operations/requests/publish-flag.ts';
@@ -18,11 +18,7 @@ export async function offerRestore(ctx: OperationContext, { id }: { readonly id:
   const addresses = ctx.nodeNames.length > 1 ? stacks.map(formatStackAddress) : stacks;
   const trust = await loadAcceptedTrust(deps, () => deps.source.fetch()).catch(ignoreFault);
   const policy = trust?.chain.effective?.policy;
-  const rules = stacks.map((stack) => policy && findPolicyRule(policy, isGroup ? 'recover' : 'restore', stack)?.rule);
-  // With --approve, the command fails for a requester whose approval does not count.
-  const approves = rules.every(
-    (rule) => rule?.requesterMayApprove === true && rule.requesters.every((name) => rule.approvers?.includes(name)),
-  );
+  const approves = policy !== undefined && countsOwnApproval(policy, isGroup ? 'recover' : 'restore', stacks);
   const target = isGroup ? { stacks: addresses } : { stack: addresses[0]! };
   return { archive: read.id, target, approves, publish: choosePublishFlag(deps) };
 }

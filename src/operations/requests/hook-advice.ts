@@ -2,7 +2,8 @@
 // the archive, so no commit can repair them.
 import { formatRecoverCommand } from '../../core/request/recover-command.ts';
 import { formatRepeatedRestore } from '../../core/request/restore-command.ts';
-import type { Recover } from '../../core/spec/kinds/request.ts';
+import { getRuledOperation, listAffectedStacks, type Recover, type Request } from '../../core/spec/kinds/request.ts';
+import { countsOwnApproval } from '../../core/trust/policy/policy-rule.ts';
 import type { RecoverOutcome, RecoverStep } from '../../state/records/recover.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
@@ -10,7 +11,7 @@ import { listRecoverSteps } from '../../state/request-subjects.ts';
 import type { OperationContext } from '../context.ts';
 import { isReplaceable } from '../guards/stuck-rollback.ts';
 import { choosePublishFlag, withPublishFlag } from './publish-flag.ts';
-import { readReceiptRequest } from './read-receipt.ts';
+import { readReceiptPolicy, readReceiptRequest } from './read-receipt.ts';
 import { listAttempts } from './request-progress.ts';
 
 /** After the switch, RESTORE_FAILED comes from a hook that could not scale a service back. */
@@ -29,7 +30,18 @@ export function adviseOnFailedHooks(ctx: OperationContext, id: string, work: Req
     { ...request, ...withoutSafetyIfStuck(record), hooks: 'skip', reason: `a hook failed in ${id}` },
     { namesNodes: ctx.nodeNames.length > 1 },
   );
-  return [`${describeCondition(record)}to restore without the hooks, run \`${withPublishFlag(ctx.deps, command)}\``];
+  return [
+    `${describeCondition(record)}to restore without the hooks, run \`${withPublishFlag(ctx.deps, command + formatApproveFlag(ctx, id, request))}\``,
+  ];
+}
+
+/** Judges by the policy under which request `id` ran. */
+function formatApproveFlag({ deps }: OperationContext, id: string, request: Request): string {
+  const receipt = deps.trust?.ledger?.receipt(id);
+  const policy = receipt && readReceiptPolicy(receipt)?.policy;
+  return policy && countsOwnApproval(policy, getRuledOperation(request), listAffectedStacks(request))
+    ? ' --approve'
+    : '';
 }
 
 function hasFailedOnHook(record: RestoreRecord | null | undefined): boolean {
@@ -56,6 +68,7 @@ function adviseOnRecovery(
 ): readonly string[] {
   const { outcomes = {}, endedAtMs } = ctx.deps.state.request.recoveries.get(id) ?? {};
   if (!endedAtMs || request.hooks === 'skip') return [];
+  const approval = formatApproveFlag(ctx, id, request);
   const remarks: string[] = [];
   const failed: RecoverStep[] = [];
   const waiting: RecoverStep[] = [];
@@ -74,11 +87,11 @@ function adviseOnRecovery(
     if (isRestored && step.replaces) continue;
     const retry = { ...request, ...withoutSafetyIfStuck(restore), hooks: 'skip' as const };
     const command = formatRetry(ctx, retry, steps, [step], `a hook failed in ${id}`);
-    remarks.push(`${describeCondition(restore)}to recover ${target} without its hooks, run \`${command}\``);
+    remarks.push(`${describeCondition(restore)}to recover ${target} without its hooks, run \`${command}${approval}\``);
   }
   if (waiting.length === 0) return remarks;
   const command = formatRetry(ctx, request, steps, waiting, `the rest of ${id}`);
-  return [...remarks, `then recover the stacks that had to wait with \`${command}\``];
+  return [...remarks, `then recover the stacks that had to wait with \`${command}${approval}\``];
 }
 
 function formatRetry(

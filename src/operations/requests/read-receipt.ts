@@ -1,6 +1,6 @@
 // Reads a claimed request and its signers from its ledger receipt. A receipt authorises nothing.
 import type { Request } from '../../core/spec/kinds/request.ts';
-import { policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
+import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
 import { readRequest } from '../../core/trust/request/request-file.ts';
 import { verifyStatement } from '../../core/trust/statement.ts';
@@ -16,14 +16,18 @@ export interface RecordedSignature {
 export const readReceiptRequest = ({ id, requestBase64 }: Receipt): Request | null =>
   readRequest(`requests/${id}.yaml`, Buffer.from(requestBase64, 'base64')).file?.request ?? null;
 
+export function readReceiptPolicy(receipt: Receipt): PolicyVersion | null {
+  const bytes = Buffer.from(receipt.policyBase64, 'base64');
+  const number = Number(/^version:\s*(\d{1,4})\s*$/m.exec(bytes.toString('utf8'))?.[1] ?? 1);
+  return readPolicy({ path: policyPath(number), bytes }).version;
+}
+
 /** Verifies the statements with the policy and time of the claim, and omits those that fail. */
 export async function readReceiptSignatures(
   receipt: Receipt,
   clockSkewMs: number,
 ): Promise<readonly RecordedSignature[]> {
-  const bytes = Buffer.from(receipt.policyBase64, 'base64');
-  const number = Number(/^version:\s*(\d{1,4})\s*$/m.exec(bytes.toString('utf8'))?.[1] ?? 1);
-  const { version } = readPolicy({ path: policyPath(number), bytes });
+  const version = readReceiptPolicy(receipt);
   if (version === null) return [];
   const signers = await loadPolicySigners(version, new Uint8Array());
   const signatures: RecordedSignature[] = [];

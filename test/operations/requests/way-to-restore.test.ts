@@ -5,12 +5,20 @@ import { Fault } from '../../../src/core/fault.ts';
 import { formatRequest } from '../../../src/core/markdown/request.ts';
 import { formatRestoreCommand } from '../../../src/core/request/commands.ts';
 import { choosePublishFlag, type PublishSources } from '../../../src/operations/requests/publish-flag.ts';
+import * as receipts from '../../../src/operations/requests/read-receipt.ts';
 import { recordDrill } from '../../../src/state/failed-drills.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { COMPOSE, setUpRequests } from './signed-requests.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
 vi.mock('../../../src/operations/trust/trust-snapshot.ts', () => ({ loadTrustSnapshot: async () => trustMock.load() }));
+
+function buildPolicy(fields: object) {
+  const people = ['anna', 'bert'];
+  return {
+    rules: [{ operation: 'restore', stacks: ['*'], requesters: people, approvers: people, threshold: 2, ...fields }],
+  };
+}
 
 async function setUp() {
   const fixture = await setUpRequests(trustMock);
@@ -55,9 +63,12 @@ it('offers a request without the failed hooks that is pushed from the tip of the
     'stacks/shop/fail.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: exit 3\n',
   });
   await sim.apply();
+  vi.spyOn(receipts, 'readReceiptPolicy').mockReturnValue({
+    policy: buildPolicy({ requesterMayApprove: true }),
+  } as never);
   await sign('back', { archive: await backUp('shop') });
   await poll('back');
-  expect(ledger.snapshot('back')?.detail).toContain("--hooks skip --reason 'a hook failed in back' --push`");
+  expect(ledger.snapshot('back')?.detail).toContain("--hooks skip --reason 'a hook failed in back' --approve --push`");
 });
 
 it.each([
@@ -78,9 +89,7 @@ it.each([
 ])("offers the restore of an archive where the requester's approval %s", async (_what, fields, flags) => {
   const { app, sim, archive } = await setUp();
   Object.assign(sim.source.spec, { url: '/srv/fleet.git' });
-  const people = ['anna', 'bert'];
-  const rule = { operation: 'restore', stacks: ['*'], requesters: people, approvers: people, threshold: 2 };
-  trustMock.load = () => ({ chain: { effective: { policy: { rules: [{ ...rule, ...fields }] } } } });
+  trustMock.load = () => ({ chain: { effective: { policy: buildPolicy(fields) } } });
   const offer = await sim.run(app.requests.offerRestore({ id: archive.slice(0, 12) }));
   expect(formatRestoreCommand(offer)).toBe(`windlass request restore shop --archive ${archive}${flags}`);
 });

@@ -84,7 +84,7 @@ function printRequest(io: Io, row: CheckedRequest): void {
   io.print(`- **${row.id}**: ${row.state}, ${row.reason}${row.detail ? `: ${oneLine(row.detail)}` : ''}${suffix}`);
   if (row.asked) io.print(`  requested by ${row.asked}; approved by ${row.approved.join(', ') || 'nobody yet'}`);
   if (row.missing > 0)
-    io.print(`  missing ${row.missing} of ${row.mayStillSign.join(', ')}: \`windlass approve ${row.id} --push\``);
+    io.print(`  missing ${row.missing} of ${row.mayStillSign.join(', ')}: \`windlass approve ${row.id}\``);
   for (const warning of row.doubts) io.print(`  warning: ${warning}`);
   if (row.state === 'refused')
     io.print(`  ${getRequestHelp(row.reason as Parameters<typeof getRequestHelp>[0], row.id)}`);

@@ -28,6 +28,17 @@ export function findPolicyRule(
   return rule === undefined ? null : { index, rule };
 }
 
+/** Whether the approval of every possible requester counts. For any other requester, `request --approve` fails. */
+export const countsOwnApproval = (
+  policy: Pick<Policy, 'rules'>,
+  operation: RuledOperation,
+  stacks: readonly string[],
+): boolean =>
+  stacks.every((stack) => {
+    const rule = findPolicyRule(policy, operation, stack)?.rule;
+    return rule?.requesterMayApprove === true && rule.requesters.every((name) => rule.approvers?.includes(name));
+  });
+
 /** Lists the principals who may deploy a stack. The list is empty if no rule matches. */
 export const listDeploySigners = (policy: Policy, stack: string): readonly string[] =>
   findPolicyRule(policy, 'deploy', stack)?.rule.requesters ?? [];
