@@ -46,12 +46,14 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
   const applied = deps.store.applied(stack);
   const failing = selectFailure(deps, facts);
   const stalledWork = describeStackWait(deps, stack);
-  const snapshot = isPseudoStack(stack) ? null : await readCurrentFleet(ctx).catch(ignoreFault);
+  // The status is needed most while git, a disk or the node hangs.
+  const limit = <T>(work: Promise<T>) => withNodeTimeout(getNodeName(stack), work).catch(ignoreFault);
+  const snapshot = isPseudoStack(stack) ? null : await limit(readCurrentFleet(ctx));
   // Only an older commit knows the files of a stack that has left git.
   const hasLeft = snapshot && applied && !isDeclared(snapshot.fleet, stack);
-  const declaring = hasLeft ? await ctx.versions.readFleet(applied.revision).catch(ignoreFault) : snapshot;
+  const declaring = hasLeft ? await limit(ctx.versions.readFleet(applied.revision)) : snapshot;
   const findCommit = (revision: string): Promise<CommitSummary | null> =>
-    withNodeTimeout(getNodeName(stack), findLastChange(ctx, declaring?.fleet, stack, revision)).catch(ignoreFault);
+    limit(findLastChange(ctx, declaring?.fleet, stack, revision));
 
   const commit = applied && (await findCommit(applied.revision));
   const running = facts.running && { ...facts.running, ...(commit && { commit }) };

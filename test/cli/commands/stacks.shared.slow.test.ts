@@ -470,9 +470,9 @@ shop  True   Succeeded  ${revision}   True     False    0s   up to date with rev
     await run('suspend shop --until 2h --reason moving');
     const { out } = await run('get shop');
     expect(out).toMatch(
-      /^stack {5}shop\ndeployed {2}[0-9a-f]{12}, 0s ago\nservice {3}web {2}windlass-test\/busybox:1 {2}×1/,
+      /^stack {5}shop\ndeployed {2}[0-9a-f]{12} \(change\), 0s ago\nservice {3}web {2}windlass-test\/busybox:1 {2}×1/,
     );
-    expect(out).toMatch(/hold {6}suspended until \d{4}-.*: moving/);
+    expect(out).toMatch(/hold {6}suspended: moving, until \d{4}-/);
     expect(out).toMatch(/last run {2}deploy succeeded/);
     expect(out).toMatch(/CONDITION {3,}STATUS/);
     expect(await json('get shop')).toMatchObject({

@@ -1,6 +1,6 @@
 // A stack's services with their containers or Swarm tasks, and its conditions.
 
-import { Anchor, Group, Stack } from '@mantine/core';
+import { Anchor, Group, Stack, Text } from '@mantine/core';
 import { Boxes, RotateCw } from 'lucide-react';
 import type { ServiceInstance, ServiceStatus } from '../../../../src/app/stacks/services.ts';
 import type { InstanceUsage } from '../../../../src/app/stacks/usage.ts';
@@ -88,6 +88,7 @@ function ServiceCard({
   const canRestart = useMayAct(stack) && !isOneShot && instances.length > 0;
   const livePorts = instances.flatMap(({ ports }) => ports).filter(({ published }) => published > 0);
   const ports = formatPorts(livePorts.length > 0 ? livePorts : service.ports);
+  const obstacle = service.restartObstacle && `${name} is not running, and ${service.restartObstacle}`;
   return (
     <Panel title={name} actions={<StatusBadge tone={tone}>{label}</StatusBadge>}>
       <dl className="field-list">
@@ -148,7 +149,7 @@ function ServiceCard({
           <ActionButton
             stack={stack}
             action="restart"
-            obstacle={service.restartObstacle && `${name} is not running, and ${service.restartObstacle}`}
+            obstacle={obstacle}
             size="compact-sm"
             leftSection={<RotateCw size={14} />}
             aria-label={`Restart ${name}`}
@@ -158,6 +159,11 @@ function ServiceCard({
           </ActionButton>
         )}
       </Group>
+      {canRestart && obstacle && (
+        <Text size="xs" c="dimmed" mt={4}>
+          Disabled: Restart. <Message text={obstacle} />
+        </Text>
+      )}
     </Panel>
   );
 }
