@@ -113,7 +113,11 @@ describe('with a controller', () => {
       'maintenance',
       2,
     ]);
-    expect(JSON.parse((await remote('resume shop -o json')).out)).toEqual({ stack: 'shop', lifted: [hold] });
+    expect(JSON.parse((await remote('resume shop -o json')).out)).toEqual({
+      stack: 'shop',
+      lifted: [hold],
+      endsRollback: false,
+    });
     const backup = await sim.run(remote('backup shop'));
     expect(await server.app.backups.list({})).toMatchObject([{ id: backup.out.trim() }]);
     expect(backup.err).toMatch(/^reading volume data\n[\s\S]*^backed up shop: /m);

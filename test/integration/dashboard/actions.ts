@@ -36,6 +36,7 @@ export function describeActions(ui: Dashboard): void {
         await problem.getByRole('link', { name: 'Show diff' }).click();
         const failed = page.getByRole('region', { name: 'The change that failed' });
         await failed.getByRole('insertion').getByText(`the relay refuses us ${MARKUP}`).waitFor(SLOW);
+        await failed.getByText(`${subject} by Sample`).waitFor();
         await ui.checkLayout(page, 'stack-failing-diff');
 
         await findButton(page, 'Roll back').click();
@@ -86,6 +87,20 @@ export function describeActions(ui: Dashboard): void {
           .first()
           .waitFor();
         await ui.checkLayout(page, 'rolled-back');
+
+        await ui.sample.push({ [compose]: `${original}    hostname: relay\n` }, 'Name the relay');
+        await ui.sample.windlass('reconcile', names.mailer);
+        const story = page.getByRole('alert').filter({ hasText: 'Waiting change' });
+        await story.getByText('Name the relay by Sample').waitFor(SLOW);
+        await story.getByText(`${subject} by Sample`).waitFor();
+        await story.getByRole('link', { name: 'Show diff' }).click();
+        const waiting = page.getByRole('region', { name: 'The change that waits' });
+        await waiting.getByRole('insertion').getByText('relay').waitFor(SLOW);
+        await ui.checkLayout(page, 'waiting-fix');
+        await findButton(page, 'Next step: Resume').click();
+        await confirm(page, 'Resume');
+        await story.waitFor({ state: 'detached', ...SLOW });
+        expect(await page.getByText(/^Roll(ed back|back) to commit/).count()).toBe(0);
       } finally {
         await ui.sample.push({ [compose]: original }, 'Return to the old relay');
         await ui.sample.windlass('reconcile', names.mailer);
@@ -128,14 +143,13 @@ export function describeActions(ui: Dashboard): void {
       const page = await ui.open(`/stacks/${proxy}`, {
         theme: 'dark',
         async prepare(target) {
-          await target.route('**/overview', async (route) => {
+          await target.route(`**/stacks/${proxy}`, async (route) => {
             const json = await (await route.fetch()).json();
-            json.change.url = url;
-            json.problem = {
+            json.summary.failed = { state: 'deployed', commit: { ...json.summary.running.commit, url } };
+            json.summary.problem = {
               level: 'error',
               reason: 'CrashLoop',
               message: 'service proxy keeps restarting',
-              help: 'check the logs',
               sinceMs: Date.now(),
             };
             await route.fulfill({ json });

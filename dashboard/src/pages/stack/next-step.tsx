@@ -4,6 +4,7 @@ import { Button } from '@mantine/core';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { formatAccept } from '../../../../src/core/start-check/stake.ts';
 import type { NextStep } from '../../../../src/core/status/next-step.ts';
+import { formatAcknowledge } from '../../../../src/core/storage/record.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { Message } from '../../components/message.tsx';
 import { stackHref } from '../../frame/location.ts';
@@ -25,7 +26,7 @@ export const showTabs = (): void => document.querySelector('.stack-tabs')?.scrol
 
 /** Returns the shortcut for each command that this user can have the page carry out now. */
 function useShortcuts({ status, actions: { propose, run } }: Props): ReadonlyMap<string, Shortcut> {
-  const { name: stack, startHold, attempt } = status;
+  const { name: stack, startHold, attempt, leftBehind } = status;
   const refusals = useRefusals(stack).data;
   const [isReconciler, isOperator] = [useMayAct(stack, 'reconciler'), useMayAct(stack)];
   const openTab = (tab: string) => () => {
@@ -49,6 +50,10 @@ function useShortcuts({ status, actions: { propose, run } }: Props): ReadonlyMap
     const skip: Shortcut = ['Skip the rehearsal', () => propose({ action: 'skipRehearsal', commit: attempt.revision })];
     shortcuts.set(`windlass reconcile ${stack} --skip-rehearsal`, skip);
   }
+  if (leftBehind) {
+    const shown = leftBehind.map(({ message }) => message);
+    shortcuts.set(formatAcknowledge(stack), ['Acknowledge', () => propose({ action: 'acknowledge', shown })]);
+  }
   if (startHold) {
     const accept: Shortcut = [nameAcceptance(startHold), () => propose({ action: 'accept', hold: startHold })];
     shortcuts.set(formatAccept(stack, startHold.flags), accept);
@@ -65,7 +70,7 @@ export function NextStepLine(props: Props) {
         const [label, onClick] = shortcuts.get(command) ?? [];
         if (!label) return <Message key={index} text={part} />;
         return (
-          <Button key={index} size="compact-xs" variant="default" title={command} onClick={onClick}>
+          <Button key={index} size="compact-xs" variant="default" aria-label={`Next step: ${label}`} onClick={onClick}>
             {label}
           </Button>
         );

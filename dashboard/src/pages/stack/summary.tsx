@@ -177,12 +177,12 @@ const ACTION_NAMES: Readonly<Record<keyof Refusals, string>> = {
 };
 
 /** Says why buttons are disabled, because a tooltip does not show on a touch screen or for the keyboard. */
-function DisabledActions({ status: { name, applied, jobs, summary } }: Pick<Props, 'status'>) {
+function DisabledActions({ status: { name, applied, jobs, holds, summary } }: Pick<Props, 'status'>) {
   const refusals = useRefusals(name).data;
   if (!useMayAct(name) || !refusals) return null;
   const offered: (keyof Refusals)[] = applied ? ['rollback', 'backup', 'restart'] : [];
   if (applied && jobs) offered.push('job');
-  if (summary.holds.length > 0) offered.push('resume');
+  if (holds.length > 0 || summary.holds.some(({ rollback }) => rollback)) offered.push('resume');
   const reasons = Map.groupBy(
     offered.filter((action) => refusals[action]),
     (action) => `${refusals[action]?.message}; ${refusals[action]?.help}`,
