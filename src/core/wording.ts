@@ -14,6 +14,8 @@ export interface Wording {
 /** Maps each meaning to the wordings that say it. Declare a table with `satisfies WordingTable` to keep its keys. */
 export type WordingTable = Readonly<Record<string, readonly Wording[]>>;
 
+export const wording = (pattern: RegExp, ...seenIn: readonly string[]): Wording => ({ pattern, seenIn });
+
 /** Returns the match of the first of the wordings that the text contains. */
 export function matchWording(wordings: readonly Wording[], text: string): RegExpExecArray | null {
   for (const { pattern } of wordings) {

@@ -26,8 +26,11 @@ export interface Swarm {
   readNodeId(signal?: AbortSignal): Promise<string | null>;
   /** Like `ContainerEngine.readRegistryDigest`, for whichever manager answers. */
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
-  /** Fetches an image's manifest, which counts as a pull. Returns null if the registry cannot tell. */
-  resolveImage(reference: string, signal: AbortSignal): Promise<RegistryImage | null>;
+  /**
+   * Fetches an image's manifest, which counts as a pull. Returns null if the registry cannot tell. `note` receives the
+   * registry's refusal and whose login was used, which a node that is refused later does not report.
+   */
+  resolveImage(reference: string, signal: AbortSignal, note?: (line: string) => void): Promise<RegistryImage | null>;
   /** Passes on the registry credentials of the image. Returns the ID. */
   createService(spec: ServiceSpec, signal: AbortSignal): Promise<string>;
   /** Passes on the registry credentials of the image. Returns false if the service has changed since it was observed. */

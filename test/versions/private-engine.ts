@@ -40,6 +40,8 @@ export interface PrivateEngine {
 export interface PrivateEngineOptions {
   /** `classic` is the distribution's engine. The default is Engine 28 or newer with the containerd image store. */
   readonly pair?: 'classic' | 'newest';
+  /** Settings of daemon.json that replace the defaults, such as `features` for the other image store. */
+  readonly config?: Readonly<Record<string, unknown>>;
   /** The images to copy from the machine's own engine. The default is all test images. */
   readonly images?: readonly string[];
   /** Keeps the engine running after this process exits. */
@@ -129,7 +131,7 @@ export async function stopPrivateEngine(folder: string): Promise<void> {
   removeCgroups(basename(folder));
 }
 
-function writeConfig(folder: string, { pair }: PrivateEngineOptions): void {
+function writeConfig(folder: string, { pair, config: settings }: PrivateEngineOptions): void {
   mkdirSync(join(folder, 'data'));
   const config = {
     hosts: [getHost(folder)],
@@ -141,6 +143,7 @@ function writeConfig(folder: string, { pair }: PrivateEngineOptions): void {
     'default-address-pools': [{ base: '10.221.0.0/16', size: 28 }],
     'shutdown-timeout': 5,
     features: { 'containerd-snapshotter': pair !== 'classic' },
+    ...settings,
   };
   writeFileSync(getConfigPath(folder), JSON.stringify(config));
 }

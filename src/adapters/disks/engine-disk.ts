@@ -1,5 +1,8 @@
 // Measures the disk of an engine's data root, what images and the build cache take of it, and its host's free memory.
+
 import { freemem } from 'node:os';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
+import { hasWording } from '../../core/wording.ts';
 import type { EngineDisk } from '../../ports/disks.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import type { EngineLayout } from '../docker/engine-layout.ts';
@@ -25,7 +28,9 @@ export function openEngineDisk(
     reader
       .measureDisk(path)
       .catch((error: Error) =>
-        /no space left on device/i.test(error.message) ? { freeBytes: 0, totalBytes: null } : Promise.reject(error),
+        hasWording(DOCKER_WORDINGS.diskFull, error.message)
+          ? { freeBytes: 0, totalBytes: null }
+          : Promise.reject(error),
       );
   return {
     async measure() {

@@ -2,11 +2,13 @@
 
 import { availableParallelism } from 'node:os';
 import { awaitAll, Semaphore } from '../../core/async/concurrency.ts';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
+import { hasWording } from '../../core/wording.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type {
   ContainerEngine,
@@ -215,7 +217,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         signal,
       });
     } catch (error) {
-      if (!(error instanceof Fault) || !/already in progress/.test(error.message)) throw error;
+      if (!(error instanceof Fault) || !hasWording(DOCKER_WORDINGS.removalInProgress, error.message)) throw error;
       await waitUntilRemoved(id, signal);
     }
   }

@@ -1,66 +1,41 @@
-// Maps the error messages of Docker and Compose to Faults. The first matching pattern wins.
+// Maps the error messages of Docker and Compose to Faults. The first matching rule wins.
+
+import { COMPOSE_WORDINGS } from '../../core/compose/compose-wordings.ts';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { Fault, type FaultCode, type FaultData } from '../../core/fault.ts';
+import { matchWording, type Wording } from '../../core/wording.ts';
+import { REGISTRY_WORDINGS } from './registry-wordings.ts';
 
 interface ErrorRule {
-  readonly pattern: RegExp;
+  readonly wordings: readonly Wording[];
   readonly code: FaultCode;
-  /** Fixed data for the Fault. The pattern's named groups are added to it. */
+  /** Fixed data for the Fault. The wording's named groups are added to it. */
   readonly data?: FaultData;
 }
 
+const refusal = (wordings: readonly Wording[], reason: string): ErrorRule => ({
+  wordings,
+  code: 'ENGINE_REFUSED',
+  data: { reason },
+});
+
 const ERROR_RULES: readonly ErrorRule[] = [
-  {
-    pattern: /cannot connect to the docker daemon|error during connect:|failed to connect to the docker api/i,
-    code: 'ENGINE_UNREACHABLE',
-  },
-  { pattern: /no such image: (?<image>\S+)/i, code: 'IMAGE_MISSING' },
-  { pattern: /pull access denied for (?<image>[^\s,]+)/i, code: 'IMAGE_MISSING' },
-  {
-    pattern: /manifest for (?<image>\S+) not found|manifest unknown|repository (?<repository>\S+) not found/i,
-    code: 'IMAGE_MISSING',
-  },
-  // This is the wording of the containerd image store.
-  { pattern: /failed to resolve reference "(?<image>[^"]+)": \S+: not found/i, code: 'IMAGE_MISSING' },
-  { pattern: /bind for (?:(?<hostIp>\S+):)?(?<port>\d+) failed: port is already allocated/i, code: 'PORT_TAKEN' },
-  {
-    pattern: /listen (?<protocol>tcp|udp|sctp)[46]? (?<hostIp>\S*):(?<port>\d+): bind: address already in use/i,
-    code: 'PORT_TAKEN',
-  },
-  {
-    pattern: /failed to bind host port (?:for )?(?<hostIp>\S*?):(?<port>\d+)[:/].*address already in use/i,
-    code: 'PORT_TAKEN',
-  },
-  { pattern: /exposing port (?<protocol>tcp|udp) (?<hostIp>\S*):(?<port>\d+)/i, code: 'PORT_TAKEN' },
-  // The engine's address allocator writes a capital A, and the errors about ports do not.
-  { pattern: /Address already in use/, code: 'PORT_TAKEN', data: { reason: 'address-taken' } },
-  { pattern: /address already in use/i, code: 'PORT_TAKEN' },
-  { pattern: /network (?<network>\S+) was found but has incorrect label/i, code: 'NETWORK_CONFLICT' },
-  { pattern: /network (?<network>\S+) is ambiguous/i, code: 'NETWORK_CONFLICT' },
-  { pattern: /volume "?(?<volume>[^\s"]+)"? exists but doesn't match configuration/i, code: 'VOLUME_CHANGED' },
-  { pattern: /container (?<container>\S+) is unhealthy/i, code: 'SERVICE_UNHEALTHY' },
-  {
-    pattern: /service "(?<service>[^"]+)" didn't complete successfully: exit (?<exitCode>\d+)/i,
-    code: 'ONE_SHOT_FAILED',
-  },
-  { pattern: /container (?<container>\S+) exited \((?<exitCode>\d+)\)/i, code: 'SERVICE_CRASHED' },
-  { pattern: /feature require docker engine v\d|client version \S+ is too (?:new|old)/i, code: 'ENGINE_TOO_OLD' },
-  {
-    pattern: /container name "\/?(?<name>[^"]+)" is already in use by container "?(?<container>\w+)/i,
-    code: 'ENGINE_REFUSED',
-    data: { reason: 'name-taken' },
-  },
-  { pattern: /is paused|paused container/i, code: 'ENGINE_REFUSED', data: { reason: 'paused' } },
-  {
-    pattern: /bind source path does not exist: (?<path>.+)/i,
-    code: 'ENGINE_REFUSED',
-    data: { reason: 'mount-missing' },
-  },
-  {
-    pattern: /non-overlapping ipv4 address pool|address pools have been fully subnetted|pool overlaps with other one/i,
-    code: 'ENGINE_REFUSED',
-    data: { reason: 'address-pool' },
-  },
-  { pattern: /no space left on device/i, code: 'ENGINE_REFUSED', data: { reason: 'disk-full' } },
+  { wordings: DOCKER_WORDINGS.unreachable, code: 'ENGINE_UNREACHABLE' },
+  { wordings: [...DOCKER_WORDINGS.noImage, ...REGISTRY_WORDINGS.noImage], code: 'IMAGE_MISSING' },
+  { wordings: DOCKER_WORDINGS.portTaken, code: 'PORT_TAKEN' },
+  { wordings: DOCKER_WORDINGS.addressTaken, code: 'PORT_TAKEN', data: { reason: 'address-taken' } },
+  { wordings: DOCKER_WORDINGS.unnamedPortTaken, code: 'PORT_TAKEN' },
+  { wordings: [...COMPOSE_WORDINGS.foreignNetwork, ...DOCKER_WORDINGS.ambiguousNetwork], code: 'NETWORK_CONFLICT' },
+  { wordings: COMPOSE_WORDINGS.volumeChanged, code: 'VOLUME_CHANGED' },
+  { wordings: COMPOSE_WORDINGS.unhealthy, code: 'SERVICE_UNHEALTHY' },
+  { wordings: COMPOSE_WORDINGS.oneShotFailed, code: 'ONE_SHOT_FAILED' },
+  { wordings: COMPOSE_WORDINGS.exited, code: 'SERVICE_CRASHED' },
+  { wordings: [...COMPOSE_WORDINGS.engineTooOld, ...DOCKER_WORDINGS.apiMismatch], code: 'ENGINE_TOO_OLD' },
+  refusal(DOCKER_WORDINGS.nameTaken, 'name-taken'),
+  refusal(DOCKER_WORDINGS.paused, 'paused'),
+  refusal(DOCKER_WORDINGS.noBindSource, 'mount-missing'),
+  refusal([...DOCKER_WORDINGS.noSubnetLeft, ...DOCKER_WORDINGS.subnetOverlaps], 'address-pool'),
+  refusal(DOCKER_WORDINGS.diskFull, 'disk-full'),
 ];
 
 const NUMERIC_GROUPS = new Set(['port', 'exitCode']);
@@ -68,11 +43,11 @@ const NUMERIC_GROUPS = new Set(['port', 'exitCode']);
 /** The endpoint ID differs on every attempt. Removing it lets a repeated failure be recognised as the same one. */
 const stripEndpointIds = (message: string): string => message.replace(/(on endpoint \S+) \([0-9a-f]{64}\)/g, '$1');
 
-/** Uses the `fallback` code if no pattern matches. */
+/** Uses the `fallback` code and the message as it came if no rule matches. */
 export function classifyEngineError(engineMessage: string, fallback: FaultCode, data: FaultData = {}): Fault {
   const message = stripEndpointIds(engineMessage);
   for (const rule of ERROR_RULES) {
-    const match = rule.pattern.exec(message);
+    const match = matchWording(rule.wordings, message);
     if (match === null) continue;
     const named: Record<string, string | number> = {};
     for (const [name, value] of Object.entries(match.groups ?? {})) {

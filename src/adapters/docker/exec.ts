@@ -3,7 +3,9 @@
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { Fault } from '../../core/fault.ts';
+import { hasWording } from '../../core/wording.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ExecInput, RunResult } from '../../ports/container-engine.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
@@ -342,7 +344,8 @@ async function signalMarked(
   }).catch((error: unknown) => {
     // A stopped container has no processes left, but a paused one still does.
     const status = error instanceof Fault ? error.data['status'] : null;
-    if (status === 404 || (status === 409 && !/is paused/i.test((error as Fault).message))) return null;
+    if (status === 404 || (status === 409 && !hasWording(DOCKER_WORDINGS.paused, (error as Fault).message)))
+      return null;
     throw error;
   });
   if (execId === null) return true;
@@ -379,10 +382,10 @@ function signalMarkedOnHost(marker: string, signalName: string, id: string): boo
 function getStartFailureCode(error: unknown): number | null {
   if (
     !(error instanceof Fault) ||
-    !/OCI runtime exec failed|exec failed|executable file not found/i.test(error.message)
+    !hasWording([...DOCKER_WORDINGS.execFailed, ...DOCKER_WORDINGS.noProgram], error.message)
   )
     return null;
-  return /permission denied/i.test(error.message) ? 126 : 127;
+  return hasWording(DOCKER_WORDINGS.programDenied, error.message) ? 126 : 127;
 }
 
 function createKillFault(id: string): Fault {

@@ -65,7 +65,11 @@ async function assertPlatform(client: ApiClient, image: string, platform: string
   const isSinglePlatform = /\.manifest\.v\d/.test(Descriptor?.mediaType ?? '');
   const [, wanted = ''] = platform.split('/');
   if (isSinglePlatform && ARCHITECTURES.has(wanted) && ARCHITECTURES.has(Architecture ?? '') && wanted !== Architecture)
-    throw createPullFault(image, `it exists only for ${Os}/${Architecture}, and not for ${platform}`);
+    throw new Fault(
+      'IMAGE_PULL_FAILED',
+      `cannot pull ${image}: it exists only for ${Os}/${Architecture}, and not for ${platform}`,
+      { data: { image, platform } },
+    );
 }
 
 /** The API has deprecated `error` in favour of `errorDetail`, which may consist of only a code. */

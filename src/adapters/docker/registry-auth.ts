@@ -1,10 +1,14 @@
 // Reads registry credentials from the Docker CLI's configuration. They are read for each pull and never stored.
+
 import { join } from 'node:path';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { Fault } from '../../core/fault.ts';
 import { quoteWord } from '../../core/request/commands.ts';
+import { hasWording, type Wording } from '../../core/wording.ts';
 import type { Run } from '../process/run.ts';
 import { type Environment, getDockerConfigDir, readDockerConfig } from './api/endpoint.ts';
 import { runCredentialHelper } from './credential-helper.ts';
+import { REGISTRY_WORDINGS } from './registry-wordings.ts';
 
 export interface Credentials {
   readonly username?: string;
@@ -22,8 +26,6 @@ export interface RegistryAccess {
 }
 
 export const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
-/** How engines and registries word a missing or insufficient login. */
-const LOGIN_REFUSED = /unauthorized|authentication required|no basic auth|(?<!permission )\bdenied\b|403 Forbidden/i;
 
 /**
  * Calls `request` with the X-Registry-Auth header for an image. The image may be public, so a broken credential helper
@@ -43,26 +45,41 @@ export async function withRegistryAuth<T>(
   } catch (error) {
     if (!(error instanceof Fault) || signal.aborted || error.code === 'ENGINE_UNREACHABLE') throw error;
     // Registries report a private image as missing to a client without credentials.
-    if (credentialHelper !== undefined)
-      throw new Fault('IMAGE_PULL_FAILED', `${error.message}; ${credentialHelper}`, {
-        data: { ...error.data, credentialHelper },
-        cause: error,
-      });
-    if (!LOGIN_REFUSED.test(error.message.replaceAll(image, ''))) throw error;
-    const login = describeLogin(image, getDockerConfigDir(environment), auth !== null);
-    throw new Fault(error.code, `${error.message}; ${login}`, { data: error.data, cause: error });
+    const fault =
+      credentialHelper === undefined
+        ? error
+        : new Fault('IMAGE_PULL_FAILED', `${error.message}; ${credentialHelper}`, {
+            data: { ...error.data, credentialHelper },
+            cause: error,
+          });
+    throw addLogin(fault, image, environment, auth !== null);
   }
 }
 
-/** People usually log in as themselves, while the service runs as root and reads root's configuration. */
-function describeLogin(image: string, folder: string, hasLogin: boolean): string {
+/**
+ * Adds to a registry's refusal whose login was used. People usually log in as themselves, while the service runs as root
+ * and reads root's configuration. Only a refusal that is known to depend on the login also gets the command to log in.
+ * Returns the same fault if no registry has refused anything.
+ */
+export function addLogin(fault: Fault, image: string, environment: Environment, hasLogin: boolean): Fault {
+  const says = (wordings: readonly Wording[]): boolean => hasWording(wordings, fault.message.replaceAll(image, ''));
+  const isLocal = fault.code.startsWith('ENGINE_') || 'platform' in fault.data || says(DOCKER_WORDINGS.diskFull);
+  const isRefused = says(REGISTRY_WORDINGS.loginRefused) || says(REGISTRY_WORDINGS.denied);
+  const isLimited = says(REGISTRY_WORDINGS.rateLimited);
+  if (isLocal || (says(REGISTRY_WORDINGS.unreachable) && !isRefused && !isLimited)) return fault;
+  const folder = getDockerConfigDir(environment);
   const registry = getImageRegistry(image).replace(DEFAULT_REGISTRY, 'docker.io');
   const option = folder === '/root/.docker' ? '' : ` --config ${quoteWord(folder)}`;
   const command = `docker${option} login ${registry}`;
   const uid = process.getuid?.();
-  const [user, cure] = uid === 0 ? ['root', `\`sudo ${command}\``] : [`user ${uid}`, `\`${command}\` as that user`];
+  const [user, login] = uid === 0 ? ['root', `\`sudo ${command}\``] : [`user ${uid}`, `\`${command}\` as that user`];
   const finding = `${hasLogin ? 'used the' : 'found no'} login for ${registry} in ${join(folder, 'config.json')}`;
-  return `Windlass runs as ${user} and ${finding}; if the image's name is right, run ${cure} on the controller's host`;
+  const parts = [fault.message, `Windlass runs as ${user} and ${finding}`];
+  if (isLimited && !hasLogin)
+    parts.push(`if a login raises the registry's limit, run ${login} on the controller's host`);
+  if (isRefused && !isLimited && !('credentialHelper' in fault.data))
+    parts.push(`if the image's name is right, run ${login} on the controller's host`);
+  return new Fault(fault.code, parts.join('; '), { data: fault.data, cause: fault });
 }
 
 /** Returns the X-Registry-Auth header for an image, or null for an anonymous pull. */

@@ -1,12 +1,15 @@
 // Reads an image's digest from its registry: with HEAD where this process reaches the same registry as the engine, and
 // otherwise through the engine.
+
 import { Fault } from '../../core/fault.ts';
 import { getRepository } from '../../core/images/pins.ts';
 import { type RegistryImage, toSwarmPlatforms } from '../../core/swarm/platforms.ts';
+import { hasWording } from '../../core/wording.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import type { Environment } from './api/endpoint.ts';
 import { splitImage } from './image-pull.ts';
 import { DEFAULT_REGISTRY, decodeRegistryAuth, getImageRegistry } from './registry-auth.ts';
+import { REGISTRY_WORDINGS } from './registry-wordings.ts';
 
 const REGISTRY_DEADLINE_MS = 60_000;
 /**
@@ -16,10 +19,6 @@ const REGISTRY_DEADLINE_MS = 60_000;
 const UNREACHABLE_MS = 5 * 60_000;
 const DIGEST = /^sha(256|384|512):[0-9a-f]{64,128}$/;
 const LOOPBACK = /^(?:(?:.+\.)?localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
-/** Docker Hub and others deny access to a repository that does not exist, even after a successful login. */
-const UNKNOWN_MANIFEST = /manifest unknown|name unknown|not found|access to the resource is denied|insufficient_scope/i;
-/** Any other denial of a request with credentials may mean that they have expired, which must fail the check. */
-const DENIED = /(?<!permission )\bdenied\b/i;
 
 /** The engine contacts the registry, so its certificates, proxy and insecure registries apply as they do to a pull. */
 export async function inspectRegistryImage(
@@ -28,9 +27,11 @@ export async function inspectRegistryImage(
   auth: string | null,
   signal: AbortSignal,
 ): Promise<RegistryImage> {
+  // Any other denial of a request with credentials may mean that they have expired, which must fail the check.
+  const unknown = [...REGISTRY_WORDINGS.unknownManifest, ...(auth === null ? REGISTRY_WORDINGS.denied : [])];
   const createFault = (reason: string): Fault =>
     new Fault('IMAGE_PULL_FAILED', `cannot check ${image} in its registry: ${reason}`, {
-      data: { image, isUnknown: UNKNOWN_MANIFEST.test(reason) || (auth === null && DENIED.test(reason)) },
+      data: { image, isUnknown: hasWording(unknown, reason) },
     });
   const response = await client
     .json<{

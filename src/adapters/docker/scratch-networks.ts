@@ -1,11 +1,14 @@
 // Gives the networks of a temporary stack a subnet when the engine's address pools, which by default hold only about
 // thirty, are used up. The engine checks such a subnet against its own networks, but not against the host's routes.
+
 import { type ComposeNetwork, parseEscapedProject } from '../../core/compose/project.ts';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { toNetworkSpec } from '../../core/render/network-spec.ts';
 import { isScratchNetwork, listSpareSubnets, parseRoutes } from '../../core/spare-subnets.ts';
 import { lacksSubnets } from '../../core/status/circumstance.ts';
 import type { NamedSpec } from '../../core/swarm/objects.ts';
+import { hasWording } from '../../core/wording.ts';
 import type { UpInput } from '../../ports/container-engine.ts';
 import type { ApiClient } from './api/client.ts';
 import { type ApiNetwork, composeLabel } from './api/objects.ts';
@@ -60,7 +63,7 @@ export class ScratchNetworks {
       try {
         return await this.#send({ ...spec, IPAM: { Config: [{ Subnet: subnet }] } }, signal);
       } catch (error) {
-        if (!(error instanceof Fault && /overlap/i.test(error.message))) throw error;
+        if (!(error instanceof Fault && hasWording(DOCKER_WORDINGS.subnetOverlaps, error.message))) throw error;
       }
     throw new Fault('ENGINE_REFUSED', `no subnet is free for a copy; ${CURE} (${refusal.message})`, {
       data: { reason: 'address-pool' },

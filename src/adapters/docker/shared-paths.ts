@@ -1,10 +1,13 @@
 // Checks that Windlass in a container and the engine see the same directories. The engine resolves bind sources on its
 // own host, so a state directory that exists only in the container would give services empty mounts.
+
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { Fault } from '../../core/fault.ts';
+import { hasWording } from '../../core/wording.ts';
 import { type ApiClient, openApiClient } from './api/client.ts';
 import type { EngineHost } from './api/endpoint.ts';
 
@@ -97,5 +100,5 @@ export async function probeBindSources(
     accept: [400, 403, 404],
   });
   if (status === 403) return 'forbidden';
-  return status === 400 && body.includes('bind source path does not exist') ? 'missing' : 'other';
+  return status === 400 && hasWording(DOCKER_WORDINGS.noBindSource, body.toString('utf8')) ? 'missing' : 'other';
 }

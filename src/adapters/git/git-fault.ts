@@ -1,100 +1,104 @@
-// Maps git's error output to Faults. The first matching pattern wins.
+// Maps git's error output to Faults. The first matching rule wins, and without one the output is shown as it came.
+
 import { Fault, type FaultCode, getErrorMessage } from '../../core/fault.ts';
+import { hasWording, matchWording, type Wording } from '../../core/wording.ts';
 import { ProcessError } from '../process/run.ts';
+import { SSH_WORDINGS } from '../process/ssh-wordings.ts';
+import { GIT_WORDINGS } from './git-wordings.ts';
 
 interface ErrorRule {
-  readonly pattern: RegExp;
+  readonly wordings: readonly Wording[];
   readonly code: FaultCode;
   readonly summary: string;
-  /** What was not accepted, if other credentials or host keys could help. */
-  readonly refused?: 'login' | 'host key' | 'repository';
+  /** What was not accepted, if other credentials, another host key or another address could help. */
+  readonly refused?: 'login' | 'host key' | 'repository' | 'connection';
 }
-
-const REDIRECT = /(returned error: |HTTP )30[12378]\b/i;
 
 const ERROR_RULES: readonly ErrorRule[] = [
   {
-    pattern: /couldn't find remote ref|no such ref was fetched|Remote branch .* not found/i,
+    wordings: GIT_WORDINGS.noRemoteRef,
     code: 'GIT_REF_MISSING',
     summary: 'the source has no such branch',
   },
   {
-    pattern: /mismatched algorithms|unsupported object format|unknown object format|object format mismatch/i,
+    wordings: GIT_WORDINGS.otherHash,
     code: 'GIT_REFUSED',
     summary: 'the source is a SHA-256 repository; Windlass reads SHA-1 repositories',
   },
   {
-    pattern: /shallow update not allowed|shallow root/i,
+    wordings: [...GIT_WORDINGS.shallowUpdate, ...GIT_WORDINGS.shallowRoots],
     code: 'GIT_REFUSED',
     summary: 'the source is a shallow clone; run `git fetch --unshallow` in it',
   },
   {
-    pattern:
-      /No space left on device|Disk quota exceeded|unable to write (sha1|loose object|file)|Read-only file system/i,
+    wordings: GIT_WORDINGS.cannotWrite,
     code: 'FILES_FAILED',
     summary: 'cannot write to the mirror',
   },
   {
-    pattern: /over limit|out of memory|exceeds maximum allowed size|object too large/i,
+    wordings: GIT_WORDINGS.tooLarge,
     code: 'GIT_TOO_LARGE',
     summary: 'the source contains an object that is too large to fetch',
   },
   {
-    pattern: /Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|No .* host key is known/i,
+    wordings: [...SSH_WORDINGS.hostKeyChanged, ...SSH_WORDINGS.hostKeyRefused],
     code: 'GIT_AUTH',
     refused: 'host key',
     summary:
       "the SSH host key is unknown or has changed; verify the output of `ssh-keyscan HOST`, save it as a known hosts file, and set the source's `knownHostsFile` in windlass.yaml to that file (~/.ssh is not read)",
   },
   {
-    pattern:
-      /Authentication failed|could not read (Username|Password)|invalid credentials|Permission denied \(|HTTP Basic: Access denied|(returned error: |HTTP )(401|403)\b|terminal prompts disabled|Permission to .* denied/i,
+    wordings: [...GIT_WORDINGS.noLogin, ...GIT_WORDINGS.loginRefused, ...SSH_WORDINGS.keyRefused],
     code: 'GIT_AUTH',
     refused: 'login',
     summary: 'authentication failed',
   },
   {
-    // Forges answer like this for a private repository too, so as not to reveal that it exists.
-    pattern: /repository (?:'.*' )?not found|project you were looking for could not be found|Cannot find repository/i,
+    wordings: GIT_WORDINGS.noRepository,
     code: 'GIT_UNREACHABLE',
     refused: 'repository',
     summary: 'the repository does not exist, or is private and needs other credentials',
   },
   {
-    pattern: /dubious ownership/i,
+    wordings: GIT_WORDINGS.otherOwner,
     code: 'GIT_AUTH',
     summary: 'the source folder is owned by another user',
   },
   {
-    pattern: REDIRECT,
+    wordings: GIT_WORDINGS.redirect,
     code: 'GIT_REFUSED',
     summary: 'the source redirects to another address, and credentials are not forwarded; update the source URL',
   },
   {
-    pattern: /fsck error|error in object|badTree|hasDotgit|treeNotSorted|duplicateEntries|malformed|broken at object/i,
+    wordings: GIT_WORDINGS.malformedObject,
     code: 'GIT_REFUSED',
     summary: 'the source contains a malformed object',
   },
   {
-    pattern:
-      /did not send all necessary objects|corruption on the remote side|unresolved deltas|missing blob|missing tree|bad object|unable to read tree|early EOF in|not our ref/i,
+    wordings: GIT_WORDINGS.objectsMissing,
     code: 'GIT_OBJECT_MISSING',
     summary: 'the source did not send all objects of the commit',
+  },
+  {
+    wordings: [...GIT_WORDINGS.unreachable, ...SSH_WORDINGS.unreachable],
+    code: 'GIT_UNREACHABLE',
+    refused: 'connection',
+    summary: 'cannot reach the source; check its address and the network',
   },
 ];
 
 export function isRedirect(stderr: string): boolean {
-  return REDIRECT.test(stderr);
+  return hasWording(GIT_WORDINGS.redirect, stderr);
 }
 
 /** Detects a lock that another process holds briefly, so the fetch can be retried. */
 export function isLockContention(stderr: string): boolean {
-  return /\.lock': File exists|cannot lock ref|Unable to create .*\.lock/i.test(stderr);
+  return hasWording(GIT_WORDINGS.lockHeld, stderr);
 }
 
 /** Detects a fetch from a shallow repository, which exits with 0 without updating the ref. */
 export function isShallowRejection(stderr: string): boolean {
-  return /shallow roots are not allowed/i.test(stderr);
+  return hasWording(GIT_WORDINGS.shallowRoots, stderr);
 }
 
 /**
@@ -102,13 +106,13 @@ export function isShallowRejection(stderr: string): boolean {
  * history must not block the fetch; the parsers reject it if it is ever used.
  */
 export function findMalformedHeaderOid(stderr: string): string | null {
-  return /\bobject ([0-9a-f]{40}): (?:nulInHeader|unterminatedHeader)\b/i.exec(stderr)?.[1] ?? null;
+  return matchWording(GIT_WORDINGS.malformedHeader, stderr)?.[1] ?? null;
 }
 
 /** `stderr` is redacted already. */
 export function toFetchFault(source: string, stderr: string): Fault {
   const gitMessage = summarise(stderr);
-  const rule = ERROR_RULES.find(({ pattern }) => pattern.test(stderr));
+  const rule = ERROR_RULES.find(({ wordings }) => hasWording(wordings, stderr));
   const code = rule?.code ?? 'GIT_UNREACHABLE';
   const summary = rule?.summary ?? 'cannot fetch the source';
   return new Fault(code, `${source}: ${summary}${gitMessage === '' ? '' : ` (git: ${gitMessage})`}`, {

@@ -1,11 +1,14 @@
 // Answers questions about the mirror's commits, ancestry and tags. Long history walks are left to the git client.
+
 import { Fault, ignoreCodes } from '../../core/fault.ts';
+import { hasWording } from '../../core/wording.ts';
 import type { FileChange } from '../../ports/clone.ts';
 import type { CommitFacts, ListedTag, MirroredTag } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from './folder-history.ts';
 import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
 import { toGitProcessFault } from './git-fault.ts';
+import { GIT_WORDINGS } from './git-wordings.ts';
 import { TAG_REFS } from './mirror.ts';
 import { isOid, type ObjectReader, requireOid } from './objects/object-reader.ts';
 import { parseCommitFacts, parseParentsLeniently } from './objects/parse-commit.ts';
@@ -198,7 +201,7 @@ export class MirrorHistory {
     if (result.exitCode === 1) return false;
     // A commit that the mirror lacks is not an ancestor. Git reports a damaged commit in the same way, so check which
     // it is.
-    if (!/Not a valid (commit|object) name/i.test(result.stderr)) throw this.#toQueryFault(result);
+    if (!hasWording(GIT_WORDINGS.noObject, result.stderr)) throw this.#toQueryFault(result);
     try {
       await this.commit(ancestor);
     } catch (error) {

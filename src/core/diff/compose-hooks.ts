@@ -1,8 +1,10 @@
 // Detects the lifecycle hooks of the Compose specification. The engine knows nothing of them.
 
+import { COMPOSE_WORDINGS } from '../compose/compose-wordings.ts';
 import type { Fault } from '../fault.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import { hasField } from '../state/service-fields.ts';
+import { matchWording } from '../wording.ts';
 
 export const hasPreStopHooks = (service: DesiredService): boolean => hasField(service, /^pre_stop\./);
 
@@ -25,7 +27,6 @@ export const listPreStartNames = ({ services }: Pick<Desired, 'services'>): read
 export function findFailedOneShotName({ code, data, message }: Fault): string | null {
   const service = String(data['service']);
   if (code === 'ONE_SHOT_FAILED') return data['isPreStart'] ? toPreStartName(service) : service;
-  const [, hooked] =
-    (code === 'COMPOSE_FAILED' && /service "([^"]+)" pre_start\[\d+\] exited with code/.exec(message)) || [];
+  const [, hooked] = (code === 'COMPOSE_FAILED' && matchWording(COMPOSE_WORDINGS.preStartFailed, message)) || [];
   return hooked === undefined ? null : toPreStartName(hooked);
 }

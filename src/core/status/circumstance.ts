@@ -1,6 +1,10 @@
 // Recognises the errors that come from the host or another system, and so do not show that the version being deployed
 // is bad.
+
+import { COMPOSE_WORDINGS } from '../compose/compose-wordings.ts';
+import { DOCKER_WORDINGS } from '../docker-wordings.ts';
 import type { FaultCode } from '../fault.ts';
+import { hasWording } from '../wording.ts';
 import { isOutageCode } from './fault-reason.ts';
 
 const CIRCUMSTANCES: ReadonlySet<FaultCode> = new Set([
@@ -35,30 +39,30 @@ const PASSING_CODES: ReadonlySet<string> = new Set<FaultCode>([
   'SECRET_STORE_FAILED',
 ]);
 
-/** How the engine refuses a definition, or a proxy or plugin forbids a call, which it would do every time. */
-const LASTING_REFUSAL =
-  /does not exist|pool overlaps|executable file not found|no such file|unable to find user|invalid |forbidden|authorization denied/i;
-/** How a container is refused the namespace of another that has crashed, which is no trouble of the engine. */
-const CRASHED_PEER = /cannot join|is restarting|shares the network/i;
-/** How Compose reports an engine that is overloaded or restarting. */
-const ENGINE_TROUBLE =
-  /deadline exceeded|connection reset|broken pipe|\bEOF\b|i\/o timeout|internal server error|bad gateway|unavailable/i;
+/** The engine would refuse the call every time, or for as long as another container is down. */
+const LASTING_REFUSALS = [
+  ...DOCKER_WORDINGS.lasting,
+  ...DOCKER_WORDINGS.subnetOverlaps,
+  ...DOCKER_WORDINGS.noProgram,
+  ...DOCKER_WORDINGS.crashedPeer,
+];
 
 /** Whether the engine or a store has failed in a way that may be over at the next try. */
 export function isPassingFailure({ code, message }: { readonly code: string; readonly message: string }): boolean {
-  if (code === 'ENGINE_REFUSED') return !LASTING_REFUSAL.test(message) && !CRASHED_PEER.test(message);
-  if (code === 'COMPOSE_FAILED') return ENGINE_TROUBLE.test(message);
+  if (code === 'ENGINE_REFUSED')
+    return !hasWording(LASTING_REFUSALS, message) && !message.includes('shares the network');
+  if (code === 'COMPOSE_FAILED') return hasWording(DOCKER_WORDINGS.overloaded, message);
   return isOutageCode(code as FaultCode) || PASSING_CODES.has(code);
 }
 
-/** Whether the engine has no subnet left for a new network. The wording depends on its version. */
+/** Whether the engine has no subnet left for a new network. */
 export const lacksSubnets = ({ message }: { readonly message: string }): boolean =>
-  /non-overlapping ipv4 address pool|address pools have been fully subnetted/i.test(message);
+  hasWording(DOCKER_WORDINGS.noSubnetLeft, message);
 
 /** Whether Compose has failed on an error of the engine that is not known to come every time. */
 export const isEngineSlip = ({ code, message }: { readonly code: string; readonly message: string }): boolean =>
   code === 'COMPOSE_FAILED' &&
-  /response from daemon/i.test(message) &&
+  hasWording(COMPOSE_WORDINGS.fromEngine, message) &&
   isPassingFailure({ code: 'ENGINE_REFUSED', message });
 
 /** Whether a backup cannot get at the data at all, such as a volume on a Swarm node that is not configured. */

@@ -1,7 +1,10 @@
 // Assesses a Swarm stack's health from the update status and the tasks of its services.
+
 import type { DiffInput } from '../diff/context.ts';
+import { DOCKER_WORDINGS } from '../docker-wordings.ts';
 import type { Role, SentUpdate } from '../state/applied.ts';
 import type { Health, HealthProblem } from '../status/health.ts';
+import { hasWording } from '../wording.ts';
 import { describeHalt, isPaused, isRolledBack } from './halted-updates.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from './objects.ts';
 import { describeTask, hasSpecOf, listReplicas, type Replica } from './replicas.ts';
@@ -108,8 +111,8 @@ export function assessService(input: ServiceHealthInput): ServiceHealth {
 
 function classifyFailure({ Status: { Err = '' } }: SwarmTask, mustComplete: boolean): HealthProblem['code'] {
   if (mustComplete) return 'ONE_SHOT_FAILED';
-  if (/no such image/i.test(Err)) return 'IMAGE_PULL_FAILED';
-  return /unhealthy container/.test(Err) ? 'SERVICE_UNHEALTHY' : 'SERVICE_CRASHED';
+  if (hasWording(DOCKER_WORDINGS.noImage, Err)) return 'IMAGE_PULL_FAILED';
+  return hasWording(DOCKER_WORDINGS.unhealthyTask, Err) ? 'SERVICE_UNHEALTHY' : 'SERVICE_CRASHED';
 }
 
 export function assessSwarmHealth(

@@ -3,8 +3,11 @@
 // The cluster's task list is easy to misread. It still shows the tasks of the previous spec before an update has begun,
 // and a task on a dead node as `running`. A replica therefore counts only if its task has the service's current
 // template and its node is ready.
+
+import { DOCKER_WORDINGS } from '../docker-wordings.ts';
 import { START_PERIOD_HINT } from '../status/health.ts';
 import { isHostResource } from '../storage/location.ts';
+import { hasWording } from '../wording.ts';
 import { listConstraints, listEligibleNodes } from './constraints.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask, TaskSpec } from './objects.ts';
 import { flattenTaskSpec, getMode } from './spec-fields.ts';
@@ -137,6 +140,15 @@ function isDropped(swarm: ObservedSwarm, { Spec }: SwarmService, task: SwarmTask
   return hasEnded(task) && node?.Spec.Availability === 'active' && isOnReadyNode(swarm, task);
 }
 
+const TASK_HINTS = [
+  [DOCKER_WORDINGS.unhealthyTask, START_PERIOD_HINT],
+  // A node logs why its pull has failed, and then reports only that it lacks the image.
+  [
+    DOCKER_WORDINGS.noImage,
+    "nodes pull with the login that Windlass had at the last update, which for the service is that of `sudo docker login` on the controller's host, and the node's log has the registry's answer",
+  ],
+] as const;
+
 /** Describes why a task does not run, with the node that reported it. */
 export function describeTask(swarm: ObservedSwarm, task: SwarmTask): string {
   const { State, Err } = task.Status;
@@ -147,6 +159,6 @@ export function describeTask(swarm: ObservedSwarm, task: SwarmTask): string {
   const event =
     { complete: 'exited with code 0', failed: 'failed', rejected: 'was rejected', shutdown: 'was shut down' }[State] ??
     `is ${State}`;
-  const hint = Err?.includes('unhealthy container') ? `; ${START_PERIOD_HINT}` : '';
-  return `a task ${event}${place}${Err ? `: ${Err}` : ''}${hint}`;
+  const hint = TASK_HINTS.find(([wordings]) => hasWording(wordings, Err ?? ''))?.[1];
+  return `a task ${event}${place}${Err ? `: ${Err}` : ''}${hint ? `; ${hint}` : ''}`;
 }

@@ -4,6 +4,7 @@
 // A restored stack runs a commit that was built from its archive, and that commit contains the stack's host files. The
 // comparison for such a stack therefore starts from its last result from git.
 
+import { COMPOSE_WORDINGS } from '../../core/compose/compose-wordings.ts';
 import { parseProject } from '../../core/compose/project.ts';
 import { Fault } from '../../core/fault.ts';
 import { listChangedFiles } from '../../core/plan/changed-files.ts';
@@ -15,6 +16,7 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { StackVersion } from '../../core/state/stack-version.ts';
+import { hasWording } from '../../core/wording.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listSecretBlobs } from '../reconcile/stack-versions.ts';
@@ -51,7 +53,8 @@ interface Reference {
  * Whether the error is one of syntax or schema, and so holds whatever the files that the preview did not read contain.
  */
 export const isSyntaxError = ({ code, summary }: Diagnostic): boolean =>
-  /^(?:YAML_|SPEC_INVALID)/.test(code) || (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary));
+  /^(?:YAML_|SPEC_INVALID)/.test(code) ||
+  (code === 'COMPOSE_INVALID' && hasWording(COMPOSE_WORDINGS.unknownKey, summary));
 
 export class PreviewResolver extends Resolver {
   /** How each desired state that `resolve` returned was predicted. The key is that desired state. */

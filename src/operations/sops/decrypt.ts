@@ -1,9 +1,12 @@
 // Decrypts a file that a stack uses, or stops the stack with a diagnostic.
+
 import { basename } from 'node:path';
+import { COMPOSE_WORDINGS } from '../../core/compose/compose-wordings.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import { detectEncryption, detectSopsFormat, type Encryption } from '../../core/spec/encrypted-file.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { hasWording } from '../../core/wording.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { decryptFile } from './plaintext.ts';
 
@@ -88,7 +91,7 @@ export function tolerateMissingKeys(
   return diagnostics.map((diagnostic) => {
     const { code, summary } = diagnostic;
     if (code === 'SOPS_KEY_MISSING') return { ...diagnostic, severity: 'warning' };
-    const isUnknownKey = code === 'COMPOSE_INVALID' && /additional propert/i.test(summary);
+    const isUnknownKey = code === 'COMPOSE_INVALID' && hasWording(COMPOSE_WORDINGS.unknownKey, summary);
     if (!lacksVariables || isUnknownKey || code === 'SOPS_INVALID' || code === 'FILE_ENCRYPTED') return diagnostic;
     return {
       ...diagnostic,

@@ -7,9 +7,11 @@ import { pipeline, Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { raceAbort } from '../../../core/async/race.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
+import { DOCKER_WORDINGS } from '../../../core/docker-wordings.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import { parseJsonMap } from '../../../core/json.ts';
 import { isOlderVersion } from '../../../core/older-version.ts';
+import { hasWording } from '../../../core/wording.ts';
 import { classifyEngineError } from '../engine-errors.ts';
 import {
   createUnreachableFault,
@@ -77,8 +79,6 @@ const CONNECTION_ERROR_CODES = new Set([
 /** The engine reads images without a lock, so these requests can fail while it removes any other image. */
 const IMAGE_READS = /^\/(?:images\/(?:.+\/)?json|system\/df)$/;
 const IMAGE_READ_DELAYS_MS = [50, 200, 500, 1_000];
-/** containerd's words for a part that has just been removed. They come with status 404, like an unknown image. */
-const REMOVED_PART = /content digest \S+ not found|snapshot \S+ does not exist/;
 
 export interface ApiClient {
   readonly host: EngineHost;
@@ -223,7 +223,11 @@ export function openApiClient(
       const { status, body } = response;
       if (status < 300) return response;
       const message = redact(extractErrorMessage(body.toString('utf8'))) || `status ${status}`;
-      if (status === 404 && /^\/images\/.+\//.test(request.path) && !REMOVED_PART.test(message)) {
+      if (
+        status === 404 &&
+        /^\/images\/.+\//.test(request.path) &&
+        !hasWording(DOCKER_WORDINGS.removedImagePart, message)
+      ) {
         if (request.accept?.includes(status)) return response;
         throw classifyEngineError(message, 'ENGINE_REFUSED', { status });
       }

@@ -4,20 +4,24 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { COMPOSE_WORDINGS } from '../../../core/compose/compose-wordings.ts';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
 import { isOlderVersion } from '../../../core/older-version.ts';
 import { toCanonicalModel } from '../../../core/render/compose-dialect.ts';
 import { toComposeInput } from '../../../core/render/compose-input.ts';
+import { matchWording } from '../../../core/wording.ts';
 import type { ResolveInput, UpInput } from '../../../ports/container-engine.ts';
 import { ProcessError } from '../../process/process-error.ts';
 import type { Run, RunOutput } from '../../process/run.ts';
 import { toAbortFault } from '../api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from '../api/endpoint.ts';
+import { addLogin, readRegistryAuth } from '../registry-auth.ts';
 import { readConfigJson } from './config-json.ts';
 import { withCredentialRelay } from './credential-relay.ts';
 import { type ComposeProgram, findComposeProgram, findPlugin } from './find-compose.ts';
 import {
   extractErrorLines,
+  findRefusedBase,
   MAX_ERROR_LINES,
   parseProgressLine,
   stripDirectories,
@@ -285,7 +289,7 @@ export function openCompose(options: {
         },
       });
       // Compose asks before it recreates a changed volume. With stdin closed, it keeps the old volume and exits with 0.
-      const prompt = /Volume "([^"]+)" exists but doesn't match configuration/.exec(output.stdout);
+      const prompt = matchWording(COMPOSE_WORDINGS.volumeChanged, output.stdout);
       if (prompt !== null) {
         throw new Fault(
           'VOLUME_CHANGED',
@@ -333,7 +337,12 @@ export function openCompose(options: {
           },
         }),
       );
-      if (output.exitCode !== 0) throw toBuildFault(output, helperFailure);
+      if (output.exitCode === 0) return;
+      const fault = toBuildFault(output, helperFailure);
+      const base = findRefusedBase(fault, output.stdout);
+      if (base === undefined) throw fault;
+      const auth = await readRegistryAuth(base, environment, run, input.signal);
+      throw addLogin(fault, base, environment, auth !== null);
     },
 
     async down(project, signal) {

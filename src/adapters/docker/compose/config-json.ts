@@ -1,6 +1,7 @@
 // Gets a project as JSON from `docker compose config`, including the keys that only its YAML output can express.
 
 import { parse } from 'yaml';
+import { COMPOSE_WORDINGS } from '../../../core/compose/compose-wordings.ts';
 import { type ComposeProject, parseProject } from '../../../core/compose/project.ts';
 import {
   getRawEntries,
@@ -10,6 +11,7 @@ import {
   type RawValue,
   stringifyRawJson,
 } from '../../../core/render/raw-json.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { RunOutput } from '../../process/run.ts';
 
 /** Runs `docker compose config`, with `override` as the last Compose file. */
@@ -18,7 +20,7 @@ export type RunConfig = (format: 'json' | 'yaml', override?: string) => Promise<
 /** The JSON output fails for a `build.ssh` key with a path, and omits the top-level `models`. */
 export async function readConfigJson(runConfig: RunConfig): Promise<RunOutput> {
   let output = await runConfig('json');
-  const hasSshPaths = output.exitCode !== 0 && output.stderr.includes('types.SSHKey');
+  const hasSshPaths = output.exitCode !== 0 && hasWording(COMPOSE_WORDINGS.sshKeyAsJson, output.stderr);
   if (!hasSshPaths && !(output.exitCode === 0 && usesModels(output.stdout))) return output;
 
   const yaml = await runConfig('yaml');

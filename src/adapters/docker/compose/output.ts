@@ -1,7 +1,11 @@
 // Parses the progress and error output of Docker Compose.
+
+import { COMPOSE_WORDINGS } from '../../../core/compose/compose-wordings.ts';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
+import { hasWording, matchWording } from '../../../core/wording.ts';
 import type { RunOutput } from '../../process/run.ts';
 import { classifyEngineError } from '../engine-errors.ts';
+import { REGISTRY_WORDINGS } from '../registry-wordings.ts';
 
 export const MAX_ERROR_LINES = 12;
 /** Limits the message about an invalid file, because an include cycle can produce a very long one. */
@@ -66,15 +70,20 @@ export function toBuildFault(output: RunOutput, credentialHelper?: string): Faul
     .map((line) => line.trimEnd())
     .filter((line) => line !== '');
   const last =
-    lines.findLast((line) => /^(?:failed to|error|ERROR|The command)/i.test(line)) ??
-    lines.at(-1) ??
-    'the build failed';
+    lines.findLast((line) => hasWording(COMPOSE_WORDINGS.buildFailed, line)) ?? lines.at(-1) ?? 'the build failed';
   const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
   const classified = classifyEngineError(last, 'BUILD_FAILED', data);
   if (classified.code === 'ENGINE_UNREACHABLE') return classified;
   return credentialHelper === undefined
     ? new Fault('BUILD_FAILED', last, { data })
     : new Fault('BUILD_FAILED', `${last}; ${credentialHelper}`, { data: { ...data, credentialHelper } });
+}
+
+/** Returns the base image that a failed build could not get. The classic builder names it only in its last step. */
+export function findRefusedBase({ message }: Fault, stdout: string): string | undefined {
+  const lastStep = stdout.split('\n').findLast((line) => /^(?:Step \d| ---> )/.test(line)) ?? '';
+  const match = matchWording(REGISTRY_WORDINGS.baseImage, message);
+  return (match ?? /^Step \S+ : FROM (?:--\S+ )*([^\s$]+)(?:\s|$)/i.exec(lastStep))?.[1];
 }
 
 export function stripDirectories(line: string, overrides: string | undefined, directory: string): string {

@@ -1,6 +1,9 @@
 // How a stack's variables reach Compose: all of them can be interpolated, but none may configure the process.
+
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { COMPOSE_WORDINGS } from '../../../core/compose/compose-wordings.ts';
+import { matchWording } from '../../../core/wording.ts';
 import type { ResolveInput } from '../../../ports/container-engine.ts';
 
 /**
@@ -44,4 +47,4 @@ export const listProfiles = ({ profiles, environment }: ResolveInput): readonly 
   profiles.length === 0 && environment['COMPOSE_PROFILES'] ? [''] : profiles;
 
 export const findUnsetVariables = (stderr: string): string[] =>
-  Array.from(stderr.matchAll(/The \\?"(\w+)\\?" variable is not set/g), ([, name = '']) => name);
+  stderr.split('\n').flatMap((line) => matchWording(COMPOSE_WORDINGS.unsetVariable, line)?.[1] ?? []);

@@ -1,14 +1,17 @@
 // Runs programs on a node in helper containers, which are the only way to its files and volumes. A container exits and
 // removes itself when its program ends or its connection to this process closes, so a crash leaves nothing behind.
+
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { raceAbort } from '../../../core/async/race.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
+import { DOCKER_WORDINGS } from '../../../core/docker-wordings.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { parseJsonMap } from '../../../core/json.ts';
+import { hasWording } from '../../../core/wording.ts';
 import { type ApiClient, toAbortFault } from '../api/client.ts';
 import { buildCreateRequest, type HelperBind, type HelperSpec } from './container-request.ts';
 import type { HelperImage } from './helper-image.ts';
@@ -45,7 +48,7 @@ const FRAME_HEADER_BYTES = 8;
  * The engine's messages for a program that cannot run. They include those for a stopped or missing container, because a
  * program for another CPU exits at once, and its container is then removed.
  */
-const CANNOT_RUN = /executable file not found|exec format error|is not running|no such container/i;
+const CANNOT_RUN = [...DOCKER_WORDINGS.noProgram, ...DOCKER_WORDINGS.foreignProgram, ...DOCKER_WORDINGS.containerGone];
 
 type Role = keyof typeof MAX_LIFETIME;
 
@@ -89,7 +92,7 @@ export interface DataSession extends DataHelper, Pick<HelperSession, 'run'> {
 
 /** Whether the engine could not start the program, because the image lacks it or is for another CPU. */
 export const isUnrunnable = (error: unknown): error is Fault =>
-  error instanceof Fault && CANNOT_RUN.test(error.message);
+  error instanceof Fault && hasWording(CANNOT_RUN, error.message);
 
 export class HelperContainers {
   readonly image: HelperImage;

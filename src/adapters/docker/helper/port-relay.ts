@@ -8,7 +8,9 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type Duplex, Readable, Writable } from 'node:stream';
+import { DOCKER_WORDINGS } from '../../../core/docker-wordings.ts';
 import { Fault, getErrorMessage, ignoreFault } from '../../../core/fault.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { ContainerRelay, LoopbackListener, PortRelay } from '../../../ports/port-relay.ts';
 import { guardBrowser } from '../../http/browser-guard.ts';
 import type { ApiClient } from '../api/client.ts';
@@ -140,7 +142,7 @@ async function openRelay(
     await client.send({ method: 'POST', path: `${path}/start`, signal });
   } catch (error) {
     await close();
-    const lacksBash = error instanceof Fault && /executable file not found/i.test(error.message);
+    const lacksBash = error instanceof Fault && hasWording(DOCKER_WORDINGS.noProgram, error.message);
     if (!lacksBash) throw error;
     throw image.createFault(
       `${image.isConfigured ? 'it' : "the controller's host"} has no \`bash\`, which relays ports`,

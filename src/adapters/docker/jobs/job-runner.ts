@@ -1,6 +1,8 @@
 // The JobRunner port on the Docker Engine API: creates, watches, stops and removes job containers.
 
+import { DOCKER_WORDINGS } from '../../../core/docker-wordings.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { ContainerEngine, LogLine } from '../../../ports/container-engine.ts';
 import type { JobState } from '../../../ports/hooks.ts';
@@ -27,11 +29,6 @@ const DEFAULT_CALL_MS = 30_000;
 const STOP_GRACE_SECONDS = 5;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 const POLL_MS = 100;
-/**
- * Engine 29.5.1 and Debian's 28.5.2 cannot copy files into a container that has a mount below /var/run, if that is a
- * link to /run as in most images. The same mount below /run works.
- */
-const LINKED_RUN_FOLDER = /\b\w+at var\/run\b.*: (?:path escapes from parent|file exists)/;
 
 interface ApiContainerState {
   readonly Status: string;
@@ -74,7 +71,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
     await client
       .send({ method: 'DELETE', path: path(name), query: { force: true, v: true }, accept: [404], signal })
       .catch((error: unknown) => {
-        if (!(error instanceof Fault) || !/already in progress/.test(error.message)) throw error;
+        if (!(error instanceof Fault) || !hasWording(DOCKER_WORDINGS.removalInProgress, error.message)) throw error;
       });
     await waitFor(`the removal of ${name}`, signal, async () => (await inspectState(name, signal)) === null);
   }
@@ -104,7 +101,9 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
     if (existing !== null && existing.Status !== 'created') return;
     const spec = buildJobContainerSpec(input);
     const id = await create(input, spec, signal).catch((error: unknown) => {
-      if (!(error instanceof Fault && LINKED_RUN_FOLDER.test(error.message))) throw error;
+      // Engine 29.5.1 and Debian's 28.5.2 cannot copy files into a container that has a mount below /var/run, if that is
+      // a link to /run as in most images. The same mount below /run works.
+      if (!(error instanceof Fault && hasWording(DOCKER_WORDINGS.linkedRunFolder, error.message))) throw error;
       const mounts = spec.mounts.map((mount) => ({
         ...mount,
         target: mount.target.replace(/^\/var(?=\/run(\/|$))/, ''),

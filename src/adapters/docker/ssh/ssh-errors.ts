@@ -1,4 +1,6 @@
 // Explains the failures of the OpenSSH client, each with the next step.
+import { hasWording, matchWording } from '../../../core/wording.ts';
+import { SSH_WORDINGS } from '../../process/ssh-wordings.ts';
 import type { SshTarget } from './ssh-command.ts';
 
 export type SshProblem =
@@ -26,18 +28,18 @@ const MAX_LINE_CHARACTERS = 300;
 export function explainSshExit(output: string, target: SshTarget): SshError {
   const { node, host, port, knownHostsFile, keyFile } = target;
   const knownHosts = `${knownHostsFile ?? '~/.ssh/known_hosts'} (or set nodes.${node}.knownHostsFile to another file)`;
-  if (/REMOTE HOST IDENTIFICATION HAS CHANGED|REVOKED HOST KEY/.test(output))
+  if (hasWording(SSH_WORDINGS.hostKeyChanged, output))
     return new SshError(
       'host-key-changed',
       `its ssh host key has changed or is revoked. If the host was reinstalled, verify the new key and replace the old one in ${knownHosts}`,
     );
-  if (/Host key verification failed/.test(output))
+  if (hasWording(SSH_WORDINGS.hostKeyRefused, output))
     return new SshError(
       'host-key-unknown',
       `its ssh host key is unknown. Verify the output of \`ssh-keyscan ${port === null ? '' : `-p ${port} `}${host}\` and add it to ${knownHosts}`,
     );
-  if (/Permission denied \(|Too many authentication failures/.test(output)) {
-    const keyProblem = /^(?:Load key|no such identity:) .*/m.exec(output)?.[0].trim();
+  if (hasWording(SSH_WORDINGS.keyRefused, output)) {
+    const keyProblem = matchWording(SSH_WORDINGS.keyUnusable, output)?.[0].trim();
     return new SshError(
       'key-refused',
       keyProblem

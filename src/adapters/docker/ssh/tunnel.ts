@@ -1,9 +1,12 @@
 // Forwards a local socket to the socket of a remote engine, with one OpenSSH client.
+
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { hasWording } from '../../../core/wording.ts';
 import { type BackgroundProcess, startBackgroundProcess } from '../../process/background.ts';
 import type { Run } from '../../process/run.ts';
 import { findKeyFileProblem } from '../../process/ssh-key.ts';
+import { SSH_WORDINGS } from '../../process/ssh-wordings.ts';
 import { chooseSocketPath, prepareSocketFolder, removeAbandonedFolders, removeSocketFolder } from './socket-folder.ts';
 import { buildSshArguments, buildSshEnvironment, type SshTarget } from './ssh-command.ts';
 import { explainRefusedForwarding, explainSshExit, SshError } from './ssh-errors.ts';
@@ -66,7 +69,7 @@ export class SshTunnel {
   async explainFailure(): Promise<SshError | null> {
     await sleep(MESSAGE_DELAY_MS);
     if (this.#ssh === null || this.#ssh.exit !== null) return this.#ssh?.exit ?? null;
-    if (!/channel \d+: open failed/.test(this.#ssh.process.takeErrorOutput())) return null;
+    if (!hasWording(SSH_WORDINGS.forwardingRefused, this.#ssh.process.takeErrorOutput())) return null;
     // The tunnel is closed, because group membership and sshd's settings are fixed at login. A correction on the host
     // takes effect only in a new connection.
     const error = explainRefusedForwarding(await this.#inspectRemoteSocket(), this.#target);

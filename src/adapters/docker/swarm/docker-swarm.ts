@@ -1,14 +1,17 @@
 // Implements the Swarm port with the Engine API of its managers.
+
+import { DOCKER_WORDINGS } from '../../../core/docker-wordings.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { ServiceSpec, SwarmTask } from '../../../core/swarm/objects.ts';
+import { hasWording, type Wording } from '../../../core/wording.ts';
 import type { LogLine, LogOptions } from '../../../ports/container-engine.ts';
 import type { ClusterCheck, Swarm } from '../../../ports/swarm.ts';
 import type { Run } from '../../process/run.ts';
 import { type ApiRequest, openApiClient } from '../api/client.ts';
 import type { EngineHost, Environment } from '../api/endpoint.ts';
 import { readLogs } from '../api/read-logs.ts';
-import { readRegistryAuth, withRegistryAuth } from '../registry-auth.ts';
+import { addLogin, readRegistryAuth, withRegistryAuth } from '../registry-auth.ts';
 import { inspectRegistryImage, RegistryDigests } from '../registry-digests.ts';
 import { type ManagerLimits, Managers } from './managers.ts';
 import { listTasks, readCluster, readNodeId } from './read-cluster.ts';
@@ -38,7 +41,6 @@ export interface DockerSwarm extends Swarm {
 
 const CLIENT_LIMITS = { deadlineMs: 30_000, maxBytes: 256 * 1024 * 1024, maxSockets: 16 };
 const ANY_CLUSTER: ClusterCheck = { isKnown: () => false, verify: () => {} };
-const IN_USE = /in use by|has active endpoints/i;
 /**
  * The Swarm events to watch. Network events are left out, because each task on the manager raises several, and the
  * engine's ordinary event stream has them already.
@@ -47,8 +49,8 @@ const EVENT_FILTERS = JSON.stringify({ type: ['service', 'node', 'config', 'secr
 
 const objectPath = (kind: string, id: string, suffix = ''): string => `/${kind}s/${encodeURIComponent(id)}${suffix}`;
 
-const isRefusal = (error: unknown, pattern: RegExp): boolean =>
-  error instanceof Fault && error.code === 'ENGINE_REFUSED' && pattern.test(error.message);
+const isRefusal = (error: unknown, wordings: readonly Wording[]): boolean =>
+  error instanceof Fault && error.code === 'ENGINE_REFUSED' && hasWording(wordings, error.message);
 
 /** Does not connect until the first call. */
 export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
@@ -86,7 +88,7 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
       await remove(kind, id, signal);
       return true;
     } catch (error) {
-      if (isRefusal(error, IN_USE)) return false;
+      if (isRefusal(error, DOCKER_WORDINGS.inUse)) return false;
       throw error;
     }
   }
@@ -120,13 +122,15 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
         digests.read({ client, image, auth, isOnThisHost, signal }),
       );
     },
-    async resolveImage(reference, signal) {
+    async resolveImage(reference, signal, note) {
       const auth = await readRegistryAuth(reference, environment, run, signal);
       const { client } = await managers.select(signal);
       try {
         return await inspectRegistryImage(client, reference, auth, signal);
       } catch (error) {
         if (signal.aborted || !(error instanceof Fault) || isEngineUnavailable(error.code)) throw error;
+        const refusal = addLogin(error, reference, environment, auth !== null);
+        if (refusal !== error) note?.(refusal.message);
         return null;
       }
     },
@@ -140,7 +144,7 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
         await managers.mutate(signal, (client) => client.send({ method: 'POST', ...request, headers, signal }));
         return true;
       } catch (error) {
-        if (isRefusal(error, /update out of sequence|service \S+ not found/i)) return false;
+        if (isRefusal(error, DOCKER_WORDINGS.staleService)) return false;
         throw error;
       }
     },

@@ -2,10 +2,12 @@
 // a private ref namespace, and pushes the signed commits and tags about requests and policies.
 
 import { Fault } from '../../../core/fault.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { CloneRemote, PushInput, PushResult, RemoteRef } from '../../../ports/clone-remote.ts';
 import { FETCHED } from '../../../ports/clone-remote.ts';
 import { redactor } from '../../process/redact.ts';
 import { ProcessError, type RunOutput } from '../../process/run.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 import { type CloneGit, type CloneOptions, tailGitOutput } from './run-git.ts';
 
 const NETWORK_MS = 5 * 60_000;
@@ -100,7 +102,7 @@ class GitRemote implements CloneRemote {
       this.#target,
       ...refspecs,
     ]);
-    if (exitCode !== 0 && options.length > 0 && stderr.includes('does not support push options'))
+    if (exitCode !== 0 && options.length > 0 && hasWording(GIT_WORDINGS.noPushOptions, stderr))
       return this.push({ tags, ...(branch === undefined ? {} : { branch }) });
     return { isPushed: exitCode === 0, log: tailGitOutput(stderr) };
   }
@@ -148,7 +150,7 @@ class GitRemote implements CloneRemote {
    */
   async #transfer(args: readonly string[]): Promise<Pick<RunOutput, 'exitCode' | 'stderr'>> {
     const result = await this.#runGit(args);
-    const lacksLogin = result.exitCode !== 0 && /could not read (?:Username|Password)/.test(result.stderr);
+    const lacksLogin = result.exitCode !== 0 && hasWording(GIT_WORDINGS.noLogin, result.stderr);
     const env = lacksLogin ? await this.#system.findLogin?.(this.url) : null;
     return env ? this.#runGit(args, { env }) : result;
   }

@@ -1,7 +1,11 @@
 // Runs git in the operator's clone, with their configuration and signing agents. Only those agents may prompt.
+
 import { fstatSync, globSync, statSync } from 'node:fs';
 import { Fault } from '../../../core/fault.ts';
+import { hasWording, type Wording } from '../../../core/wording.ts';
 import { ProcessError, type Run, type RunInput, type RunOutput } from '../../process/run.ts';
+import { SSH_WORDINGS } from '../../process/ssh-wordings.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 
 /**
  * The variables that signing needs. Windlass's secrets are excluded, as are GIT_DIR and others that select a
@@ -188,30 +192,27 @@ export function openCloneGit(options: CloneOptions & { readonly index?: string }
 
 export const tailGitOutput = (text: string): readonly string[] => text.trimEnd().split('\n').slice(-12);
 
-/** Advice for common commit and signing errors. The first matching pattern wins. */
-const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
+/** Advice for common commit and signing errors. The first matching wording wins. */
+const ERROR_ADVICE: readonly (readonly [readonly Wording[], string])[] = [
   [
-    /identity unknown|tell me who you are|empty ident|auto-detect email/i,
+    GIT_WORDINGS.noIdentity,
     'no git identity is configured; run git config user.name NAME and git config user.email ADDRESS',
   ],
   [
-    /user\.signing[kK]ey/,
+    GIT_WORDINGS.noSigningKey,
     'no signing key is configured; run git config gpg.format ssh, then git config user.signingkey FILE.pub',
   ],
-  [/incorrect passphrase/i, 'the SSH signing key has a passphrase; add the key to your agent with ssh-add FILE'],
+  [SSH_WORDINGS.wrongPassphrase, 'the SSH signing key has a passphrase; add the key to your agent with ssh-add FILE'],
+  [SSH_WORDINGS.noKeyInAgent, 'cannot use the SSH signing key; add it to your agent with ssh-add FILE'],
+  [GIT_WORDINGS.noGpgKey, 'gpg cannot find the secret signing key; check gpg --list-secret-keys'],
   [
-    /agent refused|No private key found|couldn't find key in agent|agent socket/i,
-    'cannot use the SSH signing key; add it to your agent with ssh-add FILE',
-  ],
-  [/No secret key|skipped "/i, 'gpg cannot find the secret signing key; check gpg --list-secret-keys'],
-  [
-    /Inappropriate ioctl|No pinentry|cannot open '\/dev\/tty'/i,
+    GIT_WORDINGS.noGpgPrompt,
     'gpg could not ask for the passphrase; run export GPG_TTY=$(tty), or unlock the key in gpg-agent first',
   ],
 ];
 
 export function toCommitFault(stderr: string, isSigned: boolean): Fault {
-  const advice = ERROR_ADVICE.find(([pattern]) => pattern.test(stderr))?.[1];
+  const advice = ERROR_ADVICE.find(([wordings]) => hasWording(wordings, stderr))?.[1];
   const code = isSigned ? 'SIGNING_FAILED' : 'CLONE_REFUSED';
   return new Fault(code, advice ?? (isSigned ? 'git could not sign' : 'git could not commit'), {
     data: { log: tailGitOutput(stderr) },

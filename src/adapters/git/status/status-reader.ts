@@ -3,11 +3,14 @@
 //
 // Git cannot limit the size of a fetch, so the document's size is checked afterwards. Only a timeout bounds the
 // download.
+
 import { MAX_STATUS_BYTES } from '../../../core/published/document.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { FetchedStatus, StatusReader } from '../../../ports/status-ref.ts';
 import { ProcessError } from '../../process/run.ts';
 import { describeRemote } from '../clone/remote.ts';
 import { type CloneOptions, openCloneGit } from '../clone/run-git.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 import { DOCUMENT_FILE, identifySigner, SIGNATURE_FILE } from './signed-files.ts';
 
 const FETCH_MS = 30_000;
@@ -48,7 +51,8 @@ export function createStatusReader({ folder, run, env }: CloneOptions): StatusRe
         maxOutputBytes: 1024 * 1024,
       });
       if (exitCode === 0) return null;
-      if (/couldn't find remote ref/i.test(stderr)) return { kind: 'not-published', detail: `${remote} has no ${ref}` };
+      if (hasWording(GIT_WORDINGS.noRemoteRef, stderr))
+        return { kind: 'not-published', detail: `${remote} has no ${ref}` };
       return { kind: 'unreachable', detail: `cannot fetch from ${remote}: ${stderr.trim().split('\n')[0] ?? ''}` };
     } catch (error) {
       if (!(error instanceof ProcessError)) throw error;

@@ -1,8 +1,10 @@
 // Signs the status document and force-pushes it as a commit without a parent, so that no history accumulates.
 // It works in a temporary repository, and therefore never holds a lock that a fetch needs.
+
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { StatusWriter } from '../../../ports/status-ref.ts';
 import type { SigningKey } from '../../archive/signing.ts';
 import { ScratchFolders } from '../../files/scratch-folders.ts';
@@ -10,16 +12,12 @@ import { ProcessError, type Run } from '../../process/run.ts';
 import { Remote } from '../fetch/remote.ts';
 import { buildGitEnvironment, buildMirrorArguments, buildPushArguments, type Credentials } from '../git-command.ts';
 import { toFetchFault, toGitProcessFault } from '../git-fault.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 import { parseAddress } from '../source-address.ts';
 import { computeFingerprint, DOCUMENT_FILE, SIGNATURE_FILE, signStatus } from './signed-files.ts';
 
 const GIT_MS = 30_000;
 const MAX_ATTEMPTS = 3;
-/**
- * Git's messages for a push that lost a race. Even a forced push fails if another one, from a command or the
- * controller, moves the ref at the same moment.
- */
-const LOST_RACE = /cannot lock ref|failed to update ref|incorrect old value|reference already exists/i;
 const MAX_OUTPUT_BYTES = 1024 * 1024;
 
 export interface StatusWriterOptions {
@@ -66,7 +64,7 @@ export function createStatusWriter({
           limits,
         );
         if (exitCode === 0) return;
-        if (attempt < MAX_ATTEMPTS && LOST_RACE.test(stderr)) continue;
+        if (attempt < MAX_ATTEMPTS && hasWording(GIT_WORDINGS.lostRace, stderr)) continue;
         const { code, data } = toFetchFault('', stderr);
         throw new Fault(code, `the push to ${ref} failed (git: ${data['said']})`);
       }

@@ -1,13 +1,16 @@
 // A mirror of the commits that the fleet has pinned as submodules from one repository, without their history. No commit
 // is ever dropped, so that a heal or a rollback works while that repository is unreachable.
+
 import { Semaphore } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Listing } from '../../../core/state/listing.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Programs } from '../../process/run.ts';
 import { ClientFetcher } from '../fetch/client-fetch.ts';
 import { Remote } from '../fetch/remote.ts';
 import { writeGlobalConfig } from '../git-command.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 import { MAX_COMMIT_BYTES } from '../history.ts';
 import { Mirror, PIN_REFS } from '../mirror.ts';
 import { CatFileReader } from '../objects/cat-file-reader.ts';
@@ -71,7 +74,8 @@ export class PinnedMirror {
       } catch (error) {
         // A server that speaks only git's first protocol, such as a plain sshd, refuses to send a commit by its ID. All
         // its branches and tags are then fetched with their history, which should include the commit.
-        if (!(error instanceof Fault) || !/unadvertised object/.test(String(error.data['said']))) throw error;
+        if (!(error instanceof Fault) || !hasWording(GIT_WORDINGS.unadvertised, String(error.data['said'])))
+          throw error;
         await fetcher.fetch('HEAD', signal, { depth: UNLIMITED_DEPTH, refspecs: ALL_REFS });
         await fetcher.fetch(commit, signal);
       }

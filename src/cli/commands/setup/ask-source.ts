@@ -16,8 +16,6 @@ export interface Branch extends CheckoutPosition {
 
 /** A user name in a URL without a password is taken for a token if it has at least this length. */
 const MIN_TOKEN_LENGTH = 16;
-/** What ssh prints if it finds no server at the host name and port. */
-const SSH_UNREACHABLE = /ssh: (?:Could not resolve hostname|connect to host)/;
 
 const addCure = ({ code, message, data }: Fault, cure: string): Fault =>
   new Fault(code, `${message}; ${cure}`, { data });
@@ -72,7 +70,7 @@ export async function askSource(interview: Interview): Promise<Branch | null> {
   const test = () => host.testSource(draft, branch && (head?.commit ?? null));
   const compared = await test().catch(async (error: unknown) => {
     if (!(error instanceof Fault)) throw error;
-    if (source.kind === 'ssh' && SSH_UNREACHABLE.test(String(error.data['said']))) {
+    if (source.kind === 'ssh' && error.data['refused'] === 'connection') {
       const where = declared ? `as \`sources[0].url\` in ${draft.path}` : 'with --source ssh://USER@HOST:PORT/PATH';
       const cure = `Windlass does not read ~/.ssh/config, so if that gives this host an alias or a port, name the real address ${where}`;
       // Asking for another key cannot help.

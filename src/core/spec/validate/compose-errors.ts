@@ -1,6 +1,8 @@
 // Maps Compose's error messages, which have no line numbers, to keys in the file. Unrecognized messages yield null.
 
+import { COMPOSE_WORDINGS } from '../../compose/compose-wordings.ts';
 import { asFields } from '../../json.ts';
+import { matchWording, type Wording } from '../../wording.ts';
 import { findClosestMatch } from '../suggest.ts';
 import type { Parsed, Path } from '../yaml.ts';
 
@@ -24,41 +26,38 @@ const PER_SERVICE: Readonly<Record<string, string>> = {
 };
 
 interface ErrorPattern {
-  readonly pattern: RegExp;
+  readonly wordings: readonly Wording[];
   readonly path: (match: readonly string[], root: unknown) => Path | null;
 }
-
-const ROOTS = '(?:services|networks|volumes|configs|secrets)';
 
 /** The first matching pattern wins. */
 const ERROR_PATTERNS: readonly ErrorPattern[] = [
   {
-    pattern: new RegExp(`(?:^|[\\s:'])(${ROOTS}(?:[.[][^\\s.[\\]:']+\\]?)*)? additional propert(?:y|ies) '([^']+)'`),
+    wordings: COMPOSE_WORDINGS.unknownKeyAt,
     path: ([path = '', extra = '']) => [...parseKeyPath(path), extra],
   },
   {
-    pattern: /service "([^"]+)" (?:refers to|depends on) undefined (volume|network|config|secret|service)/,
+    wordings: COMPOSE_WORDINGS.undefinedReference,
     path: ([service = '', kind = '']) => ['services', service, PER_SERVICE[kind] ?? ''],
   },
-  { pattern: /service "([^"]+)"/, path: ([service = '']) => ['services', service] },
-  { pattern: /dependency cycle detected: (\S+) ->/, path: ([service = '']) => ['services', service, 'depends_on'] },
-  { pattern: /circular reference:\s+(\S+) in /i, path: ([service = '']) => ['services', service, 'extends'] },
-  { pattern: /include cycle detected/, path: () => ['include'] },
+  { wordings: COMPOSE_WORDINGS.aboutService, path: ([service = '']) => ['services', service] },
+  { wordings: COMPOSE_WORDINGS.dependencyCycle, path: ([service = '']) => ['services', service, 'depends_on'] },
+  { wordings: COMPOSE_WORDINGS.extendsCycle, path: ([service = '']) => ['services', service, 'extends'] },
+  { wordings: COMPOSE_WORDINGS.includeCycle, path: () => ['include'] },
   {
-    pattern: /invalid (?:host|container)port: (\S+)/i,
+    wordings: COMPOSE_WORDINGS.invalidPort,
     path: ([port = ''], root) => findInServices(root, 'ports', (text) => text.split(/[:/-]/).includes(port)),
   },
   {
-    pattern: /env file (\S+) not found/,
+    wordings: COMPOSE_WORDINGS.noEnvFile,
     path: ([path = ''], root) =>
       findInServices(root, 'env_file', (text) => path === text || path.endsWith(`/${text.replace(/^\.\//, '')}`)) ??
       findInServices(root, 'env_file', (text) => text.replace(/^\.\//, '') === path),
   },
   {
-    pattern: new RegExp(`(?:^|[\\s'"])(${ROOTS}(?:\\.[\\w-]+|\\[[\\w-]+\\])+)`),
+    wordings: COMPOSE_WORDINGS.aboutKey,
     path: ([path = '']) => parseKeyPath(path),
   },
-  { pattern: new RegExp(`^(?:[^:]*: )?(${ROOTS}) must be `), path: ([key = '']) => [key] },
 ];
 
 function parseKeyPath(path: string): Path {
@@ -89,8 +88,8 @@ function hasPath(value: unknown, [key, ...rest]: Path): boolean {
 
 /** Returns the path of the key that a Compose error refers to, or null if it is not in this file. */
 export function locateComposeError(message: string, { value }: Pick<Parsed, 'value'>): Path | null {
-  for (const { pattern, path } of ERROR_PATTERNS) {
-    const match = pattern.exec(message);
+  for (const { wordings, path } of ERROR_PATTERNS) {
+    const match = matchWording(wordings, message);
     const keys = match && path(match.slice(1), value);
     if (!keys) continue;
     // If the key comes from an override or an extended file, fall back to its nearest parent, down to the service.
@@ -106,7 +105,7 @@ export function locateComposeError(message: string, { value }: Pick<Parsed, 'val
 /** Suggests a valid key for the unknown key in a Compose error. */
 export function suggestComposeKey(message: string): string | null {
   const row = ERROR_PATTERNS[0];
-  const match = row?.pattern.exec(message);
+  const match = row && matchWording(row.wordings, message);
   const path = match && row?.path(match.slice(1), null);
   if (!path) return null;
   const extra = String(path.at(-1));

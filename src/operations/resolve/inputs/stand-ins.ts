@@ -1,11 +1,14 @@
 // Lets a check in CI resolve a stack without the controller's host. Variables that git lacks get placeholder values,
 // and missing env files count as empty, so that Compose goes on and finds the stack's other mistakes.
+
+import { COMPOSE_WORDINGS } from '../../../core/compose/compose-wordings.ts';
 import { guessShape, type Shape } from '../../../core/preview/env-outline.ts';
 import { Placeholders } from '../../../core/preview/placeholders.ts';
 import { findUnset, interpolate } from '../../../core/render/interpolation.ts';
 import type { Diagnostic } from '../../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { formatNameList } from '../../../core/spec/suggest.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { describeUnset } from '../check-variables.ts';
@@ -93,11 +96,11 @@ async function mayDependOnHost(
     (await Promise.all((layout.kind === 'compose' ? layout.files : []).map(readText))).join('\n');
   if (code === 'REFERENCE_MISSING' || code === 'HOST_FILE_REFUSED' || code === 'MOUNT_VARIABLE_UNSET') return true;
   if (code === 'COMPOSE_EMPTY') return /\bprofiles\b/.test(await readProject());
-  // The patterns below match the wording of Compose's error messages.
-  if (code === 'COMPOSE_INVALID' && /additional propert/i.test(summary)) return false;
+  if (code === 'COMPOSE_INVALID' && hasWording(COMPOSE_WORDINGS.unknownKey, summary)) return false;
   if (standIns.get(stack)?.occursIn(summary)) return true;
   if (code !== 'COMPOSE_INVALID') return false;
-  if (/no such file|file .* not found|find env file|required variable/.test(summary)) return true;
+  const { noFile, noEnvFile, requiredVariable } = COMPOSE_WORDINGS;
+  if (hasWording([...noFile, ...noEnvFile, ...requiredVariable], summary)) return true;
   // Without a position, any variable may be the cause.
   if (JSON.stringify(place) === JSON.stringify(stack.place)) return (await readProject()).includes('$');
   return ((await readText(place.file)).split('\n')[place.line - 1] ?? '').slice(place.column - 1).includes('$');

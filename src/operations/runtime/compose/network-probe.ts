@@ -2,10 +2,12 @@
 
 import { type ComposeNetwork, parseProject } from '../../../core/compose/project.ts';
 import { isDisplacement } from '../../../core/diff/stages.ts';
+import { DOCKER_WORDINGS } from '../../../core/docker-wordings.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { toNetworkSpec } from '../../../core/render/network-spec.ts';
 import { BRIDGE_NAME } from '../../../core/state/network-claims.ts';
+import { hasWording } from '../../../core/wording.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 /** Throws the engine's refusal of a network that the deploy would create. */
@@ -26,7 +28,7 @@ export async function probeNewNetworks(run: ConvergeRun): Promise<void> {
     const copy = isBridgeTaken ? { ...definition, driver_opts: options } : definition;
     // The engine checks the form of the addresses before it finds them taken, and the driver's options only after that.
     const first = await createCopy(run, name, copy);
-    const refusal = /overlap/i.test(first?.message ?? '')
+    const refusal = hasWording(DOCKER_WORDINGS.subnetOverlaps, first?.message ?? '')
       ? await createCopy(run, name, {
           ...copy,
           enable_ipv4: true,

@@ -70,7 +70,7 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
   const fileIds = await createFiles(swarm, desired.swarm, model.contents, observed, signal);
   await createNetworks(deps, desired.swarm, observed, ctx);
   const specs = new Map<Change, ServiceSpec>();
-  const registry = new RegistryImages(swarm, signal);
+  const registry = new RegistryImages(swarm, signal, (line) => ctx.note(line));
   for (const change of sent) {
     const declared = model.services.get(change.service);
     if (!declared) throw new Error(`the resolved stack has no service ${change.service}`);

@@ -9,9 +9,11 @@ const PLATFORMS_TIMEOUT_MS = 10_000;
 export class RegistryImages {
   readonly #swarm: Swarm;
   readonly #signal: AbortSignal;
+  readonly #note: ((line: string) => void) | undefined;
   readonly #known = new Map<string, RegistryImage | null>();
 
-  constructor(swarm: Swarm, signal: AbortSignal) {
+  constructor(swarm: Swarm, signal: AbortSignal, note?: (line: string) => void) {
+    this.#note = note;
     this.#swarm = swarm;
     this.#signal = signal;
   }
@@ -37,7 +39,7 @@ export class RegistryImages {
   }
 
   async #resolve(image: string, signal: AbortSignal): Promise<RegistryImage | null> {
-    if (!this.#known.has(image)) this.#known.set(image, await this.#swarm.resolveImage(image, signal));
+    if (!this.#known.has(image)) this.#known.set(image, await this.#swarm.resolveImage(image, signal, this.#note));
     return this.#known.get(image) ?? null;
   }
 }
