@@ -64,7 +64,7 @@ export const FAULTS = {
     help: 'check whether another Compose project, an auto-updater or a user is reverting the change; the deploy is retried automatically',
   },
   IMAGE_MISSING: { retry: 'retry', help: 'push or load the image, or correct its name' },
-  IMAGE_PULL_FAILED: { retry: 'retry', help: 'check the image name, the registry and the registry credentials' },
+  IMAGE_PULL_FAILED: { retry: 'retry', help: 'remove the cause that the message of the engine or the registry gives' },
   IMAGE_REPLACED: {
     retry: 'manual',
     help: 'to keep the image that was started, commit it; to go back to the deployed one, run `windlass reconcile STACK --accept-loss`',
@@ -207,7 +207,7 @@ export const FAULTS = {
   },
   DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
   DNS_FAILED: { retry: 'retry', help: "check the DNS servers of the controller's host" },
-  GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
+  GIT_UNREACHABLE: { retry: 'retry', help: 'remove the cause that the message gives, and try again' },
   GIT_AUTH: {
     retry: 'manual',
     help: 'correct the credentials of the source; in its checkout, `sudo windlass setup` asks for a new token or key',
