@@ -397,3 +397,30 @@ describe('while the change is held', () => {
     expect(await cli('rollback', 'shop', '--yes')).toMatchObject({ code: 0 });
   });
 });
+
+describe('a restart that recreates', () => {
+  const recreate = () => cli('stack', 'restart', 'shop', 'web', '--recreate');
+
+  it.each([
+    ['changed', 'PW=other-Horse-42\nZONE=UTC\n'],
+    ['deleted', null],
+  ])('gives the deployed values although the env file was %s', async (_name, env) => {
+    await deploy({ web: 'environment: { DB_PASSWORD: "${PW}", TZ: "${ZONE}" }', env: SET });
+    const { id, spec } = sim.world.container('shop-web-1');
+    expect(JSON.stringify(spec.settings)).toContain('Europe/Berlin');
+    if (env === null) rmSync(hostPath());
+    else writeFileSync(hostPath(), env);
+    expect(await recreate()).toMatchObject({ code: 0 });
+    expect(sim.world.container('shop-web-1').id).not.toBe(id);
+    expect(sim.world.container('shop-web-1').spec.settings).toEqual(spec.settings);
+  });
+
+  it('is refused if the deployed values are not known any more', async () => {
+    await deploy({ web: 'environment: { TZ: "${ZONE}" }', env: SET });
+    const { id } = sim.world.container('shop-web-1');
+    sim.deps.state.stack.runningInputs.delete('shop');
+    writeFileSync(hostPath(), 'ZONE=UTC\n');
+    expect((await recreate()).err).toContain('PLAN_STALE');
+    expect(sim.world.container('shop-web-1').id).toBe(id);
+  });
+});
