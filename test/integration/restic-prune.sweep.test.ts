@@ -19,6 +19,7 @@ import {
   listFiles,
   measureFolder,
   readArchivedFile,
+  signal,
 } from '../adapters/restic/store-fixture.ts';
 import { sweep } from '../sweep.ts';
 
@@ -104,6 +105,21 @@ it('deletes whole packs from a store that is over its quota, and reports what it
   setFree(10 * MIB);
   expect((await store.collect()).deferred).toBeUndefined();
   expect(measureFolder(repository)).toBeLessThan(2.1 * MIB);
+});
+
+it('gives up the progress of a first backup once a store that cannot be measured is full', async () => {
+  const { dir, store, repository, backUp, setFree } = setUp();
+  const old = await backUp({ changing: MIB });
+  await backUp({ changing: 10 });
+  const interrupted = await store.repositories.open('other', signal);
+  await interrupted.openNode!('local', signal);
+  await interrupted.close();
+  await store.remove(old.id);
+  expect((await store.collect()).deferred).toBeDefined();
+  setFree(0);
+  await expect(backUpFolder(store, dir, 'other')).rejects.toMatchObject({ code: 'ARCHIVE_NO_SPACE' });
+  expect((await store.collect()).deferred).toBeUndefined();
+  expect(measureFolder(repository)).toBeLessThan(MIB / 2);
 });
 
 /** Each trouble returns the function that ends it. */
