@@ -52,7 +52,7 @@ export function describeStack(ui: Dashboard): void {
 
     it('shows why a stack is suspended, and its pending diff field by field', async () => {
       const page = await open('wiki', 'diff', { theme: 'dark' });
-      await page.getByText(`windlass resume ${ui.sample.names.wiki}`).waitFor();
+      await page.getByRole('button', { name: 'Next step: Resume' }).waitFor();
       expect(await page.getByRole('status').filter({ hasText: 'Next step' }).textContent()).toContain(MARKUP);
       await page.getByRole('deletion').getByText('windlass-test/web:1').waitFor();
       await page.getByRole('insertion').getByText('windlass-test/web:2').waitFor();
