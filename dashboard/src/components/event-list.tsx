@@ -5,7 +5,8 @@ import { isPseudoStack } from '../../../src/core/state/stack-id.ts';
 import type { StackEvent } from '../../../src/core/status/event.ts';
 import { findEventCommit } from '../../../src/core/status/event-filter.ts';
 import { stackHref } from '../frame/location.ts';
-import { formatReason, shortenIds } from '../status/labels.ts';
+import { formatReason } from '../status/labels.ts';
+import { Message } from './message.tsx';
 import { RelativeTime } from './relative-time.tsx';
 import './event-list.css';
 
@@ -42,7 +43,7 @@ export function EventList({ events, showStack = false, search = '' }: Props) {
                 </Anchor>
               ))}
             <span className="event-message">
-              {shortenIds(message)}
+              <Message text={message} />
               {commit && !message.includes(commit) && ` (at commit ${commit})`}
             </span>
           </li>

@@ -14,11 +14,9 @@ import { GROUPS } from '../status/stack-status.ts';
 import { createRows, type StackRow } from './overview/filter.ts';
 import './nodes.css';
 
-/** Each load contacts every engine, so the page does not reload on every event. */
-const POLL_MS = 30_000;
-
 export default function NodesPage() {
-  const nodes = useApi<readonly NodeStatus[]>('nodes', { live: '@fleet', pollMs: POLL_MS });
+  // Each load contacts every engine, so the events of stacks do not reload the page.
+  const nodes = useApi<readonly NodeStatus[]>('nodes', { live: '@fleet' });
   const rows = createRows(useStacks().data ?? []);
   const check = (
     <Button

@@ -79,7 +79,7 @@ function Fleet({ stacks }: { readonly stacks: readonly StackSummary[] }) {
 }
 
 function RecentEvents() {
-  const events = useApi<readonly StackEvent[]>('events', { params: { limit: 6 }, live: true });
+  const events = useApi<readonly StackEvent[]>('events', { params: { limit: 6 } });
   if (events.isPending || events.data?.length === 0) return null;
   const link = (
     <Anchor href="#/events" size="sm">

@@ -1,11 +1,10 @@
 // The backups of all stacks, problems first, with the data that is in no backup and the replicas.
 import { Anchor, Button, Group, Stack, Text, TextInput } from '@mantine/core';
-import { useDidUpdate } from '@mantine/hooks';
 import { Archive, Search } from 'lucide-react';
-import { useMemo, useState } from 'react';
+import { useState } from 'react';
 import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
 import type { BackupTimelines, StackTimeline } from '../../../../src/app/backups/timeline.ts';
-import { useApi, useStacks } from '../../api/queries.ts';
+import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Page, Panel } from '../../components/page.tsx';
@@ -20,7 +19,7 @@ import { EntryList, EntryStrip } from './entries.tsx';
 import { timelineHref } from './links.ts';
 import { MountList } from './mounts.tsx';
 import { Replicas } from './replicas.tsx';
-import { LastDrill, StoreProblem, TIMELINE_POLL_MS } from './stack-backups.tsx';
+import { LastDrill, StoreProblem } from './stack-backups.tsx';
 
 const PAGE_SIZE = 50;
 const ORDER = Object.keys(PROTECTION) as readonly Rating[];
@@ -31,16 +30,8 @@ interface RatedStack {
 }
 
 export function FleetBackups() {
-  const timelines = useApi<BackupTimelines>('backups/timeline', { pollMs: TIMELINE_POLL_MS });
-  // Coverage inspects the containers of every stack, so it is read once for each visit.
+  const timelines = useApi<BackupTimelines>('backups/timeline');
   const coverage = useApi<readonly StackCoverage[]>('backups/coverage');
-  // Listing the archive store for every event of a rollout would be costly, so only changed backups cause a reload.
-  const stacks = useStacks().data;
-  const backupStates = useMemo(
-    () => stacks && JSON.stringify(stacks.map(({ backup, protection }) => [backup, protection])),
-    [stacks],
-  );
-  useDidUpdate(() => void timelines.refetch({ cancelRefetch: false }), [backupStates]);
   return (
     <Page title="Backups" description="Archives, failed backups and restore drills of every stack.">
       <QueryView query={timelines}>

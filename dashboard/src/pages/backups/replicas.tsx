@@ -7,12 +7,11 @@ import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
-import { TIMELINE_POLL_MS } from './stack-backups.tsx';
 
 type Replica = Pick<ReplicaStatus, 'name' | 'lastMs' | 'failing'>;
 
 export function Replicas() {
-  const query = useApi<readonly Replica[]>('backups/replicas', { pollMs: TIMELINE_POLL_MS });
+  const query = useApi<readonly Replica[]>('backups/replicas');
   return (
     <Panel title="Replicas">
       <QueryView query={query}>

@@ -21,9 +21,6 @@ import { DRILL_RESULTS, listEntries, rateProtection } from './describe.ts';
 import { EntryList } from './entries.tsx';
 import { MountList } from './mounts.tsx';
 
-/** Retention, replication and a failed manual backup change the timeline without an event. */
-export const TIMELINE_POLL_MS = 30_000;
-
 interface Props {
   readonly stack: string;
   /** The stack's page has its own button. */
@@ -31,7 +28,7 @@ interface Props {
 }
 
 export function StackBackups({ stack, offersBackup = false }: Props) {
-  const options = { params: { stack }, live: stack, pollMs: TIMELINE_POLL_MS };
+  const options = { params: { stack }, live: stack };
   const query = useApi<BackupTimelines>('backups/timeline', options);
   return (
     <QueryView query={query}>

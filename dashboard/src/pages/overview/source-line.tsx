@@ -7,7 +7,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 const POLL_MS = 10_000;
 
 export function SourceLine() {
-  const { data } = useApi<SourceStatus>('source', { live: true, pollMs: POLL_MS });
+  const { data } = useApi<SourceStatus>('source', { pollMs: POLL_MS });
   if (!data) return null;
   const { url, ref, tip, fetchedAtMs } = data;
   return (

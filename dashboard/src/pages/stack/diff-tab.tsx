@@ -18,9 +18,6 @@ import { FailingChangePanel } from './failing-change.tsx';
 import { CommitId } from './parts.tsx';
 import type { TabProps } from './queries.ts';
 
-/** A commit that changes a suspended stack causes no event. A plan is too expensive to ask for more often. */
-const POLL_MS = 30_000;
-
 function WaitingDiff({ stack }: { readonly stack: string }) {
   const query = useApi<FailingChange | null>(stackPath(stack, 'diff/waiting'), { live: stack });
   return <QueryView query={query}>{(change) => change && <FailingChangePanel change={change} />}</QueryView>;
@@ -43,7 +40,7 @@ export function DiffTab({ stack, status: { summary } }: TabProps) {
 
 /** `target` is the revision of the stack's rollback, if the plan is made for that. */
 function PendingDiff({ stack, target }: { readonly stack: string; readonly target: string | undefined }) {
-  const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack, pollMs: POLL_MS });
+  const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack });
   // A stack that a request created is not in git, and so in no plan.
   if (plan.error instanceof ApiError && plan.error.code === 'NOT_FOUND') return <UnplannedDiff stack={stack} />;
   return (
@@ -75,7 +72,7 @@ function PendingDiff({ stack, target }: { readonly stack: string; readonly targe
 
 function UnplannedDiff({ stack }: { readonly stack: string }) {
   return (
-    <QueryView query={useApi<NonNullable<DiffResult>>(stackPath(stack, 'diff'), { live: stack, pollMs: POLL_MS })}>
+    <QueryView query={useApi<NonNullable<DiffResult>>(stackPath(stack, 'diff'), { live: stack })}>
       {(diff) => ('diagnostics' in diff ? <Diagnostics diagnostics={diff.diagnostics} /> : <Changes {...diff} />)}
     </QueryView>
   );

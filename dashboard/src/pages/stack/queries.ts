@@ -19,7 +19,7 @@ export interface TabProps {
 export const POLL_MS = 5_000;
 
 /** It includes the status of other stacks, so a change of any stack reloads it. */
-export const useOverview = (stack: string) => useApi<StackOverview>(stackPath(stack, 'overview'), { live: true });
+export const useOverview = (stack: string) => useApi<StackOverview>(stackPath(stack, 'overview'));
 
 export const useServices = (stack: string) =>
   useApi<StackServices>(stackPath(stack, 'services'), { live: stack, pollMs: POLL_MS });
