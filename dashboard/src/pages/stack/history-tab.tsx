@@ -9,6 +9,7 @@ import { BACKUP_OPERATIONS, nameOperation, runsHooksOnCopy } from '../../../../s
 import { formatCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useMayAct } from '../../api/queries.ts';
+import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
@@ -84,7 +85,7 @@ function listPageEnds(runs: readonly RunSummary[], limit: number): readonly RunS
   return [runs[limit - 1], backups[FIRST_BACKUPS - 1]].filter((run) => run !== undefined);
 }
 
-const formatMessage = (message: string): string => shortenIds(message).split('\n').map(cleanLogLine).join('\n');
+const formatMessage = (message: string): string => message.split('\n').map(cleanLogLine).join('\n');
 
 interface RunProps {
   readonly attempts: Attempts;
@@ -136,7 +137,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
         )}
         {message && (
           <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>
-            {formatMessage(message)}
+            <Message text={formatMessage(message)} />
           </div>
         )}
         {run.healthCheck && <HealthCheckOutput text={run.healthCheck} />}
@@ -171,7 +172,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
                 <li key={attempt.id}>
                   <RelativeTime ms={attempt.startedAtMs} />,{' '}
                   {formatTrigger(attempt.trigger, mayBeByCommit(attempt.causes))}
-                  {attempt.message !== message && `: ${formatMessage(attempt.message)}`}
+                  {attempt.message !== message && <Message text={`: ${formatMessage(attempt.message)}`} />}
                 </li>
               ))}
             </ul>
