@@ -1,11 +1,11 @@
 // Works out the command with which a person requests the restore of an archive in their own clone.
 import { ignoreFault } from '../../core/fault.ts';
 import type { RestoreCommand } from '../../core/request/commands.ts';
+import { choosePublishFlag } from '../../core/request/publish-flag.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { countsOwnApproval } from '../../core/trust/policy/policy-rule.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { choosePublishFlag } from '../../operations/requests/publish-flag.ts';
 import { loadAcceptedTrust } from '../../operations/trust/accepted-trust.ts';
 
 export async function offerRestore(ctx: OperationContext, { id }: { readonly id: string }): Promise<RestoreCommand> {

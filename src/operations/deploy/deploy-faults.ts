@@ -2,11 +2,11 @@
 import { createSupersededFault } from '../../core/async/superseded.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listOwedPhases } from '../../core/hook/owed-phases.ts';
+import { type PublishSources, withPublishFlag } from '../../core/request/publish-flag.ts';
 import { type Attempt, listStoppedServices } from '../../core/state/applied.ts';
 import { DeadlineError } from '../../engine/deadline.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
-import { type PublishSources, withPublishFlag } from '../requests/publish-flag.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { withRollbackHint } from './failed-one-shots.ts';

@@ -1,11 +1,11 @@
 // Says what a rollback that could not end is waiting for, and which request gets past it.
 
 import { formatRequestCommand } from '../../core/request/commands.ts';
+import { type PublishSources, withPublishFlag } from '../../core/request/publish-flag.ts';
 import { isInPlaceRequest, listRequestTargets, type Request } from '../../core/spec/kinds/request.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { type PublishSources, withPublishFlag } from '../requests/publish-flag.ts';
 
 /**
  * Whether a whole restore may take the place of this rollback, which has not put the previous data back. A rescue

@@ -2,6 +2,7 @@
 // on one node and a new one on another. The new one must not start without the data, and the old one runs until then.
 import { Fault } from '../../core/fault.ts';
 import { findFormerStacks } from '../../core/plan/renames.ts';
+import { withPublishFlag } from '../../core/request/publish-flag.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
@@ -9,7 +10,6 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { isCreatedByRequest, isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { isDeclared, listUndeclaredInventory } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { withPublishFlag } from '../requests/publish-flag.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listNodeData, type NodeLocator } from './node-data.ts';
 import { isMovedHold } from './request-holds.ts';

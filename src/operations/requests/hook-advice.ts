@@ -1,5 +1,7 @@
 // Tells the operator which request gets past the hook on which a restore or a recovery has failed. The hooks come from
 // the archive, so no commit can repair them.
+
+import { choosePublishFlag, withPublishFlag } from '../../core/request/publish-flag.ts';
 import { formatRecoverCommand } from '../../core/request/recover-command.ts';
 import { formatRepeatedRestore } from '../../core/request/restore-command.ts';
 import { getRuledOperation, listAffectedStacks, type Recover, type Request } from '../../core/spec/kinds/request.ts';
@@ -10,7 +12,6 @@ import type { RestoreRecord } from '../../state/records/restore.ts';
 import { listRecoverSteps } from '../../state/request-subjects.ts';
 import type { OperationContext } from '../context.ts';
 import { isReplaceable } from '../guards/stuck-rollback.ts';
-import { choosePublishFlag, withPublishFlag } from './publish-flag.ts';
 import { readReceiptPolicy, readReceiptRequest } from './read-receipt.ts';
 import { listAttempts } from './request-progress.ts';
 

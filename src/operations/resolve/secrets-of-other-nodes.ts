@@ -2,11 +2,11 @@
 // stack of the same name on another node was this one, so its secrets are neither used nor silently replaced.
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
+import { withPublishFlag } from '../../core/request/publish-flag.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { Vault } from '../../ports/vault.ts';
 import { isInInventory } from '../../state/inventory.ts';
-import { withPublishFlag } from '../requests/publish-flag.ts';
 import { listDeployedStacks } from '../source/stack-names.ts';
 import type { Resolution } from './resolution.ts';
 

@@ -4,7 +4,7 @@ import { App } from '../../../src/app/app.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatRequest } from '../../../src/core/markdown/request.ts';
 import { formatRestoreCommand } from '../../../src/core/request/commands.ts';
-import { choosePublishFlag, type PublishSources } from '../../../src/operations/requests/publish-flag.ts';
+import { choosePublishFlag } from '../../../src/core/request/publish-flag.ts';
 import * as receipts from '../../../src/operations/requests/read-receipt.ts';
 import { recordDrill } from '../../../src/state/failed-drills.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
@@ -79,7 +79,7 @@ it.each([
   [null, 'file:///home/anna/fleet/.git', false],
 ])('offers requests with %s for the source %s', (flag, url, hasForge) => {
   const deps = { source: { spec: { url } }, forge: hasForge ? {} : undefined };
-  expect(choosePublishFlag(deps as unknown as PublishSources)).toBe(flag);
+  expect(choosePublishFlag(deps)).toBe(flag);
 });
 
 it.each([

@@ -1,6 +1,7 @@
 // Ends a waiting request once it would destroy data that its signers did not know of.
 import { Fault } from '../../../core/fault.ts';
 import { isReachable } from '../../../core/request/lifecycle.ts';
+import { choosePublishFlag } from '../../../core/request/publish-flag.ts';
 import { formatRecoverCommand } from '../../../core/request/recover-command.ts';
 import {
   getRecoverTarget,
@@ -14,7 +15,6 @@ import type { RequestPremise } from '../../../state/records/request-premise.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../../trust/trust-snapshot.ts';
-import { choosePublishFlag } from '../publish-flag.ts';
 import { OPEN_STATES, recordOpenRequests } from '../record-activity.ts';
 import type { RequestHost } from '../request-host.ts';
 import { findRequestOutage } from '../request-nodes.ts';

@@ -4,6 +4,7 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { ignoreFault } from '../../../core/fault.ts';
 import { formatRestoreCommand } from '../../../core/request/commands.ts';
+import { choosePublishFlag } from '../../../core/request/publish-flag.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { RunRecord } from '../../../core/status/event.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
@@ -11,7 +12,6 @@ import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isHalfDeployed } from '../../guards/unsettled-states.ts';
 import { findUsedDatabases } from '../../links/database-uses.ts';
-import { choosePublishFlag } from '../../requests/publish-flag.ts';
 import { listDeployedImages } from '../partial/compare-versions.ts';
 
 export interface RestoredMember {

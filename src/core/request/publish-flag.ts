@@ -1,9 +1,11 @@
 // Completes the `windlass request` commands that messages and pages offer. Without --pr or --push, such a command
 // commits on the clone's own branch, which cannot be pushed if it is behind its remote.
-import type { PublishFlag } from '../../core/request/commands.ts';
-import type { Dependencies } from '../dependencies.ts';
+import type { PublishFlag } from './commands.ts';
 
-export type PublishSources = Pick<Dependencies, 'source' | 'forge'>;
+export interface PublishSources {
+  readonly source: { readonly spec: { readonly url: string } };
+  readonly forge?: unknown;
+}
 
 /** Returns null if the controller follows a checkout, which may have no remote. */
 export function choosePublishFlag({ source, forge }: PublishSources): PublishFlag | null {
