@@ -43,6 +43,8 @@ export class SimEnvironment {
   hostFiles = new LocalHostFiles();
   /** Takes effect at the next `crash()`. */
   forge: Forge | null = null;
+  /** Called before each write to the store, by this process and by those after a `crash()`. */
+  onWrite: (method: string, args: readonly unknown[]) => void = () => {};
   deps: SimDependencies;
   ctx: OperationContext;
   readonly #runs: (() => void)[] = [];
@@ -77,8 +79,19 @@ export class SimEnvironment {
     };
   }
 
-  #open(): SimDependencies {
+  #openStore(): StateStore {
     const store = openStore({ directory: this.dir });
+    for (const [method, write] of Object.entries(store))
+      if (/^(put|delete|append|journal$)/.test(method))
+        Reflect.set(store, method, (...args: unknown[]): unknown => {
+          this.onWrite(method, args);
+          return write(...args);
+        });
+    return store;
+  }
+
+  #open(): SimDependencies {
+    const store = this.#openStore();
     const local = this.#openNode(this.world);
     const others = [...this.otherWorlds].map(([name, world]) => [name, this.#openNode(world)] as const);
     return {
