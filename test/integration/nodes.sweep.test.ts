@@ -224,6 +224,7 @@ describe('the fleet', () => {
 
     const accepted = await fleet.windlass('nodes', 'accept', 'cellar', '--yes');
     expect(accepted.code, accepted.err).toBe(0);
+    expect(accepted.err).not.toMatch(/empty/i);
     // The site had a volume on the old engine, and the agent had none.
     await fleet.waitForReady(head, ...AGENTS);
     const readHold = async () => (await fleet.windlass('get', `${SITE}@cellar`, '-o', 'json')).out;

@@ -175,6 +175,15 @@ export function testRecipes(...kinds: readonly (typeof SERVERS)[number]['kind'][
         await expect(readDump()).rejects.toMatchObject({ code: 'DUMP_FAILED' });
       });
 
+    if (kind !== 'postgres')
+      it('dumps a server whose table of masking policies is empty, and no other', async () => {
+        query(source, 'CREATE TABLE IF NOT EXISTS mysql.column_masking_policy (policy_name varchar(64))');
+        onTestFinished(() => void query(source, 'DROP TABLE mysql.column_masking_policy'));
+        expect(await source.findInexactValues()).toBeNull();
+        query(source, "INSERT INTO mysql.column_masking_policy VALUES ('hide_mail')");
+        expect(await source.findInexactValues()).toBe('a dump would lack its masking policies');
+      });
+
     it('does not crash the server, whenever a dump is cancelled', async () => {
       for (const delayMs of [50, 100, 150, 200, 300, 450, 600]) {
         const database = { service: 'db', kind };

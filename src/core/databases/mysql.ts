@@ -83,7 +83,7 @@ printf '%s\n' "$queries" | sql
 const SYSTEM_TABLES = [
   'user|db|host|global_priv|global_grants|(tables|columns|procs|proxies)_priv|roles_mapping|role_edges|default_roles',
   'event|proc|func|plugin|component|servers|transaction_registry|(general|slow)_log|(engine|server)_cost',
-  '(innodb_)?(table|index|column)_stats|backup_(history|progress|sbt_history)|masking_dictionaries',
+  '(innodb_)?(table|index|column)_stats|backup_(history|progress|sbt_history)|masking_dictionaries|column_masking_policy',
   'help_(category|keyword|relation|topic)|password_(history|reuse_check_history)',
   '(time_zone|(gtid|slave|replication|wsrep|spider|ndb|audit_log|firewall)_).*',
 ].join('|');
@@ -110,6 +110,9 @@ find_changed() {
 misplaced=$(sql -e "SELECT 1 FROM information_schema.tables
   WHERE table_schema = 'mysql' AND table_type <> 'VIEW' AND table_name NOT REGEXP '^(${SYSTEM_TABLES})$'")
 if [ -n "$misplaced" ]; then echo 'a dump would lack your own tables in the database mysql; move them to another database'; exit; fi
+policies=$(sql -e "SHOW TABLES FROM mysql LIKE 'column_masking_policy'")
+[ -z "$policies" ] || policies=$(sql -e 'SELECT 1 FROM mysql.column_masking_policy LIMIT 1')
+if [ -n "$policies" ]; then echo 'a dump would lack its masking policies'; exit; fi
 rounded=$(find_changed "data_type = 'float'" "'CAST(CONCAT(?) AS FLOAT) <> ?'" needs-cast)
 if [ -n "$rounded" ]; then echo 'a dump would round its FLOAT values to six digits; a DOUBLE column is dumped exactly'; exit; fi
 garbled=$(find_changed "character_set_name NOT LIKE 'utf%' AND character_set_name NOT IN ('latin1', 'binary')"   "CONCAT('CAST(CONVERT(CONVERT(? USING utf8mb4) USING ', character_set_name, ') AS BINARY) <> CAST(? AS BINARY)')" -)
