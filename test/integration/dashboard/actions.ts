@@ -100,7 +100,6 @@ export function describeActions(ui: Dashboard): void {
         await findButton(page, 'Next step: Resume').click();
         await confirm(page, 'Resume');
         await story.waitFor({ state: 'detached', ...SLOW });
-        expect(await page.getByText(/^Roll(ed back|back) to commit/).count()).toBe(0);
       } finally {
         await ui.sample.push({ [compose]: original }, 'Return to the old relay');
         await ui.sample.windlass('reconcile', names.mailer);

@@ -43,6 +43,9 @@ function PendingDiff({ stack, target }: { readonly stack: string; readonly targe
   const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack });
   // A stack that a request created is not in git, and so in no plan.
   if (plan.error instanceof ApiError && plan.error.code === 'NOT_FOUND') return <UnplannedDiff stack={stack} />;
+  // That a rolled back stack runs its target would be read as if a resume changed nothing.
+  const planned = plan.data?.stacks.find((candidate) => candidate.stack === stack);
+  if (target && planned && 'changes' in planned && !('code' in planned) && planned.changes.length === 0) return null;
   return (
     <Stack gap="md">
       <QueryView query={plan}>

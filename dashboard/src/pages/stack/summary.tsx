@@ -182,14 +182,16 @@ function DisabledActions({ status: { name, applied, jobs, holds, summary } }: Pi
   if (!useMayAct(name) || !refusals) return null;
   const offered: (keyof Refusals)[] = applied ? ['rollback', 'backup', 'restart'] : [];
   if (applied && jobs) offered.push('job');
-  if (holds.length > 0 || summary.holds.some(({ rollback }) => rollback)) offered.push('resume');
+  const isRolledBack = summary.holds.some(({ rollback }) => rollback);
+  if (holds.length > 0 || isRolledBack) offered.push('resume');
+  const names = isRolledBack ? { ...ACTION_NAMES, rollback: 'Go further back' } : ACTION_NAMES;
   const reasons = Map.groupBy(
     offered.filter((action) => refusals[action]),
     (action) => `${refusals[action]?.message}; ${refusals[action]?.help}`,
   );
   return [...reasons].map(([reason, disabled]) => (
     <Text key={reason} size="xs" c="dimmed" className="wrap-anywhere">
-      Disabled: {disabled.map((action) => ACTION_NAMES[action]).join(', ')}. <Message text={reason} />
+      Disabled: {disabled.map((action) => names[action]).join(', ')}. <Message text={reason} />
     </Text>
   ));
 }
