@@ -8,7 +8,7 @@ import type { Files } from '../../src/ports/files.ts';
 import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
 import { CrashError } from '../sim/docker/world.ts';
-import type { SimEnvironment } from '../sim/sim-environment.ts';
+import type { SimDependencies, SimEnvironment } from '../sim/sim-environment.ts';
 
 export const INTERVAL_MS = 60_000;
 const POLL_MS = 5_000;
@@ -23,6 +23,8 @@ export interface ProcessOptions {
   /** Takes the writes of killed processes, because a synchronous call cannot be made to wait forever. */
   readonly discardedStore: StateStore;
   readonly log: Log;
+  /** Lets the controller run beside other processes. By default it restarts `sim`, and all other owners have ended. */
+  readonly deps?: SimDependencies;
 }
 
 const freeze = (): Promise<never> => new Promise(() => {});
@@ -46,8 +48,9 @@ export class ControllerProcess {
   constructor(options: ProcessOptions) {
     this.#options = options;
     const { sim, owner, log } = options;
-    sim.crash();
-    const { deps } = sim;
+    if (!options.deps) sim.crash();
+    const deps = options.deps ?? sim.deps;
+    const hasEnded = options.deps?.settings.hasEnded ?? ((other: string) => other !== owner);
     this.#engine = deps.engine;
     const store = this.#wrapStore(deps.store);
     const controller = new Controller({
@@ -58,7 +61,7 @@ export class ControllerProcess {
         clock: this.#wrapClock(deps.clock),
         engine: this.#wrapEngine(deps.engine),
         files: this.#wrapFiles(deps.files),
-        settings: { ...deps.settings, pruneLimit: 1, owner, hasEnded: (other) => other !== owner },
+        settings: { ...deps.settings, pruneLimit: 1, owner, hasEnded },
       },
       pollMs: POLL_MS,
       intervalMs: INTERVAL_MS,
