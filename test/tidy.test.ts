@@ -402,6 +402,21 @@ describe('source layout', () => {
     ).toEqual(allowed);
   });
 
+  it.each([
+    // `quiesced` is also a field of the manifest, so this looks for the repository's uses and for its extraction.
+    [
+      'the records of stops',
+      /\b(clientStops|moveMarkers)\b|stack\.quiesced\b|\bquiesced\.(get|put|delete|list|entries|ids)\(|\bquiesced\b[^=;]*\} = [\w.]*\bstack;|'(quiesced|client-stop|moving)\//,
+      ['state/scopes/stack.ts', 'state/stops.ts'],
+    ],
+  ])('leaves %s to their owner', (_what, pattern, allowed) => {
+    expect(
+      FILES.filter((file) => pattern.test(TEXTS.get(file)!))
+        .map(inSrc)
+        .sort(),
+    ).toEqual(allowed);
+  });
+
   it('accesses untyped stored values only through the repositories of state/', () => {
     const findUses = (pattern: RegExp): string[] =>
       FILES.filter((file) => pattern.test(TEXTS.get(file)!))

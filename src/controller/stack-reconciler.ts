@@ -16,11 +16,9 @@ import { multiplex, type Observer } from '../engine/observer.ts';
 import { concludeDeploy } from '../operations/deploy/conclude-deploy.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { findRollbackRequester } from '../operations/deploy/rollback.ts';
-import { listBackupStops } from '../operations/guards/backup-stops.ts';
 import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { cancelForRemedy } from '../operations/guards/make-way.ts';
-import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
 import { isHalfDeployed } from '../operations/guards/unsettled-states.ts';
 import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { overtakesJobs, stopCorrectedJobs } from '../operations/jobs/wait-for-jobs.ts';
@@ -45,6 +43,7 @@ import { isLocked, isLockedExclusively } from '../state/leases.ts';
 import { findLastRestart } from '../state/live-runs.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { nameRestoredVersions } from '../state/restored-revisions.ts';
+import { isQuiescedByBackup, listBackupStops } from '../state/stops.ts';
 import { isRepairedSince, listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { ActivityWatch, getLeaseRetryMs } from './activity-watch.ts';
@@ -330,7 +329,7 @@ export class StackReconciler {
     const { deps, ctx } = this.#scope;
     const { name, index, resolved, diff } = evaluated;
     if (!isAtAppliedState(evaluated) || getGuardedOperation(evaluated) === 'revert') return false;
-    if (isQuiescedByBackup(ctx, name)) return true;
+    if (isQuiescedByBackup(ctx.deps, name)) return true;
     const stopped = listBackupStops(deps, name, listProjectContainers(index, resolved.desired.project));
     return stopped.size > 0 && diff.changes.length > 0;
   }

@@ -8,9 +8,9 @@ import { createAgeEnvelope } from '../../src/adapters/vault/age.ts';
 import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { archivedHostPath, SEALED_PREFIX } from '../../src/core/archive/sealed-path.ts';
 import { openContent } from '../../src/operations/archive/sealed-content.ts';
-import { findClientStopCause } from '../../src/operations/guards/client-stops.ts';
 import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
+import { findClientStopCause } from '../../src/state/stops.ts';
 import { EIGHTH_RELEASE, Installation, RECORDED_FOLDER } from './release.ts';
 
 const SECRET_PATH = `${RECORDED_FOLDER}/secrets/store-key`;

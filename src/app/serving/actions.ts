@@ -4,10 +4,10 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { isMovedHold } from '../../operations/reconcile/request-holds.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { getActiveMove } from '../../state/stops.ts';
 import type { Call, StackInput } from '../call.ts';
 import { type AcceptInput, acceptHolds } from '../deployments/accept-hold.ts';
 import { withImageCheck } from '../deployments/check-images.ts';
@@ -74,7 +74,7 @@ export async function fetchIfUnknown(
  */
 export function assertNoDataHold(ctx: OperationContext, stack: string, verb: string, command: string): void {
   const hold = listVisibleHolds(ctx.deps, stack).find(({ kind }) => kind === 'held');
-  const move = getActiveMove(ctx, stack);
+  const move = getActiveMove(ctx.deps, stack);
   if (hold || move !== null)
     throw new Fault(
       'LOCK_HELD',
@@ -88,7 +88,7 @@ export async function planServedResume(ctx: OperationContext, input: ResumeInput
   const { stack } = input;
   const effect = await planResume(ctx, input);
   const endsOnlyPause = effect.remains !== undefined && effect.lifted.some(({ kind }) => kind === 'suspended');
-  if (!endsOnlyPause || getActiveMove(ctx, stack) !== null || ctx.deps.store.holds(stack).some(isMovedHold))
+  if (!endsOnlyPause || getActiveMove(ctx.deps, stack) !== null || ctx.deps.store.holds(stack).some(isMovedHold))
     assertNoDataHold(ctx, stack, 'resume', `windlass resume ${stack}`);
   // Holds of the kind `held` stay. On a restored stack that git does not declare, such a hold has no effect yet, but
   // must be there once git declares the stack.

@@ -7,7 +7,6 @@ import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isUnexpired } from '../../operations/guards/active-holds.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
-import { abandonMove } from '../../operations/guards/quiesce-records.ts';
 import { listOpenPullRequests } from '../../operations/pull-requests/follow.ts';
 import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
@@ -17,6 +16,7 @@ import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { allowEmptyInstall } from '../../operations/start-check/archived-stack.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
+import { releaseFromMove } from '../../state/stops.ts';
 import type { Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { requireStack } from './lookup.ts';
@@ -97,7 +97,7 @@ export function liftHolds(ctx: OperationContext, stack: string, effect = selectR
   const { lifted, remains } = effect;
   const { store, state, clock } = ctx.deps;
   assertUnblocked(ctx.deps, 'resume', { stack });
-  abandonMove(ctx, stack);
+  releaseFromMove(ctx.deps, stack);
   const rollback = readRollback(ctx.deps, stack);
   // `readRollback` hides a rollback that a restore has replaced. Its record would count again once the hold is lifted.
   if (!rollback) state.stack.rollbacks.delete(stack);

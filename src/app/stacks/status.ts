@@ -17,7 +17,6 @@ import type { LeftBehind } from '../../core/storage/record.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { dropRetriedFailure } from '../../operations/deploy/report-waiting.ts';
-import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { withHookWarning } from '../../operations/hooks/kept-outputs.ts';
 import { withFailedClientHooks } from '../../operations/hooks/open-phases.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
@@ -36,6 +35,7 @@ import { listCurrentSteps } from '../../state/current-steps.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
+import { isQuiescedByBackup } from '../../state/stops.ts';
 import { listUndoneWrites } from '../../state/undone-writes.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { listStackRequests } from '../requests/activity.ts';
@@ -260,7 +260,7 @@ export function withLiveState(
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
   if (!failure && !isReady)
     return dropRetriedFailure(ctx.deps, stack, previous) ?? withFailedClientHooks(ctx.deps, stack, previous);
-  if (!failure && !isQuiescedByBackup(ctx, stack))
+  if (!failure && !isQuiescedByBackup(ctx.deps, stack))
     return withFailedClientHooks(ctx.deps, stack, withUnfinishedUpdate(ctx, stack, withOutage(previous)));
   const { conditions } = computeStatus({
     stack,

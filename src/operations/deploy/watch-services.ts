@@ -11,10 +11,9 @@ import { nextHealMs } from '../../core/status/heal-backoff.ts';
 import { listStopTimes } from '../../core/status/stop-grace.ts';
 import type { Step, StepContext } from '../../engine/step.ts';
 import { listCurrentLeases } from '../../state/lease-scope.ts';
+import { listBackupStops, listQuiescedStacks } from '../../state/stops.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
-import { listBackupStops } from '../guards/backup-stops.ts';
-import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { withStackAccess } from '../guards/with-stack-run.ts';
 import { isRunOf } from '../hooks/resume-interrupted.ts';
@@ -193,7 +192,7 @@ function planHeal(run: Healer, evaluated: EvaluatedStack, converging: readonly s
   const nowMs = ctx.deps.clock.nowMs();
   if (isSuspended(ctx, stack) || ctx.deps.store.holds(name).some(({ kind }) => kind === 'stopped')) return null;
   // A running backup says which services it has stopped, and the plan leaves those alone.
-  if (listQuiescedStacks(ctx).includes(name) && listBackupStops(ctx.deps, name).size === 0) return null;
+  if (listQuiescedStacks(ctx.deps).includes(name) && listBackupStops(ctx.deps, name).size === 0) return null;
   if (nextHealMs(readHealTimes(ctx.deps, name), nowMs) > nowMs) return null;
   const changed = desired.services.filter(
     (service) =>

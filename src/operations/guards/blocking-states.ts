@@ -13,12 +13,10 @@ import { type RunningJob, toJobId } from '../../state/records/job.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { listChangedStacks } from '../../state/request-subjects.ts';
+import { findClientStopCause, getActiveMove, getClientStop, listBackupStops } from '../../state/stops.ts';
 import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listBackupStops } from './backup-stops.ts';
-import { findClientStopCause } from './client-stops.ts';
-import { getActiveMove } from './quiesce-records.ts';
 import { hasRemedyTurn } from './remedy-turn.ts';
 import { describeRequestWait, describeRestoreWait, type Wait } from './request-waits.ts';
 import { isReplaceable } from './stuck-rollback.ts';
@@ -131,7 +129,7 @@ function detectClaim(deps: Dependencies, subject: GuardSubject): Blocker | null 
 /** Detects a running request that moves the stack away. The move's target stack is not blocked by this. */
 function detectMove(deps: Dependencies, subject: GuardSubject): Blocker | null {
   const ids = listIntents(deps, ({ operation, plan }) => operation === 'move' && plan.stack === subject.stack);
-  const stoppedBy = getActiveMove({ deps }, subject.stack);
+  const stoppedBy = getActiveMove(deps, subject.stack);
   return findRunningRequest(deps, stoppedBy === null ? ids : [stoppedBy, ...ids], subject);
 }
 
@@ -153,7 +151,7 @@ function findRunningRequest(deps: Dependencies, ids: readonly string[], subject:
  * target may be running.
  */
 function detectStopForMove(deps: Dependencies, { stack, request }: GuardSubject): Blocker | null {
-  const move = getActiveMove({ deps }, stack);
+  const move = getActiveMove(deps, stack);
   if (move === null || move === request) return null;
   const cure = `wait for that request; if it has ended and its target does not run, run \`windlass resume ${stack}\``;
   return { code: 'LOCK_HELD', reason: `request ${move} stopped it for a move`, data: { cure } };
@@ -163,7 +161,7 @@ function detectStopForMove(deps: Dependencies, { stack, request }: GuardSubject)
 function detectClientStop(deps: Dependencies, { stack }: GuardSubject): Blocker | null {
   const cause = findClientStopCause(deps, stack);
   if (cause === null) return null;
-  const { restores = [], recovery } = deps.state.stack.clientStops.get(stack) ?? {};
+  const { restores = [], recovery } = getClientStop(deps, stack) ?? {};
   const wait = describeFirstWait(deps, restores) ?? (recovery ? describeRequestWait(deps, recovery) : null);
   return toWaitingBlocker(`${cause} is taking its database back`, wait);
 }

@@ -1,6 +1,7 @@
 // Detects the states in which unfinished work makes it unsafe to run an unattended job on a stack.
 import type { OpenPhase } from '../../core/hook/open-phase.ts';
 import { isCleanupDue } from '../../core/hook/run-state.ts';
+import { isStartOwed } from '../../state/stops.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /**
@@ -29,8 +30,7 @@ export const isPhaseDue = ({ state, clock }: Dependencies, { request, retryAtMs 
 export function hasUnfinishedWork(deps: Dependencies, stack: string): boolean {
   const { hookJournal, stack: records } = deps.state;
   return (
-    (records.quiesced.get(stack) ?? []).some(({ refusal }) => refusal === undefined) ||
-    Boolean(records.clientStops.get(stack)?.containers.length) ||
+    isStartOwed(deps, stack) ||
     records.openPhases.list(`${stack}/`).some((phase) => isPhaseDue(deps, phase)) ||
     hookJournal
       .all()

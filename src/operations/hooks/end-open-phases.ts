@@ -6,9 +6,9 @@ import { listSkippedActions, type OpenPhase, selectAlwaysActions } from '../../c
 import type { HookRecord } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { findInInventory } from '../../state/inventory.ts';
+import { getActiveMove } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
 import { findReplacement } from '../guards/blocking-states.ts';
-import { getActiveMove } from '../guards/quiesce-records.ts';
 import { withStackAccess } from '../guards/with-stack-run.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { loadDeployedSubject, loadStackAtRevision } from './load-revision.ts';
@@ -48,7 +48,7 @@ export async function endPostPhase(
   try {
     const open = deps.state.stack.openPhases.get(toOpenPhaseId(owner));
     // Run nothing for a stack that is moving or has been replaced: an action could start a second writer on its data.
-    if (!open || getActiveMove(ctx, stack) !== null || findReplacement(deps, stack) !== null) return [];
+    if (!open || getActiveMove(ctx.deps, stack) !== null || findReplacement(deps, stack) !== null) return [];
     const access = { signal: options.signal, leases: options.takesLease ? [stack] : [] };
     return await withStackAccess(deps, [{ operation: 'crash-recovery', stack }], access, (signal) =>
       attemptPhase(ctx.forStack(stack), open, { ...options, signal }),

@@ -10,6 +10,7 @@ import { listContainerUses } from '../../core/storage/uses.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import { attempts } from '../../state/attempts.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { listRunningHooks } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { stopService } from '../runtime/compose/stop-service.ts';
@@ -61,8 +62,7 @@ export async function restoreStoppedServices(
   const { store, redact } = ctx.deps;
   const { name: stack, snapshot, resolved } = planned;
   // The job of an interrupted hook may still be migrating the data.
-  if (ctx.deps.state.hookJournal.all().some(({ run, current, ended }) => run.stack === stack && current && !ended))
-    return;
+  if (listRunningHooks(ctx.deps, stack).some(({ current }) => current)) return;
   const stopped = Object.entries(store.attempt(stack)?.stopped ?? {}).filter(([service]) => isSelected(service));
   const startOrder = sortByStartOrder((planned.applied ?? resolved).desired.services).map(({ name }) => name);
   for (const [service, count] of stopped.sort(([a], [b]) => startOrder.indexOf(a) - startOrder.indexOf(b)))

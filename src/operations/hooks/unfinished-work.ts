@@ -4,8 +4,8 @@ import { Fault } from '../../core/fault.ts';
 import { toHookResult } from '../../hooks/result.ts';
 import { findActivityInTheWay } from '../../state/activities.ts';
 import { isLocked } from '../../state/leases.ts';
+import { getQuiesceCause, listQuiesced, listQuiescedStacks } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
-import { getQuiesceCause, listQuiescedContainers, listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { listAbandonedPhases } from './open-phases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
@@ -20,7 +20,7 @@ export function describeUnfinishedWork(ctx: OperationContext, stack: string): re
         ? `replica counts were not restored after ${run.phase}`
         : `${run.phase} was interrupted`,
     ),
-    ...(listQuiescedStacks(ctx).includes(stack) ? [`a ${getQuiesceCause(ctx, stack)} was interrupted`] : []),
+    ...(listQuiescedStacks(ctx.deps).includes(stack) ? [`a ${getQuiesceCause(ctx.deps, stack)} was interrupted`] : []),
     ...listAbandonedPhases(ctx.deps, stack).map(({ operation }) => `post_${operation} has not ended`),
   ];
 }
@@ -31,11 +31,11 @@ export function findUnrestoredReplicas(
 ): ReadonlyMap<string, { readonly fault: Fault; readonly atMs: number }> {
   const { deps } = ctx;
   const unrestored = new Map<string, { readonly fault: Fault; readonly atMs: number }>();
-  for (const stack of listQuiescedStacks(ctx)) {
+  for (const stack of listQuiescedStacks(ctx.deps)) {
     if (isLocked(deps, stack)) continue;
-    const quiescedBy = getQuiesceCause(ctx, stack);
+    const quiescedBy = getQuiesceCause(ctx.deps, stack);
     const [run] = deps.store.runs({ stack, operations: [quiescedBy], limit: 1 });
-    const refusal = listQuiescedContainers(ctx, stack)[0]?.refusal;
+    const refusal = listQuiesced(ctx.deps, stack)[0]?.refusal;
     const message = refusal
       ? `after a ${quiescedBy}, ${refusal}; the controller keeps trying, and a deploy or restore can go ahead`
       : `a ${quiescedBy} was interrupted, and the services that it quiesced have not been resumed; the controller starts them again, and so does \`windlass stack start ${stack}\``;

@@ -9,9 +9,20 @@ import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
+import {
+  addQuiesced,
+  endClientStop,
+  findClientStopCause,
+  getActiveMove,
+  getClientStop,
+  getMoveMarker,
+  getQuiesceCause,
+  listQuiesced,
+  markMove,
+  putQuiesced,
+  releaseFromMove,
+} from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
-import { findClientStopCause } from '../guards/client-stops.ts';
-import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers } from '../guards/quiesce-records.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { isHealed } from '../hooks/supersede.ts';
 import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
@@ -32,7 +43,7 @@ export async function hasRestartedSinceMove(
   project: string,
   services: ReadonlySet<string>,
 ): Promise<boolean> {
-  const moving = getMoveMarker(ctx, stack);
+  const moving = getMoveMarker(ctx.deps, stack);
   const containers = listProjectContainers(await ctx.forStack(stack).observer.observe([project]), project);
   return containers.some(({ id, service, oneOff, state, detail }) => {
     if (!services.has(service) || oneOff) return false;
@@ -63,11 +74,6 @@ export async function quiesceStack(
   { note, irreplaceable = [], onHookFailure }: QuiesceOptions = {},
 ): Promise<void> {
   const ctx = parent.forStack(stack);
-  const { state } = ctx.deps;
-  const record = (added: readonly QuiescedContainer[]): void => {
-    const previous = listQuiescedContainers(ctx, stack).filter((entry) => !added.some(({ id }) => id === entry.id));
-    state.stack.quiesced.put(stack, [...previous, ...added]);
-  };
   if (isSwarmStack(ctx, stack)) {
     const stops = new Map([...modes].filter(([service]) => !irreplaceable.includes(service)));
     const services = await planServiceQuiesce(ctx, project, stops, signal);
@@ -75,7 +81,7 @@ export async function quiesceStack(
     for (const [service, mode] of modes)
       if (mode !== 'none') note?.(`${stops.has(service) ? 'stopping' : 'pausing'} ${service}`);
     if (services.length + tasks.length === 0) return;
-    record([...services, ...tasks.map(({ id }): QuiescedContainer => ({ id, how: 'pause' }))]);
+    addQuiesced(ctx.deps, stack, [...services, ...tasks.map(({ id }): QuiescedContainer => ({ id, how: 'pause' }))]);
     if (services.length > 0) {
       await endServersInTasks(ctx, project, stops, { signal, note });
       await quiesceServices(ctx, services, signal);
@@ -86,11 +92,8 @@ export async function quiesceStack(
   }
   const quiesced = await planQuiesce(ctx, stack, modes, note);
   const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
-  if (quiesced.length > 0) record(quiesced);
-  if (move !== undefined) {
-    const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
-    state.stack.moveMarkers.put(stack, { move, starts });
-  }
+  if (quiesced.length > 0) addQuiesced(ctx.deps, stack, quiesced);
+  if (move !== undefined) markMove(ctx.deps, stack, move, containers);
   await stopContainers(ctx, stack, quiesced, { signal, note, onHookFailure });
 }
 
@@ -122,30 +125,28 @@ export async function unquiesceStack(
   { mayRetry = false }: Pick<ResumeOptions, 'mayRetry'> = {},
 ): Promise<Fault | null> {
   const ctx = parent.forStack(stack);
-  const moving = getActiveMove(ctx, stack);
+  const moving = getActiveMove(ctx.deps, stack);
   if (moving !== null && moving !== move) return null;
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
-  if (moving !== null) ctx.deps.state.stack.moveMarkers.delete(stack);
-  await endClientStop(ctx, stack, signal);
+  if (moving !== null) releaseFromMove(ctx.deps, stack);
+  await releaseClient(ctx, stack, signal);
   return restartQuiesced(ctx, stack, { signal, mayRetry });
 }
 
 /** Turns the containers that were stopped for the restore of their database into quiesced ones, once they may start. */
-async function endClientStop(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
-  const { state, engine } = ctx.deps;
-  const stop = state.stack.clientStops.get(stack);
+async function releaseClient(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
+  const { engine } = ctx.deps;
+  const stop = getClientStop(ctx.deps, stack);
   if (!stop || findClientStopCause(ctx.deps, stack) !== null) return;
-  const quiesced = new Map(listQuiescedContainers(ctx, stack).map((entry) => [entry.id, entry]));
   const existing = stop.containers.some(({ restart }) => restart)
     ? await engine.observeProject(getProjectName(stack), signal)
     : [];
-  for (const { restart, ...entry } of stop.containers) {
-    if (restart && existing.some(({ id }) => id === entry.id))
-      await resetRestartPolicy(ctx, stack, entry.id, restart, signal);
-    quiesced.set(entry.id, { ...entry, by: 'restore' });
-  }
-  if (quiesced.size > 0) state.stack.quiesced.put(stack, [...quiesced.values()]);
-  state.stack.clientStops.delete(stack);
+  for (const { id, restart } of stop.containers)
+    if (restart && existing.some((container) => container.id === id))
+      await resetRestartPolicy(ctx, stack, id, restart, signal);
+  const quiesced = stop.containers.map(({ restart: _back, ...entry }) => ({ ...entry, by: 'restore' as const }));
+  addQuiesced(ctx.deps, stack, quiesced);
+  endClientStop(ctx.deps, stack);
 }
 
 /** Puts back a restart policy that was turned off. A refusal is only reported, so that the others get theirs too. */
@@ -180,9 +181,9 @@ export async function restartQuiesced(
   options: ResumeOptions,
 ): Promise<Fault | null> {
   const { deps } = ctx;
-  const quiesced = listQuiescedContainers(ctx, stack);
+  const quiesced = listQuiesced(ctx.deps, stack);
   if (quiesced.length === 0) return null;
-  const cause = getQuiesceCause(ctx, stack);
+  const cause = getQuiesceCause(ctx.deps, stack);
   options.note?.('starting the services again');
   let isRefused = false;
   const onRefused = (): void => {
@@ -192,12 +193,7 @@ export async function restartQuiesced(
   // Without heals, crash recovery keeps trying until another operation needs the stack.
   const refusal =
     fault && isRefused && options.mayRetry && !(await isLeftToHeals(ctx, stack)) && deps.redact(fault.message);
-  if (refusal)
-    deps.state.stack.quiesced.put(
-      stack,
-      quiesced.map((entry) => ({ ...entry, refusal })),
-    );
-  else deps.state.stack.quiesced.delete(stack);
+  putQuiesced(deps, stack, refusal ? quiesced.map((entry) => ({ ...entry, refusal })) : []);
   if (fault && quiesced[0]?.refusal === undefined) warn(ctx, stack, `after a ${cause}, ${fault.message}`);
   return fault;
 }

@@ -9,6 +9,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { dropStops } from '../../state/stops.ts';
 import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -48,9 +49,7 @@ export function dropUnfinishedWork(
     state.request.switchLocks.delete(restore.id);
     state.request.restores.put(restore.id, { ...restore, phase: 'failed', endedAtMs: clock.nowMs(), fault });
   }
-  state.stack.quiesced.delete(stack);
-  state.stack.clientStops.delete(stack);
-  state.stack.moveMarkers.delete(stack);
+  dropStops(deps, stack);
 }
 
 export const isActiveContainer = ({ state }: ObservedContainer): boolean =>

@@ -2,8 +2,8 @@
 // services.
 
 import { withSteps } from '../../state/current-steps.ts';
+import { listQuiescedStacks } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
-import { listQuiescedStacks } from '../guards/quiesce-records.ts';
 import { withStackAccess } from '../guards/with-stack-run.ts';
 import { endAbandonedPhases } from '../hooks/end-open-phases.ts';
 import { listAbandonedPhases } from '../hooks/open-phases.ts';
@@ -19,7 +19,7 @@ export const listInterruptedStacks = (ctx: OperationContext): readonly string[] 
 /** Lists the stacks that an operation left quiesced, or without its post phase. */
 export const listUnreleasedStacks = (ctx: OperationContext): readonly string[] => [
   ...new Set([
-    ...listQuiescedStacks(ctx),
+    ...listQuiescedStacks(ctx.deps),
     ...listAbandonedPhases(ctx.deps).map(({ stack }) => stack),
     ...listDueClients(ctx.deps),
   ]),

@@ -13,6 +13,7 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
+import { listQuiesced, withQuiesced } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
 import { withStackAccess } from '../guards/with-stack-run.ts';
 import {
@@ -261,14 +262,13 @@ async function rejoinOtherStacks(
         { signal, outermost: true },
         async (signal) => {
           const planned = await planQuiesce(ctx, other, new Map(cutOff.map(({ service }) => [service, 'stop'])));
-          const previous = deps.state.stack.quiesced.get(other);
-          if (previous) return;
-          deps.state.stack.quiesced.put(other, planned);
-          await stopContainers(ctx, other, planned, { signal, note });
-          const refusal = await new RestartRun(ctx, other, planned, { signal, note }).startAll();
-          // The record stays, so that the next operation on that stack tries once more.
-          if (refusal) throw refusal;
-          deps.state.stack.quiesced.delete(other);
+          if (listQuiesced(deps, other).length > 0) return;
+          await withQuiesced(deps, other, planned, async () => {
+            await stopContainers(ctx, other, planned, { signal, note });
+            const refusal = await new RestartRun(ctx, other, planned, { signal, note }).startAll();
+            // The record stays, so that the next operation on that stack tries once more.
+            if (refusal) throw refusal;
+          });
         },
       ),
     );

@@ -2,18 +2,12 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { ignoreFault } from '../../core/fault.ts';
-import { isHookWorking, listScaledServices } from '../../core/hook/running-hooks.ts';
-import { type Applied, listStoppedServices } from '../../core/state/applied.ts';
+import type { Applied } from '../../core/state/applied.ts';
 import type { HealthSummary } from '../../core/status/outcome.ts';
-import type { ServiceProblem } from '../../core/status/service-problems.ts';
-import { getStopKey, isStoppedDeliberately, listStopTimes, type StopTimes } from '../../core/status/stop-grace.ts';
-import { isLocked } from '../../state/leases.ts';
-import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
+import { getStopKey, listStopTimes, type StopTimes } from '../../core/status/stop-grace.ts';
+import { findStopOwner, listBackupStops } from '../../state/stops.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired } from '../guards/active-holds.ts';
-import { listBackupStops } from '../guards/backup-stops.ts';
-import { findClientStopCause } from '../guards/client-stops.ts';
-import { getActiveMove } from '../guards/quiesce-records.ts';
 import { listDataUses } from '../storage/data-uses.ts';
 import { listDataTools } from './data-tools.ts';
 import { isMovedHold, outlastsDeclaration } from './request-holds.ts';
@@ -35,36 +29,10 @@ export function findStoppingHold({ store, clock }: Dependencies, stack: string, 
 
 /** Returns the health of a stack that an operation has taken down for a while, or null. Its other services may fail in consequence. */
 export function findStoppingOperation(deps: Dependencies, stack: string): HealthSummary | null {
-  const { store, state } = deps;
-  const describe = (work: string): HealthSummary => ({ state: 'waiting', detail: `${work} has stopped services` });
-  if (getActiveMove({ deps }, stack) !== null) return describe('a move');
-  const sharesData = state.request.switchLocks.list().some(({ dependents }) => dependents.includes(stack));
-  const restore = findUnfinishedRestore(deps, stack);
-  // An upgrade stops nothing until it has been rehearsed and backed up.
-  const isPreparing = restore?.plan.upgrade && restore.phase === 'begun';
-  const isStoppedClient = state.stack.clientStops.get(stack)?.containers.length && findClientStopCause(deps, stack);
-  if (sharesData || isStoppedClient || (restore && !isPreparing)) return describe('a restore');
-  // Services that an interrupted operation has left stopped are down.
-  if (!isLocked(deps, stack)) return null;
-  const [quiesced] = state.stack.quiesced.get(stack) ?? [];
-  if (quiesced) return quiesced.by ? describe(`a ${quiesced.by}`) : { ...describe('a backup'), reason: 'BackingUp' };
-  const isUninstalling = store.runs({ stack, outcome: 'running', operations: ['uninstall'] }).length > 0;
-  return isUninstalling ? describe('an uninstall') : null;
-}
-
-/** Whether a running hook or command accounts for the problem of one service. */
-export function isStoppedByOperation(
-  deps: Dependencies,
-  stack: string,
-  { service, container }: ServiceProblem,
-): boolean {
-  if (!isLocked(deps, stack)) return false;
-  const hooks = deps.state.hookJournal.all().filter(({ run, ended }) => run.stack === stack && !ended);
-  if (hooks.flatMap(listScaledServices).includes(service)) return true;
-  const attempt = deps.store.attempt(stack);
-  if (!attempt?.converged && !attempt?.lastFault && listStoppedServices(attempt).includes(service)) return true;
-  const isOnlyDeploying = attempt?.lastFault === null && !hooks.some(isHookWorking);
-  return !isOnlyDeploying && container !== undefined && isStoppedDeliberately(container);
+  const owner = findStopOwner(deps, stack);
+  if (owner === null) return null;
+  const detail = `${owner === 'uninstall' ? 'an' : 'a'} ${owner} has stopped services`;
+  return { state: 'waiting', detail, ...(owner === 'backup' && { reason: 'BackingUp' }) };
 }
 
 /** The services that a heal leaves alone for now, and when the first of those periods ends. */

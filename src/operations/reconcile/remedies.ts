@@ -2,8 +2,8 @@
 // or a rehearsal, but cancels it.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { hasUnresolvedFailure } from '../../core/status/status-events.ts';
+import { listBackupStops, listQuiesced } from '../../state/stops.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listBackupStops } from '../guards/backup-stops.ts';
 import type { Remedy } from '../guards/make-way.ts';
 import { determineDeployOperation } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
@@ -38,7 +38,7 @@ function isFailing(deps: Dependencies, evaluated: EvaluatedStack): boolean {
   if (!applied || stopped.size === 0) return overtakesJobs(deps, evaluated);
   // The services that a backup has stopped make any stack look as if it failed, so only the others count.
   return (
-    (deps.state.stack.quiesced.get(name) ?? []).some(({ wasFailing }) => wasFailing) ||
+    listQuiesced(deps, name).some(({ wasFailing }) => wasFailing) ||
     listProjectContainers(index, applied.project).some(
       ({ service, oneOff, state, health }) =>
         !oneOff &&

@@ -11,9 +11,10 @@ import { type HealthRecord, judgeHealth, type Verdict } from '../../core/status/
 import type { HealthSummary } from '../../core/status/outcome.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { State } from '../../state/state.ts';
+import { isStoppedByOperation } from '../../state/stops.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
-import { findStoppingHold, findStoppingOperation, isStoppedByOperation, trackStops } from './intended-stops.ts';
+import { findStoppingHold, findStoppingOperation, trackStops } from './intended-stops.ts';
 
 export interface Judgement {
   readonly health: HealthSummary;

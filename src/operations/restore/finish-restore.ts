@@ -8,6 +8,7 @@ import { takeNextOrder } from '../../state/archive-order.ts';
 import { GENERATION_FOLDER, putRetainedData } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
+import { endClientStop } from '../../state/stops.ts';
 import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { recordRestoredVersion } from '../deploy/version-history.ts';
@@ -28,7 +29,7 @@ import { releaseUsers } from './switch/data-switch.ts';
 import { recordOverlayFiles } from './switch/restored-files.ts';
 
 export async function finishRestore(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { store, state, clock } = journal.ctx.deps;
+  const { store, clock } = journal.ctx.deps;
   const { plan } = journal.record;
   const { target } = plan;
   const nowMs = clock.nowMs();
@@ -36,7 +37,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   await endReplacedRollbacks(journal, signal);
   await startClients(journal, signal);
   // If this stack was itself stopped as a client, its deploy has replaced or started those containers.
-  if (state.stack.clientStops.get(target)) state.stack.clientStops.delete(target);
+  endClientStop(journal.ctx.deps, target);
   // The restore has started the stack, so an earlier manual stop no longer applies.
   store.deleteHold(target, 'stopped', '');
   if (plan.only) reinstateStack(journal.ctx.deps, journal.record);

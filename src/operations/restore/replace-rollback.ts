@@ -5,6 +5,7 @@
 import { describeLocation } from '../../ports/data-mover.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { State } from '../../state/state.ts';
+import { passClientsOn } from '../../state/stops.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { RestoreJournal } from './restore-journal.ts';
 import { openRestoreContext } from './swarm/restore-context.ts';
@@ -30,13 +31,12 @@ export function takeOverRollback(journal: RestoreJournal): void {
     switchLocks.put(id, { ...replaces.lock, restore: id });
     switchLocks.delete(replaces.id);
   }
-  passClientsOn(state, replaces.id, id);
+  passClientsOn(journal.ctx.deps, replaces.id, id);
 }
 
 /** Gives the earlier rollback all that is still locked and stopped. It can be repeated. */
 export function returnToRollback({ ctx, record }: RestoreJournal, earlier: RestoreRecord): void {
-  const { state } = ctx.deps;
-  const { restores, switchLocks } = state.request;
+  const { restores, switchLocks } = ctx.deps.state.request;
   const known = earlier.switch?.users ?? [];
   const added = (record.switch?.users ?? []).filter(({ id }) => !known.some((user) => user.id === id));
   restores.put(earlier.id, {
@@ -46,13 +46,7 @@ export function returnToRollback({ ctx, record }: RestoreJournal, earlier: Resto
   });
   if (record.replaces?.lock) switchLocks.put(earlier.id, record.replaces.lock);
   switchLocks.delete(record.id);
-  passClientsOn(state, record.id, earlier.id);
-}
-
-function passClientsOn(state: State, from: string, to: string): void {
-  for (const [stack, stop] of state.stack.clientStops.entries())
-    if (stop.restores.includes(from))
-      state.stack.clientStops.put(stack, { ...stop, restores: stop.restores.map((id) => (id === from ? to : id)) });
+  passClientsOn(ctx.deps, record.id, earlier.id);
 }
 
 /**

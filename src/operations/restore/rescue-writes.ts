@@ -2,8 +2,8 @@
 // what the target's services have written, before the rollback removes that data.
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
+import { dropStops, getActiveMove } from '../../state/stops.ts';
 import { backup } from '../backup/backup.ts';
-import { deleteQuiesceRecords, getActiveMove } from '../guards/quiesce-records.ts';
 import { stopForGood } from '../lifecycle/replaced-copies.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 
@@ -17,10 +17,10 @@ export async function rescueWrites(journal: RestoreJournal, signal: AbortSignal)
   try {
     const containers = await stopForGood(ctx, plan.target, signal);
     if (containers.every(({ state }) => state === 'created')) return journal.save({ rescue: null });
-    const move = getActiveMove(ctx, plan.target) ?? record.id;
+    const move = getActiveMove(ctx.deps, plan.target) ?? record.id;
     const trigger = `restore ${record.id}`;
     const { archive } = await backup(ctx, plan.target, { signal, purpose: 'safety', trigger, isNested: true, move });
-    deleteQuiesceRecords(ctx, plan.target);
+    dropStops(ctx.deps, plan.target);
     ctx.deps.state.archive.pins.put(archive, formatArchivePin({ kind: 'safety', restore: record.id }));
     journal.report(`data of ${plan.target}`, `archived as ${archive} before the rollback`, { rescue: { archive } });
   } catch (error) {

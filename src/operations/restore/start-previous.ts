@@ -8,6 +8,7 @@ import { isWithin } from '../../core/paths.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { toStoppedSpec } from '../../core/swarm/stopped.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
+import { putQuiesced } from '../../state/stops.ts';
 import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import { isSuspended } from '../hooks/supersede.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
@@ -67,7 +68,7 @@ export async function keepStartingIfSuspended({ ctx, plan }: RestoreJournal, ref
     .map(({ id }): QuiescedContainer => ({ id, how: 'stop', by: 'restore', refusal }));
   // Only a deploy can tell whether the one-shots have done their work, and which server may run after an upgrade.
   const isSafe = !Object.values(applied.roles).includes('completed') && !findUnrecordedUpgrade(ctx.deps, target);
-  if (unstarted.length > 0 && isSafe) ctx.deps.state.stack.quiesced.put(target, unstarted);
+  if (unstarted.length > 0 && isSafe) putQuiesced(ctx.deps, target, unstarted);
   return true;
 }
 

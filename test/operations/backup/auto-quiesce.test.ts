@@ -6,9 +6,9 @@ import { Fault } from '../../../src/core/fault.ts';
 import { readArchive, readArchiveBlob } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import type { BackupOptions } from '../../../src/operations/backup/backup-options.ts';
-import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { listStoppedByBackup } from '../../../src/operations/rehearse/preview-stops.ts';
 import type { PayloadSource } from '../../../src/ports/payloads.ts';
+import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -117,7 +117,7 @@ async function setUp(quiesce = 'auto', { isRemote = false, command = '[serve]', 
       expect(JSON.parse(`${bytes}`)).toEqual(archives.volumes.get(`shop_${name}`));
     }
     expect(['db', 'web'].filter(isRunning)).toEqual(['db', 'web']);
-    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+    expect(listQuiescedStacks(sim.ctx.deps)).toEqual([]);
     const [data, photos] = manifest.payloads;
     return { manifest, data, photos, notes };
   }

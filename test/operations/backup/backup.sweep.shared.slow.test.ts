@@ -9,13 +9,13 @@ import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup, createBackupAction } from '../../../src/operations/backup/backup.ts';
 import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
-import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
 import { getTreeDir } from '../../../src/operations/stack-paths.ts';
 import { putGeneration } from '../../../src/state/data-generations.ts';
 import { acquireLeases } from '../../../src/state/leases.ts';
+import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashError } from '../../sim/docker/world.ts';
@@ -255,7 +255,7 @@ describe('a backup', () => {
       await expect(run(sim)).rejects.toMatchObject({ code });
       expect(await listed(sim)).toEqual([]);
       expect(states(sim)).toEqual(UP);
-      expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+      expect(listQuiescedStacks(sim.ctx.deps)).toEqual([]);
       expect(newest(sim)).toMatchObject({
         operation: 'backup',
         outcome: 'failed',
@@ -448,7 +448,7 @@ describe('a crash in a backup', async () => {
         await sim.run(resumeInterruptedHooks(sim.ctx, ['shop'], { signal }));
         await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
         expect(states(sim), where).toEqual(UP);
-        expect(listQuiescedStacks(sim.ctx), where).toEqual([]);
+        expect(listQuiescedStacks(sim.ctx.deps), where).toEqual([]);
         const { archive } = await run(sim);
         expect((await new ArchiveCatalog(sim.deps).verify(archive, signal)).wrong, where).toEqual([]);
         expect(await listed(sim), where).toHaveLength(before.length + 1);

@@ -8,10 +8,10 @@ import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
 import { listMountCoverage } from '../../../src/operations/backup/capture/plan-capture.ts';
-import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { hasUnfinishedWork } from '../../../src/operations/guards/unsettled-states.ts';
 import { quiesceStack, unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { resumeInterruptedWork } from '../../../src/operations/lifecycle/resume-interrupted.ts';
+import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -116,7 +116,7 @@ describe('the restart after a backup', () => {
     sim.crash();
     const seen = watchAppStarts();
     await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
-    expect([seen, listQuiescedStacks(sim.ctx)]).toEqual([['healthy'], []]);
+    expect([seen, listQuiescedStacks(sim.ctx.deps)]).toEqual([['healthy'], []]);
   });
 
   it('restarts the services that joined a stopped one, also in other stacks', async () => {
@@ -135,7 +135,7 @@ describe('the restart after a backup', () => {
     expect(listCalls()).toEqual(
       ['vpn', 'client', 'probe', 'guest'].flatMap((name) => [`stop ${name}`, `start ${name}`]),
     );
-    expect([await sim.apply(), listQuiescedStacks(sim.ctx)]).toEqual([null, []]);
+    expect([await sim.apply(), listQuiescedStacks(sim.ctx.deps)]).toEqual([null, []]);
   });
 
   it('runs lifecycle hooks through Compose, and no one-shot', async () => {
@@ -173,7 +173,7 @@ describe('the restart after a backup', () => {
       { operation: 'backup', outcome: 'failed' },
     ]);
     expect(sim.world.container('shop-app-1').state).toBe('running');
-    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+    expect(listQuiescedStacks(sim.ctx.deps)).toEqual([]);
   });
 
   it.each(['heal', 'warn'])('lets a fix through after a refused start, with `drift: %s`', async (drift) => {
@@ -184,7 +184,7 @@ describe('the restart after a backup', () => {
     sim.source.push({ 'stacks/shop/compose.yaml': `services: { fixed: { ${WRITER} } }\nvolumes: { data: {} }\n` });
     expect((await sim.apply())?.failures.size).toBe(0);
     expect(sim.world.container('shop-fixed-1').state).toBe('running');
-    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+    expect(listQuiescedStacks(sim.ctx.deps)).toEqual([]);
   });
 
   it('tries a refused start again in a stack that nothing heals', async () => {
@@ -196,7 +196,7 @@ describe('the restart after a backup', () => {
     sim.world.setBehaviour('shop/db', null);
     await recover();
     expect(sim.world.container('shop-db-1').state).toBe('running');
-    expect(listQuiescedStacks(sim.ctx)).toEqual([]);
+    expect(listQuiescedStacks(sim.ctx.deps)).toEqual([]);
   });
 
   it('lets a fix through after a hook has stopped a service that cannot start again', async () => {

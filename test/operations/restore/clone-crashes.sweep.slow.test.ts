@@ -1,9 +1,9 @@
 // Crashes clones and moves at many points, on the simulator.
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
-import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { runClone } from '../../../src/operations/restore/clone/clone.ts';
+import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import { bySuite } from '../../sweep.ts';
@@ -68,7 +68,8 @@ describe('a move', () => {
       const why = `at ${call} (${crashing.callLog.at(-1)})`;
       world.restart();
       // Recover as a starting controller does.
-      for (const stack of listQuiescedStacks(world.ctx)) await world.sim.run(unquiesceStack(world.ctx, stack, never));
+      for (const stack of listQuiescedStacks(world.ctx.deps))
+        await world.sim.run(unquiesceStack(world.ctx, stack, never));
       if (getSourceState(world) === 'running') world.data.set('shop_data', 'written since');
       const failed = await world.sim
         .run(

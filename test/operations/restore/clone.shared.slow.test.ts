@@ -8,7 +8,6 @@ import { backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
 import { selectActiveHold } from '../../../src/operations/guards/active-holds.ts';
-import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { listOrphanedVolumes } from '../../../src/operations/lifecycle/uninstall.ts';
 import {
@@ -25,6 +24,7 @@ import { planRestore } from '../../../src/operations/restore/plan/plan-restore.t
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import { getOperationStack } from '../../../src/state/request-subjects.ts';
+import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { pluggedApp } from '../../sim/plugged-app.ts';
 import { CrashingProcess, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import {
@@ -609,9 +609,9 @@ volumes: { include: [dump] }
       new OperationContext({ ...deps, trust: { ledger: { snapshot: () => ({ state }) } } } as unknown as Dependencies);
     for (const cliCtx of [withRequestState('executing'), new OperationContext(deps)])
       expect(() => liftHolds(cliCtx, 'shop')).toThrow(/request q1/);
-    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([1, []]);
+    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx.deps)]).toEqual([1, []]);
     expect(liftHolds(withRequestState('indeterminate'), 'shop')).toHaveLength(1);
-    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([0, ['shop']]);
+    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx.deps)]).toEqual([0, ['shop']]);
     await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
     expect([getSourceState(world), listQuiesceKeys(world)]).toEqual(['running', []]);
     // While no container is quiesced, only the request intent shows that a move is running.
@@ -635,7 +635,7 @@ volumes: { include: [dump] }
     expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
       /cannot be started again.*not now/,
     );
-    expect(listQuiescedStacks(world.ctx)).toEqual(['shop']);
+    expect(listQuiescedStacks(world.ctx.deps)).toEqual(['shop']);
     await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
     expect(getSourceState(world)).toBe('running');
   });

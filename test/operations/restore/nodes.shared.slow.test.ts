@@ -11,13 +11,13 @@ import { readArchive, readArchiveGroup } from '../../../src/operations/archive/r
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
 import { deploy } from '../../../src/operations/deploy/deploy.ts';
-import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { planPurge, purge } from '../../../src/operations/requests/purge.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { createScheduleScope, runDueWork } from '../../controller/due-work.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -164,7 +164,7 @@ describe('a stack with a namesake on another node', () => {
     const attic = world.node('attic').world;
     attic.failNext('start', new Fault('ENGINE_UNREACHABLE', 'injected'), 1);
     expect((await faultOf(backUp('shop@attic'))).code).toBe('ENGINE_UNREACHABLE');
-    expect([listQuiescedStacks(world.ctx), await world.archives.list()]).toEqual([['shop@attic'], []]);
+    expect([listQuiescedStacks(world.ctx.deps), await world.archives.list()]).toEqual([['shop@attic'], []]);
     await world.sim.run(unquiesceStack(world.ctx, 'shop@attic', never));
     expect(attic.container('shop-web-1').state).toBe('running');
   });

@@ -8,9 +8,9 @@ import { type Fault, ignoreFault } from '../../../core/fault.ts';
 import { omitAddressed } from '../../../core/hook/action.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
 import { listDeclaredActions } from '../../../core/render/hooks.ts';
+import { awaitsRecovery, getClientStop } from '../../../state/stops.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { StoppedClients } from '../../deploy/deploy-run.ts';
-import { awaitsRecovery } from '../../guards/client-stops.ts';
 import { findDuePhases, renderRestoreActions } from '../../hooks/due-phases.ts';
 import { restartListed } from '../../lifecycle/quiesce.ts';
 import { findDatabaseClients } from '../../links/database-uses.ts';
@@ -108,7 +108,7 @@ export class EarlyStart implements StoppedClients {
   #listDown(): readonly string[] {
     const { ctx, record } = this.#journal;
     return (record.clients ?? []).filter((client) => {
-      const { containers = [], restores = [] } = ctx.deps.state.stack.clientStops.get(client) ?? {};
+      const { containers = [], restores = [] } = getClientStop(ctx.deps, client) ?? {};
       return containers.length > 0 && restores.every((id) => id === record.id) && !this.#started.has(client);
     });
   }
@@ -128,7 +128,7 @@ export class EarlyStart implements StoppedClients {
     await awaitAll(
       clients.map(async (client) => {
         this.#started.add(client);
-        const { containers = [] } = ctx.deps.state.stack.clientStops.get(client) ?? {};
+        const { containers = [] } = getClientStop(ctx.deps, client) ?? {};
         await restartListed(ctx.forStack(client), client, containers, { signal }).catch(ignoreFault);
       }),
     );
@@ -154,7 +154,7 @@ function mayLoadRows(journal: RestoreJournal, evaluated: EvaluatedStack): boolea
 /** Returns the ID of the recovery that has yet to restore the client. */
 function findRecovery(journal: RestoreJournal, client: string): string | undefined {
   const { deps } = journal.ctx;
-  const { recovery } = deps.state.stack.clientStops.get(client) ?? {};
+  const { recovery } = getClientStop(deps, client) ?? {};
   return findAwaitedRecovery(journal, client) ?? (awaitsRecovery(deps, client, recovery) ? recovery : undefined);
 }
 

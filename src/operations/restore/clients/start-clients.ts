@@ -7,11 +7,16 @@ import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import type { Desired } from '../../../core/state/desired.ts';
+import {
+  awaitsRecovery,
+  findClientStopCause,
+  getClientStop,
+  listQuiescedStacks,
+  updateClientStop,
+} from '../../../state/stops.ts';
 import type { OperationContext } from '../../context.ts';
 import { findServer } from '../../databases/find-server.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { awaitsRecovery, findClientStopCause } from '../../guards/client-stops.ts';
-import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
@@ -70,14 +75,13 @@ export const findAwaitedRecovery = (
 
 async function releaseClient(journal: RestoreJournal, stack: string, signal: AbortSignal): Promise<void> {
   const { deps } = journal.ctx;
-  const { id } = journal.record;
-  const { clientStops } = deps.state.stack;
-  const stop = clientStops.get(stack);
-  if (!stop) return;
   const recovery = findAwaitedRecovery(journal, stack);
-  const restores = stop.restores.filter((other) => other !== id);
-  clientStops.put(stack, { ...stop, restores, ...(recovery && { recovery }) });
-  if (findClientStopCause(deps, stack) !== null) return;
+  const stop = updateClientStop(deps, stack, (stored) => ({
+    ...stored,
+    restores: stored.restores.filter((id) => id !== journal.record.id),
+    ...(recovery && { recovery }),
+  }));
+  if (!stop || findClientStopCause(deps, stack) !== null) return;
   const problem = await startClient(journal.ctx.unrouted, stack, signal);
   if (problem !== null) reportClient(journal, stack, problem, true);
   else if (stop.containers.length > 0) reportClient(journal, stack, 'stopped for the switch and started again');
@@ -85,7 +89,7 @@ async function releaseClient(journal: RestoreJournal, stack: string, signal: Abo
 
 /** Starts a stopped client, unless something still keeps it down. Returns what went wrong, or null. */
 export async function startClient(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<string | null> {
-  if (ctx.deps.state.stack.clientStops.get(stack) === null || !listQuiescedStacks(ctx).includes(stack)) return null;
+  if (getClientStop(ctx.deps, stack) === null || !listQuiescedStacks(ctx.deps).includes(stack)) return null;
   try {
     const entry = { operation: 'crash-recovery', stack } as const;
     // With a lease that can be joined, the controller would try to heal the services that are just starting.
@@ -104,10 +108,7 @@ export async function startClient(ctx: OperationContext, stack: string, signal: 
  * Returns false if the stack must stay down, because that recovery repeats the restore.
  */
 export function leaveRecovery(deps: Dependencies, stack: string, isRepeated: boolean): boolean {
-  const stored = deps.state.stack.clientStops.get(stack);
-  if (!stored) return true;
-  const { recovery, ...stop } = stored;
-  if (isRepeated && awaitsRecovery(deps, stack, recovery)) return false;
-  deps.state.stack.clientStops.put(stack, stop);
+  if (isRepeated && awaitsRecovery(deps, stack, getClientStop(deps, stack)?.recovery)) return false;
+  updateClientStop(deps, stack, ({ recovery: _left, ...stop }) => stop);
   return true;
 }

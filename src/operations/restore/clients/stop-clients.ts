@@ -9,11 +9,11 @@ import type { Applied } from '../../../core/state/applied.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { isLocked } from '../../../state/leases.ts';
 import type { ClientStop } from '../../../state/records/quiesce.ts';
+import { findClientStopCause, holdClient, listRunningHooks, updateClientStop } from '../../../state/stops.ts';
 import { planNextBackup } from '../../backup/capture/plan-capture.ts';
 import { findIrreplaceableServices } from '../../backup/hostname-caveats.ts';
 import type { OperationContext } from '../../context.ts';
 import { findReplacement, listRunningJobs } from '../../guards/blocking-states.ts';
-import { findClientStopCause } from '../../guards/client-stops.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
@@ -88,7 +88,7 @@ async function reportUnreachable(
 /** Keeps new work away from the client, and lets its running deploy, backup, jobs and one-shots end. */
 async function waitForClient(journal: RestoreJournal, stack: string, signal: AbortSignal): Promise<void> {
   const ctx = journal.ctx.unrouted.forStack(stack);
-  const { clock, state } = ctx.deps;
+  const { clock } = ctx.deps;
   const outage = await findNodeOutage(ctx, [stack]);
   if (outage) throw new Fault(outage.code, `its node ${ctx.node.name} cannot be reached`, { cause: outage });
   // A resumed or undone switch does not wait again, because the server is down by then.
@@ -97,8 +97,7 @@ async function waitForClient(journal: RestoreJournal, stack: string, signal: Abo
     : WAIT_MS;
   for (let untilMs = clock.nowMs() + waitMs; ; await clock.sleep(POLL_MS, signal)) {
     // A hook is never cut short. It may be a long migration, and it has a timeout of its own.
-    if (isLocked(ctx.deps, stack) && state.hookJournal.all().some(({ run, ended }) => run.stack === stack && !ended))
-      untilMs = clock.nowMs() + waitMs;
+    if (isLocked(ctx.deps, stack) && listRunningHooks(ctx.deps, stack).length > 0) untilMs = clock.nowMs() + waitMs;
     const isLate = clock.nowMs() >= untilMs;
     try {
       await reserveClient(ctx, stack, journal.record.id, signal);
@@ -115,12 +114,7 @@ async function waitForClient(journal: RestoreJournal, stack: string, signal: Abo
 
 /** Throws LOCK_HELD while another operation works on the client. */
 async function reserveClient(ctx: OperationContext, stack: string, id: string, signal: AbortSignal): Promise<void> {
-  const { clientStops } = ctx.deps.state.stack;
-  const record = (): void => {
-    const stop = clientStops.get(stack) ?? { restores: [], containers: [] };
-    if (!stop.restores.includes(id)) clientStops.put(stack, { ...stop, restores: [...stop.restores, id] });
-  };
-  if (findClientStopCause(ctx.deps, stack) !== null) return record();
+  if (findClientStopCause(ctx.deps, stack) !== null) return holdClient(ctx.deps, stack, id);
   await withStackAccess(
     ctx.deps,
     [{ operation: 'crash-recovery', stack }],
@@ -130,7 +124,7 @@ async function reserveClient(ctx: OperationContext, stack: string, id: string, s
       await resumeInterruptedHooks(ctx, [stack], { signal }).catch(ignoreUnresolved);
       await unquiesceStack(ctx, stack, signal).catch(ignoreFault);
       signal.throwIfAborted();
-      record();
+      holdClient(ctx.deps, stack, id);
     },
   );
 }
@@ -155,17 +149,18 @@ async function stopClient(
   signal: AbortSignal,
 ): Promise<void> {
   const ctx = journal.ctx.unrouted.forStack(stack);
-  const { store, state, engine } = ctx.deps;
+  const { store, engine } = ctx.deps;
   const applied = store.applied(stack);
   if (!applied) return;
   const planned: ClientStop['containers'] = applied.desired.swarm
     ? await planSwarmStops(journal, applied, services, signal)
     : await planComposeStops(ctx, applied, services);
-  const stop = state.stack.clientStops.get(stack);
-  if (!stop || planned.length === 0) return;
   // The earlier entry of a container says how it ran before anything was stopped.
-  const added = planned.filter(({ id }) => !stop.containers.some((known) => known.id === id));
-  state.stack.clientStops.put(stack, { ...stop, containers: [...stop.containers, ...added] });
+  const addPlanned = (stop: ClientStop): ClientStop => {
+    const added = planned.filter(({ id }) => !stop.containers.some((known) => known.id === id));
+    return { ...stop, containers: [...stop.containers, ...added] };
+  };
+  if (planned.length === 0 || !updateClientStop(ctx.deps, stack, addPlanned)) return;
   for (const { id, restart } of planned) if (restart) await engine.setRestartPolicy(id, 'no', signal);
   if (applied.desired.swarm) await quiesceServices(ctx, planned, signal);
   else await stopContainers(ctx, stack, planned, { signal });

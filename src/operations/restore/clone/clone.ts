@@ -6,10 +6,10 @@ import { getNodeName } from '../../../core/state/stack-id.ts';
 import { isInFuture } from '../../../core/status/stored-times.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import { getActiveMove } from '../../../state/stops.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { getActiveMove } from '../../guards/quiesce-records.ts';
 import { endPostPhase } from '../../hooks/end-open-phases.ts';
 import { openPostPhase } from '../../hooks/open-phases.ts';
 import { copyImages } from '../../images/copy-images.ts';
@@ -56,7 +56,7 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
     const ensureArchive = async (move?: string): Promise<void> => {
       if (record.archive !== null) return;
       // A move can reuse an earlier backup only if the source has stayed stopped since then.
-      const canReuse = record.backupAtMs !== null && (move === undefined || getActiveMove(ctx, stack) === move);
+      const canReuse = record.backupAtMs !== null && (move === undefined || getActiveMove(ctx.deps, stack) === move);
       const existing = canReuse ? await findBackupSince(ctx.deps, stack, record.backupAtMs ?? 0) : null;
       if (existing !== null) return save({ archive: existing });
       const skipped = move === undefined ? [] : await confirmMove(ctx, plan, undefined, options.signal);

@@ -4,9 +4,9 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
+import { dropStops, releaseFromMove } from '../../../state/stops.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
-import { abandonMove, deleteQuiesceRecords } from '../../guards/quiesce-records.ts';
 import { withLeases } from '../../guards/with-leases.ts';
 import { resetRestartPolicy } from '../../lifecycle/quiesce.ts';
 import { markReplaced, observeStack, stopForGood } from '../../lifecycle/replaced-copies.ts';
@@ -38,7 +38,7 @@ export async function moveToNode(parent: OperationContext, plan: ClonePlan, move
   if (isSourceGone && (record().fencedAtMs === undefined || record().failed !== undefined)) {
     deps.store.deleteHold(stack, 'held', '');
     for (const hold of record().holds ?? []) deps.store.putHold(stack, hold);
-    abandonMove(ctx, stack);
+    releaseFromMove(ctx.deps, stack);
     throw new Fault('NODE_UNKNOWN', `cannot move ${stack}: its node is no longer in windlass.yaml`);
   }
   if (record().switchedAtMs === undefined && record().failed === undefined)
@@ -53,7 +53,7 @@ export async function moveToNode(parent: OperationContext, plan: ClonePlan, move
     save({ hasFollowed: true, source: { stack, state: `stopped; ${target} is ready` } });
   }
   const help = await describeReplacement(ctx, stack, target);
-  deleteQuiesceRecords(ctx, stack);
+  dropStops(ctx.deps, stack);
   const applied = deps.store.applied(stack);
   if (isSourceGone) deps.state.clearStack(stack, 'uninstall');
   else if (applied) await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);

@@ -5,11 +5,11 @@ import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
+import { dropStops, getActiveMove } from '../../../state/stops.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { planFullStop } from '../../backup/backup-sources.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { deleteQuiesceRecords, getActiveMove } from '../../guards/quiesce-records.ts';
 import { withLeases } from '../../guards/with-leases.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { withHooks } from '../../hooks/run-phase.ts';
@@ -77,7 +77,7 @@ async function switchToTarget(
   const { failed } = record();
   if (failed !== undefined) throw new Fault(failed.code as Fault['code'], failed.message);
   // The lease blocks other operations from here on. If Docker restarted the source earlier, the archive is stale.
-  if (plan.archive === null && getActiveMove(ctx, stack) === id && (await isBackupStale(ctx, plan))) {
+  if (plan.archive === null && getActiveMove(ctx.deps, stack) === id && (await isBackupStale(ctx, plan))) {
     if (attempt < MAX_BACKUP_ATTEMPTS) return;
     throw new Fault('PAYLOAD_CHANGED', `cannot move ${stack}: its containers restarted during every backup attempt`);
   }
@@ -167,7 +167,7 @@ async function retireSource(
   { id, signal, save }: MoveContext,
 ): Promise<void> {
   const { store, clock } = ctx.deps;
-  deleteQuiesceRecords(ctx, stack);
+  dropStops(ctx.deps, stack);
   // An unreadable fleet must not block the removal of the stopped source.
   const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const declared = fleet?.stacks.get(stack);

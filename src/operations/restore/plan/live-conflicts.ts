@@ -8,8 +8,8 @@ import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { formatAddressedPort } from '../../../core/swarm/addressed-ports.ts';
 import type { AddressedPort } from '../../../core/swarm/desired.ts';
 import type { RestoreRequest } from '../../../state/records/restore-plan.ts';
+import { listQuiescedStacks } from '../../../state/stops.ts';
 import type { OperationContext } from '../../context.ts';
-import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
 import { listNewAddressedPorts } from '../../reconcile/addressed-ports.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
@@ -18,7 +18,7 @@ import { findSharedDataConflict } from './shared-data.ts';
 
 /** A stack that a backup has stopped needs its ports again. Throws PORT_TAKEN. */
 export function assertQuiescedPortsFree(ctx: OperationContext, evaluated: EvaluatedStack): void {
-  const quiesced = listQuiescedStacks(ctx)
+  const quiesced = listQuiescedStacks(ctx.deps)
     .filter((stack) => getNodeName(stack) === ctx.node.name)
     .flatMap((name) => ctx.deps.store.applied(name) ?? []);
   const conflict = findQuiescedPortConflict(

@@ -9,8 +9,8 @@ import type { Desired } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
+import { withQuiesced } from '../../../state/stops.ts';
 import type { OperationContext } from '../../context.ts';
-import { withQuiesceRecord } from '../../guards/quiesce-records.ts';
 import { recordCoveredData } from '../../storage/covered-data.ts';
 import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
 import { LogMerger, type LogSource } from '../merge-logs.ts';
@@ -62,11 +62,11 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
       const up = selectService(compose.up, service, containers);
       const start = () => startAtFixedAddresses(scope, () => deps.engine.up(up));
       const restart = () => stopService(scope, replicas, 'interrupt').then(start);
-      const ids = replicas.map(({ id }) => id);
+      const quiesced = replicas.map(({ id }) => ({ id, how: 'stop', by: 'restart' }) as const);
       if (action === 'start') await start();
       // If the `pre_start` hooks fail, the service must stay stopped until a heal runs them again.
       else if (gated.has(service)) await restart();
-      else await withQuiesceRecord(ctx, stack, ids, restart);
+      else await withQuiesced(deps, stack, quiesced, restart);
     }
   };
   if (action === 'stop') await stopInOrder(applied?.desired, selected, change);
