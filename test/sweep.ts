@@ -1,5 +1,5 @@
 // Lets a `*.sweep.*` test file run a sample of its cases in CI, and leave the others to `npm run test:release`.
-// vitest.config.ts selects the tests by their tags, and docs/design/testing.md has examples.
+// vitest.config.ts selects the tests by their tags, and test/README.md has examples.
 import { TestRunner } from 'vitest';
 import { IS_FULL_SWEEP } from '../scripts/test/sweep-mode.ts';
 

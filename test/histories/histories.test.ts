@@ -1,4 +1,4 @@
-// Runs generated histories against the built program. docs/design/testing.md describes the variables.
+// Runs generated histories against the built program. test/README.md describes the variables.
 import { afterAll, expect, it } from 'vitest';
 import { parseSeeds } from '../simulation/seeds.ts';
 import { createProjectVariant } from './generated-project.ts';

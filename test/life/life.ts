@@ -1,4 +1,4 @@
-// Takes a batch of projects through their life, and declares one test for each. docs/design/testing.md describes it.
+// Takes a batch of projects through their life, and declares one test for each. test/README.md describes it.
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

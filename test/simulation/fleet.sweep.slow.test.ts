@@ -1,4 +1,4 @@
-// Runs the seeded simulation. docs/design/testing.md describes WINDLASS_SEEDS.
+// Runs the seeded simulation. test/README.md describes WINDLASS_SEEDS.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { sweep } from '../sweep.ts';
 import { listSeeds } from './seeds.ts';

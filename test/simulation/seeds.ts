@@ -1,4 +1,4 @@
-// Selects the seeds of a simulation or of generated histories. docs/design/testing.md describes WINDLASS_SEEDS.
+// Selects the seeds of a simulation or of generated histories. test/README.md describes WINDLASS_SEEDS.
 
 export function listSeeds(byDefault: string): readonly number[] {
   return parseSeeds('WINDLASS_SEEDS', process.env['WINDLASS_SEEDS'] || byDefault);
