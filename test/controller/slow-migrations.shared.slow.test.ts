@@ -5,9 +5,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { triggerReconcile } from '../../src/app/system/controller-link.ts';
 import { OperationContext } from '../../src/operations/context.ts';
-import { afterMigrations } from '../../src/operations/deploy/await-migrations.ts';
 import type { DeployRun } from '../../src/operations/deploy/deploy-run.ts';
 import { converge } from '../../src/operations/deploy/steps/converge.ts';
+import { applyFlags } from '../../src/operations/deploy/steps/flags.ts';
 import { mayStillMigrate } from '../../src/operations/guards/unsettled-states.ts';
 import { State } from '../../src/state/state.ts';
 import { recordRollback } from '../app/record-rollback.ts';
@@ -128,7 +128,8 @@ it('adds the wait to the deadline of each step of the next deploy', async () => 
   const { ctx, deps } = fleet.sim;
   const [planned] = await fleet.sim.evaluate();
   const run = { ctx, deps, stacks: new Map([['shop', planned]]) } as unknown as DeployRun;
-  expect(afterMigrations(run, converge(run, 1_000)).deadlineMs).toBe(31_000);
+  const row = { step: converge(run, 1_000), waitsForMigrations: true };
+  expect(applyFlags(run, row, false).deadlineMs).toBe(31_000);
 });
 
 it('does not wait in a heal of the deployed version', async () => {

@@ -7,11 +7,11 @@ import { Fault } from '../../core/fault.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { START_PERIOD_HINT } from '../../core/status/health.ts';
-import type { Step, StepContext } from '../../engine/step.ts';
+import type { StepContext } from '../../engine/step.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { createContainerFault, findFailure } from '../runtime/compose/wait.ts';
-import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from './deploy-run.ts';
+import { type DeployRun, getEvaluation, refreshHealth, type StepWork } from './deploy-run.ts';
 import { hasOwnHealthcheck, listNewMigrators, wasRunning } from './migrating-containers.ts';
 import { watchDuring } from './watch-services.ts';
 
@@ -27,7 +27,7 @@ export function countMigrationWaits({ ctx }: DeployRun, evaluated: EvaluatedStac
 }
 
 /** Adds the longest wait for an earlier deploy's container, or the step would fail and roll back a running migration. */
-function extendDeadline({ ctx, deps, stacks }: DeployRun, deadlineMs: number): number {
+export function extendDeadline({ ctx, deps, stacks }: DeployRun, deadlineMs: number): number {
   const waitsMs = [...stacks.values()].map((planned) => {
     const { services, project } = planned.resolved.desired;
     const isAwaited = ({ health, service }: ObservedContainer): boolean =>
@@ -40,30 +40,23 @@ function extendDeadline({ ctx, deps, stacks }: DeployRun, deadlineMs: number): n
   return Math.min(deadlineMs + Math.max(0, ...waitsMs), 2 ** 31 - 1);
 }
 
-/** Makes a step wait for the containers that an interrupted or superseded deploy has left migrating. */
-export const afterMigrations = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
-  ...step,
-  ...(step.deadlineMs !== undefined && { deadlineMs: extendDeadline(run, step.deadlineMs) }),
-  async execute(ctx, target) {
-    const planned = run.stacks.get(target.id)!;
-    if (!planned.attempt?.touched || planned.rolledBackFrom?.isManual || run.isNested) return step.execute(ctx, target);
-    const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, target.id);
-    // A repeated deploy first makes the changes that are left, because the container may be waiting for those.
-    const isRepeated =
-      planned.attempt.revision === planned.snapshot.revision.commit && isAttemptOf(planned.attempt, planned);
-    const isAtRisk = ({ service }: ObservedContainer): boolean =>
-      !isRepeated || evaluated.diff.changes.some((change) => change.service === service);
-    const migrators = await listNewMigrators(run, evaluated, ctx.signal);
-    const pending = migrators.filter(
-      (one) => one.health !== 'healthy' && wasRunning(run, target.id, one) && isAtRisk(one),
-    );
-    if (pending.length === 0) return step.execute(ctx, target);
-    // A container that fails here is judged by the later steps, which may repair it.
-    await waitAndHeal(run, ctx, target.id, pending, run.startedAtMs);
-    await getEvaluation(run, { cache: ctx.cache, fresh: true }, target.id);
-    return step.execute(ctx, target);
-  },
-});
+/** Waits for the containers that an interrupted or superseded deploy has left migrating. */
+export async function awaitEarlierMigrations(run: DeployRun, ctx: StepContext, stack: string): Promise<void> {
+  const planned = run.stacks.get(stack)!;
+  if (!planned.attempt?.touched || planned.rolledBackFrom?.isManual || run.isNested) return;
+  const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, stack);
+  // A repeated deploy first makes the changes that are left, because the container may be waiting for those.
+  const isRepeated =
+    planned.attempt.revision === planned.snapshot.revision.commit && isAttemptOf(planned.attempt, planned);
+  const isAtRisk = ({ service }: ObservedContainer): boolean =>
+    !isRepeated || evaluated.diff.changes.some((change) => change.service === service);
+  const migrators = await listNewMigrators(run, evaluated, ctx.signal);
+  const pending = migrators.filter((one) => one.health !== 'healthy' && wasRunning(run, stack, one) && isAtRisk(one));
+  if (pending.length === 0) return;
+  // A container that fails here is judged by the later steps, which may repair it.
+  await waitAndHeal(run, ctx, stack, pending, run.startedAtMs);
+  await getEvaluation(run, { cache: ctx.cache, fresh: true }, stack);
+}
 
 /** Waits for the containers that a pre hook has started for its job. The job itself shows whether they work. */
 export async function awaitMigrations(run: DeployRun, ctx: StepContext, stack: string): Promise<void> {
@@ -73,22 +66,24 @@ export async function awaitMigrations(run: DeployRun, ctx: StepContext, stack: s
 }
 
 /** Holds back a step's failure while containers may be migrating, and repeats the step if only health was lacking. */
-export const outlastMigrations = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
-  ...step,
-  async execute(ctx, target) {
-    const awaited = new Set<string>();
-    for (let { fresh } = ctx; ; fresh = true) {
-      const sinceMs = run.deps.clock.nowMs();
-      try {
-        return await step.execute({ ...ctx, fresh }, target);
-      } catch (error) {
-        if (!(error instanceof Fault) || error.code === 'CANCELLED' || isOutageCode(error.code)) throw error;
-        if (ctx.signal.aborted || run.stacks.get(target.id)?.resolved.desired.swarm) throw error;
-        await outlastFailure(run, ctx, target.id, error, { awaited, sinceMs });
-      }
+export async function outlastMigrations(
+  run: DeployRun,
+  ctx: StepContext,
+  stack: string,
+  work: StepWork,
+): Promise<void> {
+  const awaited = new Set<string>();
+  for (let { fresh } = ctx; ; fresh = true) {
+    const sinceMs = run.deps.clock.nowMs();
+    try {
+      return await work({ ...ctx, fresh });
+    } catch (error) {
+      if (!(error instanceof Fault) || error.code === 'CANCELLED' || isOutageCode(error.code)) throw error;
+      if (ctx.signal.aborted || run.stacks.get(stack)?.resolved.desired.swarm) throw error;
+      await outlastFailure(run, ctx, stack, error, { awaited, sinceMs });
     }
-  },
-});
+  }
+}
 
 /** Returns if the step is worth repeating. `awaited` collects container IDs, so that each container is excused once. */
 async function outlastFailure(

@@ -32,6 +32,7 @@ export const DEPLOY_STEPS = [
   'ask',
   'record',
 ] as const;
+export type DeployStepName = (typeof DEPLOY_STEPS)[number];
 
 /**
  * The steps that a dependency layer gets only if one of its stacks may need them, so that the digests of other plans do

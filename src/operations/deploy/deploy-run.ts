@@ -122,3 +122,6 @@ export async function refreshHealth(
 /** The answer of a step's `check`, which is satisfied if none of its actions is left to do. */
 export const toCheckResult = (actions: readonly string[]): Check =>
   actions.length === 0 ? { satisfied: true } : { satisfied: false, note: actions.join('\n') };
+
+/** The execution of one step on one stack. */
+export type StepWork = (ctx: StepContext) => Promise<void>;

@@ -12,46 +12,49 @@ import { isOutageCode } from '../../core/status/fault-reason.ts';
 import type { FailedMigration } from '../../core/status/limited-attempts.ts';
 import { describeTask, listReplicas } from '../../core/swarm/replicas.ts';
 import { findService } from '../../core/swarm/stack-objects.ts';
-import type { Step, StepContext } from '../../engine/step.ts';
+import type { StepContext } from '../../engine/step.ts';
 import { digestDeployHooks, digestPhase } from '../hooks/hooks-digest.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
-import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
+import { type DeployRun, getEvaluation, type StepWork } from './deploy-run.ts';
 import { hasDatabaseJustStarted } from './starting-databases.ts';
 
 /** Finds a failure that no try of the update has reported, as when the controller was stopped during the migration. */
-type FindUnreported = (evaluated: EvaluatedStack, attempt: Attempt, signal: AbortSignal) => Promise<Fault | null>;
+export type FindUnreported = (
+  evaluated: EvaluatedStack,
+  attempt: Attempt,
+  signal: AbortSignal,
+) => Promise<Fault | null>;
 
 /**
  * Marks the step's fault if a migration has failed. If `findUnreported` finds an earlier failure, the controller's step
  * fails with that one instead of running the migration again.
  */
-export const watchMigrations = (
+export async function watchMigrations(
   run: DeployRun,
-  step: Step<DeployTarget>,
+  ctx: StepContext,
+  stack: string,
+  work: StepWork,
   findUnreported?: FindUnreported,
-): Step<DeployTarget> => ({
-  ...step,
-  async execute(ctx, target) {
-    const { store, isCopy } = run.deps;
-    const attempt = store.attempt(target.id);
-    const isExempt = run.isNested || isCopy || run.stacks.get(target.id)?.stack.repeatsMigrations;
-    if (attempt?.operation !== 'update' || isExempt) return step.execute(ctx, target);
-    try {
-      if (findUnreported && run.controller && attempt.count > 1) {
-        const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, target.id);
-        const unreported = await findUnreported(evaluated, attempt, ctx.signal);
-        if (unreported) throw unreported;
-      }
-      return await step.execute(ctx, target);
-    } catch (error) {
-      if (!(error instanceof Fault) || error.code === 'CANCELLED' || isOutageCode(error.code)) throw error;
-      const failedMigration = ctx.signal.aborted ? null : await judgeFailure(run, ctx, attempt, error);
-      if (!failedMigration) throw error;
-      throw new Fault(error.code, error.message, { data: { ...error.data, ...failedMigration }, cause: error });
+): Promise<void> {
+  const { store, isCopy } = run.deps;
+  const attempt = store.attempt(stack);
+  const isExempt = run.isNested || isCopy || run.stacks.get(stack)?.stack.repeatsMigrations;
+  if (attempt?.operation !== 'update' || isExempt) return work(ctx);
+  try {
+    if (findUnreported && run.controller && attempt.count > 1) {
+      const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, stack);
+      const unreported = await findUnreported(evaluated, attempt, ctx.signal);
+      if (unreported) throw unreported;
     }
-  },
-});
+    return await work(ctx);
+  } catch (error) {
+    if (!(error instanceof Fault) || error.code === 'CANCELLED' || isOutageCode(error.code)) throw error;
+    const failedMigration = ctx.signal.aborted ? null : await judgeFailure(run, ctx, attempt, error);
+    if (!failedMigration) throw error;
+    throw new Fault(error.code, error.message, { data: { ...error.data, ...failedMigration }, cause: error });
+  }
+}
 
 export const findUnreportedCommand: FindUnreported = async (evaluated, { unreportedCommand: failed }) =>
   failed?.phase === digestPhase(evaluated, 'pre_update')

@@ -1,25 +1,12 @@
 // Decides what a running deploy does when a newer commit arrives. The deploy stops waiting, but it lets a running
 // migration finish unless the newer commit fixes that migration.
 
-import { runUntilSuperseded } from '../../core/async/superseded.ts';
 import { isOneShotFixed } from '../../core/diff/job-fixes.ts';
-import type { Step } from '../../engine/step.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { NewerCommit, RunContext } from '../runtime/stack-runtime.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import type { DeployRun, DeployTarget } from './deploy-run.ts';
+import type { DeployRun } from './deploy-run.ts';
 import { createJobReporter } from './report-waiting.ts';
-
-/**
- * Makes a step end as soon as the deploy is superseded. Use it only for steps that leave the containers as they are.
- */
-export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
-  ...step,
-  execute: (ctx, target) =>
-    runUntilSuperseded(ctx.signal, run.controller?.superseded.get(target.id), (signal) =>
-      step.execute({ ...ctx, signal }, target),
-    ),
-});
 
 /**
  * Returns the newest commit, which may fix a running job. It returns null during a rollback, whose jobs come from an

@@ -5,10 +5,10 @@ import { ignoreFault } from '../../core/fault.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import { readHealthTimes } from '../../core/status/health-times.ts';
 import { getServiceKey, listLiveTasks, listStackServices } from '../../core/swarm/stack-objects.ts';
-import type { Step } from '../../engine/step.ts';
+import type { StepContext } from '../../engine/step.ts';
 import { repeatDuring } from '../repeat-during.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import type { DeployRun, DeployTarget } from './deploy-run.ts';
+import type { DeployRun, StepWork } from './deploy-run.ts';
 import { showProgress } from './report-waiting.ts';
 
 /** Most steps end sooner, and so cost no further engine call. */
@@ -22,28 +22,30 @@ interface StartingContainer {
   readonly startedAt: string | undefined;
 }
 
-export const explainSlowHealthchecks = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
-  ...step,
-  async execute(ctx, target) {
-    const planned = run.stacks.get(target.id)!;
-    const { sandbox, services } = planned.resolved.desired;
-    if (sandbox && !run.ctx.readiness) return step.execute(ctx, target);
-    // A copy waits only for the checks of the services that its update changes.
-    const unchanged = services.filter(({ name }) => !planned.diff.changes.some(({ service }) => service === name));
-    const explained = new Set(sandbox ? unchanged.map(({ name }) => name) : []);
-    const check = async (ended: AbortSignal): Promise<void> => {
-      for (const container of (await listStarting(run, planned).catch(ignoreFault)) ?? []) {
-        if (explained.has(container.service)) continue;
-        const message = await describeSlowCheck(run, planned, container, ended).catch(ignoreFault);
-        if (!message || ended.aborted) continue;
-        explained.add(container.service);
-        ctx.note(message);
-        showProgress(run.deps, target.id, message);
-      }
-    };
-    return repeatDuring(run.deps.clock, POLL_MS, check, async () => step.execute(ctx, target));
-  },
-});
+export async function explainSlowHealthchecks(
+  run: DeployRun,
+  ctx: StepContext,
+  stack: string,
+  work: StepWork,
+): Promise<void> {
+  const planned = run.stacks.get(stack)!;
+  const { sandbox, services } = planned.resolved.desired;
+  if (sandbox && !run.ctx.readiness) return work(ctx);
+  // A copy waits only for the checks of the services that its update changes.
+  const unchanged = services.filter(({ name }) => !planned.diff.changes.some(({ service }) => service === name));
+  const explained = new Set(sandbox ? unchanged.map(({ name }) => name) : []);
+  const check = async (ended: AbortSignal): Promise<void> => {
+    for (const container of (await listStarting(run, planned).catch(ignoreFault)) ?? []) {
+      if (explained.has(container.service)) continue;
+      const message = await describeSlowCheck(run, planned, container, ended).catch(ignoreFault);
+      if (!message || ended.aborted) continue;
+      explained.add(container.service);
+      ctx.note(message);
+      showProgress(run.deps, stack, message);
+    }
+  };
+  return repeatDuring(run.deps.clock, POLL_MS, check, () => work(ctx));
+}
 
 async function listStarting({ ctx }: DeployRun, planned: EvaluatedStack): Promise<readonly StartingContainer[]> {
   const { project, swarm: isSwarm } = planned.resolved.desired;

@@ -17,14 +17,15 @@ const SERVICE_CODES: ReadonlySet<FaultCode> = new Set([
   ...(['UPDATE_PAUSED', 'UPDATE_ROLLED_BACK', 'COMPOSE_FAILED'] as const),
 ]);
 
-/** Returns the two steps as they are if no client is stopped. */
+/** Changes the steps `converge` and `settle`, unless no client is stopped. */
 export function withStoppedClients(
   run: DeployRun,
   clients: StoppedClients | undefined,
-  converge: DeployStep,
-  settle: DeployStep,
+  steps: readonly DeployStep[],
 ): readonly DeployStep[] {
-  if (!clients?.exist) return [converge, settle];
+  if (!clients?.exist) return steps;
+  const converge = steps.find(({ name }) => name === 'converge')!;
+  const settle = steps.find(({ name }) => name === 'settle')!;
   const limitMs = converge.deadlineMs ?? run.deps.settings.timeoutMs;
   const withRetry = (step: DeployStep): DeployStep => ({
     ...step,
@@ -53,7 +54,7 @@ export function withStoppedClients(
         async () => converge.execute(ctx, target),
       ),
   };
-  return [withRetry(watched), withRetry(settle)];
+  return steps.with(steps.indexOf(converge), withRetry(watched)).with(steps.indexOf(settle), withRetry(settle));
 }
 
 /** Throws `fault` if the work does not end in time. */

@@ -83,7 +83,7 @@ export function rehearseUpdate(run: DeployRun, policy: Policy | undefined): Step
       const { evaluated } = due;
       const { note } = ctx;
       // A rehearsal that would let the update pass without the data is not worth the wait.
-      if (due.acceptsInconclusive) await checkCoverage(run, ctx, payload.stack);
+      if (due.acceptsInconclusive) await requireWholeBackup(run, ctx, payload.stack);
       // A request to stop ends the rehearsal at once, since it changes nothing that must be finished and may take an
       // hour.
       const stop = run.stop ? AbortSignal.any([ctx.signal, run.stop]) : ctx.signal;
@@ -246,16 +246,8 @@ export async function isBackupAhead(run: DeployRun, ctx: StepContext, stack: str
   return !run.isNested && flattenActions(listDueActions(run, evaluated)).some(({ kind }) => kind === 'backup');
 }
 
-/** Holds the update before `step` if a backup that it asks for would lack data that it can change. */
-export const requireWholeBackup = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
-  ...step,
-  async execute(ctx, target) {
-    await checkCoverage(run, ctx, target.id);
-    await step.execute(ctx, target);
-  },
-});
-
-async function checkCoverage(run: DeployRun, ctx: StepContext, stack: string): Promise<void> {
+/** Holds the update if a backup that it asks for would lack data that it can change. */
+export async function requireWholeBackup(run: DeployRun, ctx: StepContext, stack: string): Promise<void> {
   const { evaluated } = await loadDue(run, ctx, stack);
   assertAccepted(run.deps, evaluated, await listBackupStakes(run, evaluated, ctx.signal));
 }
