@@ -188,6 +188,40 @@ it('prunes a bucket that is too full for a marker', async () => {
   expect([...double.objects.keys()].filter((key) => key.includes('blobs/'))).toEqual([]);
 });
 
+it.each(['has begun', 'has ended'])(
+  'spares the blobs of a backup that %s during a prune without a marker',
+  async (how) => {
+    const { double, plain, store, open } = connect(await S3Double.start());
+    await putArchives(store, 1);
+    await store.remove((await store.list())[0]!.id);
+    const listBlobs = () => [...double.objects.keys()].filter((key) => key.includes('blobs/')).sort();
+    const blobs = listBlobs();
+    double.behave = ({ method }) => (method === 'PUT' ? { kind: 'answer', status: 507 } : null);
+    const list = plain.list.bind(plain);
+    const spy = vi.spyOn(plain, 'list').mockImplementation(async (...args) => {
+      // The cap is lifted after the prune has looked for writers and read the manifests.
+      if (args[0].includes('blobs/')) {
+        spy.mockRestore();
+        double.behave = () => null;
+        await putArchives(open().store, how === 'has ended' ? 1 : 0);
+      }
+      return await list(...args);
+    });
+    expect(await store.collect()).toMatchObject({ blobs: 0, deferred: expect.any(String) });
+    expect(listBlobs()).toEqual(blobs);
+  },
+);
+
+it('prunes nothing without a marker if the key may delete, but not write', async () => {
+  const { double, store } = connect(await S3Double.start());
+  await putArchives(store, 1);
+  const keys = [...double.objects.keys()];
+  double.behave = ({ method }) => (method === 'PUT' ? { kind: 'answer', status: 403, code: 'AccessDenied' } : null);
+  expect(await catchFaultCode(store.remove((await store.list())[0]!.id))).toBe('ARCHIVE_DENIED');
+  expect(await catchFaultCode(store.collect())).toBe('ARCHIVE_DENIED');
+  expect([...double.objects.keys()]).toEqual(keys);
+});
+
 it('gives a transfer time for as long as it moves', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());

@@ -88,15 +88,9 @@ export class RemoteMarkers {
     const key = `${COLLECTOR_MARKERS}${randomBytes(12).toString('hex')}`;
     const startedMs = performance.now();
     const serverMs = await this.#objects.write(key, Buffer.from('{}')).catch(ignoreCodes('ARCHIVE_NO_SPACE'));
-    const nowMs = serverMs ?? Date.now();
     try {
-      const markers = await this.#objects.list(WRITER_MARKERS);
-      const otherWriters = markers.filter(
-        (marker) =>
-          !marker.key.startsWith(`${WRITER_MARKERS}${this.writerId}`) && nowMs - marker.modifiedAtMs < WRITER_TTL_MS,
-      );
       return await work({
-        otherWriters,
+        otherWriters: await this.listOtherWriters(serverMs ?? Date.now()),
         isMarked: serverMs !== null,
         mayDelete: () => performance.now() - startedMs < DELETE_WINDOW_MS,
       });
@@ -109,6 +103,14 @@ export class RemoteMarkers {
         .catch(() => this.#objects.write(key + ENDED_SUFFIX, new Uint8Array()))
         .catch(() => {});
     }
+  }
+
+  /** Lists the markers of other writers that are still valid at `nowMs`. */
+  async listOtherWriters(nowMs: number): Promise<readonly RemoteObjectInfo[]> {
+    return (await this.#objects.list(WRITER_MARKERS)).filter(
+      ({ key, modifiedAtMs }) =>
+        !key.startsWith(WRITER_MARKERS + this.writerId) && nowMs - modifiedAtMs < WRITER_TTL_MS,
+    );
   }
 
   /** Returns a test of whether this writer or another is storing a group archive that includes an archive. */

@@ -319,6 +319,7 @@ export class RemoteStore implements ArchiveStore {
       // A store that is too full for a marker holds off new writers only until there is room. So only the largest blob
       // goes, and the next round tries to write the marker again.
       const selected = isMarked ? unneeded : unneeded.toSorted((a, b) => b.sizeBytes - a.sizeBytes).slice(0, 1);
+      if (!isMarked && (await this.#hasNewWriter(ids))) return { ...LEFT_TO_WRITER, isDone: true };
       await forEachConcurrently(selected, CONCURRENCY, async ({ key, sizeBytes: size }) => {
         if (!mayDelete() || !(await this.#objects.remove(key))) return;
         blobs += 1;
@@ -332,6 +333,12 @@ export class RemoteStore implements ArchiveStore {
       );
       return { blobs, sizeBytes, isDone: mayDelete() };
     });
+  }
+
+  /** A cap can be lifted at any time. A writer may then begin, or even finish, during a collection without a marker. */
+  async #hasNewWriter(knownIds: readonly string[]): Promise<boolean> {
+    if ((await this.#markers.listOtherWriters(Date.now())).length > 0) return true;
+    return !new Set((await this.#manifests.listIds()).ids).isSubsetOf(new Set(knownIds));
   }
 
   verify(...[id, signal, _depth, onBytes]: Parameters<ArchiveStore['verify']>): Promise<ArchiveIntegrity> {

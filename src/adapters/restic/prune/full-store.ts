@@ -21,10 +21,11 @@ export class FullStoreView {
   readonly #waiting = new Map<string, Uint8Array>();
   /** The index files that restic has replaced. They stay until their replacements are stored. */
   readonly #replaced = new Set<string>();
-  readonly #ownLocks = new Set<string>();
+  /** The locks and snapshots that restic has written through this view. */
+  readonly #ownFiles = new Set<string>();
   #packBytes = 0;
-  /** Set while another program may have started without seeing restic's lock. */
-  #wasUnlocked = false;
+  /** The snapshots from when restic's lock found no room. Set while another program may have started without seeing it. */
+  #snapshotsWhenUnlocked: Set<string> | null = null;
 
   constructor(stored: RepositoryFiles, limits: FullStoreLimits) {
     this.#stored = stored;
@@ -44,7 +45,7 @@ export class FullStoreView {
   }
 
   async #write(path: string, bytes: Uint8Array): Promise<void> {
-    if (path.startsWith('locks/')) this.#ownLocks.add(path);
+    if (/^(?:locks|snapshots)\//.test(path)) this.#ownFiles.add(path);
     if (path.startsWith('data/')) {
       this.#packBytes += bytes.length;
       if (this.#packBytes > this.#limits.maxPackBytes)
@@ -56,7 +57,7 @@ export class FullStoreView {
       if (!this.#mayWait(path)) throw error;
       ignoreCodes('ARCHIVE_NO_SPACE')(error);
       this.#waiting.set(path, bytes);
-      if (path.startsWith('locks/')) this.#wasUnlocked = true;
+      if (path.startsWith('locks/')) this.#snapshotsWhenUnlocked ??= await this.#listForeign('snapshots/');
     }
   }
 
@@ -67,18 +68,28 @@ export class FullStoreView {
 
   async #remove(path: string): Promise<void> {
     if (this.#waiting.delete(path)) return;
-    if (this.#wasUnlocked && /^(?:data|index)\//.test(path)) await this.#confirmLock();
+    if (this.#snapshotsWhenUnlocked && /^(?:data|index)\//.test(path))
+      await this.#confirmLock(this.#snapshotsWhenUnlocked);
     if (path.startsWith('index/') && this.#listWaiting('index/').length > 0) this.#replaced.add(path);
     else await this.#stored.remove(path);
   }
 
-  /** Stores the lock if there is room by now, and gives way to any other lock. */
-  async #confirmLock(): Promise<void> {
+  /** Stores the lock if there is room by now, and gives way to any backup that is running or has run meanwhile. */
+  async #confirmLock(knownSnapshots: ReadonlySet<string>): Promise<void> {
     for (const path of this.#listWaiting('locks/')) await this.#store(path).catch(ignoreCodes('ARCHIVE_NO_SPACE'));
     const isStored = this.#listWaiting('locks/').length === 0;
-    if ((await this.#stored.list('locks/')).some(({ name }) => ID.test(name) && !this.#ownLocks.has(`locks/${name}`)))
+    // The locks are listed first, because a backup writes its snapshot before it removes its lock.
+    if (
+      (await this.#listForeign('locks/')).size > 0 ||
+      !(await this.#listForeign('snapshots/')).isSubsetOf(knownSnapshots)
+    )
       throw new Fault('REPOSITORY_LOCKED', `another program has begun to use ${this.#stored.url}`);
-    if (isStored) this.#wasUnlocked = false;
+    if (isStored) this.#snapshotsWhenUnlocked = null;
+  }
+
+  async #listForeign(folder: 'locks/' | 'snapshots/'): Promise<Set<string>> {
+    const names = (await this.#stored.list(folder)).map(({ name }) => name);
+    return new Set(names.filter((name) => ID.test(name) && !this.#ownFiles.has(folder + name)));
   }
 
   async #store(path: string): Promise<void> {
