@@ -7,6 +7,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type {
   CommitFacts,
   ListedTag,
+  MirroredTag,
   SelectTags,
   SignedObject,
   Source,
@@ -244,9 +245,15 @@ class GitSource implements Source {
     const mirrored = await history.listTagRefs();
     if (mirrored.length === 0) return;
     const stop = AbortSignal.any([signal, this.#closing.signal]);
-    const present = new Set((await this.#listRefs(['refs/tags/windlass/*'], stop)).names);
-    const tags = mirrored.map((tag) => ({ ...tag, isDeleted: !present.has(`refs/tags/${tag.name}`) }));
-    if (tags.some(({ isDeleted }) => isDeleted)) await history.deleteTagRefs(await select(tags));
+    const markDeleted = async (tags: typeof mirrored): Promise<readonly MirroredTag[]> => {
+      const present = new Set((await this.#listRefs(['refs/tags/windlass/*'], stop)).names);
+      return tags.map((tag) => ({ ...tag, isDeleted: !present.has(`refs/tags/${tag.name}`) }));
+    };
+    const tags = await markDeleted(mirrored);
+    const selected = tags.some(({ isDeleted }) => isDeleted) ? await select(tags) : [];
+    if (selected.length === 0) return;
+    // The repository is asked again, because one answer may come from a replica that lags behind.
+    await history.deleteTagRefs((await markDeleted(selected)).filter(({ isDeleted }) => isDeleted));
   }
 
   async pin(name: string, commit: string): Promise<void> {

@@ -1,6 +1,6 @@
 // Drops the tags that were deleted from the repository from the mirror. Anyone with push access can delete a tag, so
 // the mirror keeps each tag without which a request could run that must not, or an older policy could return.
-import { isTerminal } from '../../core/request/lifecycle.ts';
+import { isClaimed, isTerminal } from '../../core/request/lifecycle.ts';
 import { readGitObject } from '../../core/trust/signature/git-object.ts';
 import { parseStatement, type StatementClaims } from '../../core/trust/statement.ts';
 import type { Ledger } from '../../ports/ledger.ts';
@@ -56,10 +56,14 @@ function selectNeeded(signed: readonly SignedTag[], ledger: Ledger, nowMs: numbe
   const storedOids = new Set(stops.map(({ object }) => object.oid));
   const known = [...signed.map(({ claims }) => claims), ...stops.flatMap(({ received }) => received?.statement ?? [])];
   const withdrawn = new Set(known.filter(({ type }) => type === 'withdraw').map(({ subject }) => subject));
-  const ended = new Set(ledger.snapshots().flatMap(({ state, subject }) => (isTerminal(state) ? [subject] : [])));
+  const snapshots = ledger.snapshots();
+  const ended = new Set(snapshots.filter(({ state }) => isTerminal(state)).map(({ subject }) => subject));
+  const claimed = new Set(snapshots.filter(isClaimed).map(({ subject }) => subject));
   return signed.filter(({ oid, claims: { type, subject, expiresMs } }) => {
     if (type === 'policy') return true;
     if (type === 'reject' || type === 'withdraw') return !storedOids.has(oid);
+    // A claimed request is verified once more before it starts, and a refusal at that point is final.
+    if (claimed.has(subject)) return true;
     // What a withdrawal takes back depends on who requested first, and on the date of the signer's approval.
     return withdrawn.has(subject) && !ended.has(subject) && expiresMs > nowMs;
   });

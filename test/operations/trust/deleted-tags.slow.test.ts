@@ -1,7 +1,7 @@
 // Deletes tags from the repository, and checks what the controller's mirror keeps and which requests run.
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
 import { pruneTags } from '../../../src/operations/trust/prune-tags.ts';
 import { type Fleet, HOUR, open } from './signed-fleet.ts';
@@ -148,6 +148,52 @@ it('keeps a withdrawn approval until it expires, so that a rebased copy of it do
   await fleet.sim.clock.advance(25 * HOUR);
   await prune(fleet);
   expect(listMirrored(fleet)).not.toContain(approval);
+});
+
+it('drops no tag that only one answer of the repository lacks', async () => {
+  const fleet = await open();
+  const { source } = fleet.ctx.deps;
+  fleet.git('tag', 'windlass/present');
+  fleet.git('tag', 'windlass/deleted');
+  await source.fetch();
+  fleet.git('tag', '-d', 'windlass/present', 'windlass/deleted');
+  await source.dropDeletedTags(async (tags) => {
+    fleet.git('tag', 'windlass/present');
+    return tags;
+  }, new AbortController().signal);
+  expect(listMirrored(fleet)).toEqual(['windlass/present']);
+});
+
+it('runs a claimed request whose tags are deleted before it starts', async () => {
+  const fleet = await open();
+  const { tags } = requestWithTags(fleet, 'one');
+  const ledger = fleet.ctx.deps.trust!.ledger!;
+  const { claim } = ledger;
+  vi.spyOn(ledger, 'claim').mockImplementationOnce((...args) => {
+    claim(...args);
+    throw new Error('crash');
+  });
+  await fleet.poll().catch(() => {});
+  expect(fleet.states()).toEqual({ one: 'claimed claimed' });
+  await deleteFetched(fleet, ...tags);
+  expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+});
+
+it('keeps the delay and the rejection of requests whose tags all vanish and return', async () => {
+  const fleet = await open({ minDelay: '1h' });
+  requestWithTags(fleet, 'wanted');
+  await fleet.poll();
+  fleet.tag(fleet.message('reject', requestWithTags(fleet, 'rejected').subject), 'bert');
+  const tags = fleet.git('tag').split('\n');
+  const oids = tags.map((tag) => fleet.git('rev-parse', tag));
+  await deleteFetched(fleet, ...tags);
+  await fleet.poll();
+  await prune(fleet);
+  expect(listMirrored(fleet)).toEqual([]);
+  await fleet.sim.clock.advance(HOUR);
+  for (const [index, tag] of tags.entries())
+    if (!fleet.git('cat-file', 'tag', oids[index]).includes('\nreject ')) fleet.git('tag', tag, oids[index]);
+  expect(await fleet.poll()).toEqual({ wanted: 'succeeded done', rejected: 'rejected rejected-by-approver' });
 });
 
 it('drops nothing while the repository cannot be read', async () => {
