@@ -28,7 +28,8 @@ export function readKomodoResources(compose: ComposeFiles): {
     if (!/\.toml$/i.test(file) || isExample(file) || isRetired(file)) continue;
     const text = compose.checkout.read(file, true);
     if (typeof text !== 'string') {
-      if (text.refused === 'missing' || !/komodo|stack|sync/i.test(file)) continue;
+      const isKomodo = /komodo|stack|sync/i.test(file) || KOMODO_KEY.test(compose.readText(file).replaceAll('\0', ''));
+      if (text.refused === 'missing' || !isKomodo) continue;
       const summary = `cannot read ${file}: ${text.refused === 'not-utf8' ? 'it is not UTF-8' : text.refused}`;
       errors.push({ severity: 'error', code: 'TEXT_UNREADABLE', summary, place: { file, line: 0, column: 0 } });
     } else if (RESOURCE.test(text) || /\[stacks?\.config\]/.test(text))

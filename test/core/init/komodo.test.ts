@@ -112,6 +112,18 @@ it('reads a file from Windows', () => {
   expect(written['app/stack.yaml']).toMatchObject({ name: 'shop', vars: { A: 'b' } });
 });
 
+it("refuses a file of resources that is not UTF-8, whatever its name, and ignores another tool's", () => {
+  const comment = '# M\uFFFDnchen\n';
+  const files = {
+    'resources.toml': comment + stack('shop', 'run_directory = "app"'),
+    'traefik.toml': `${comment}[api]`,
+    'app/compose.yaml': WEB,
+  };
+  expect(planFiles(files)!.report.errors).toMatchObject([
+    { code: 'TEXT_UNREADABLE', place: { file: 'resources.toml' } },
+  ]);
+});
+
 it.each(['run_directory = "hunter2', 'run_directory = 1', 'environment = "hunter2"'])(
   'refuses `%s` with its position',
   (line) => {

@@ -23,7 +23,8 @@ export function planFiles(tracked: Files, ignored: Files = {}, options: InitOpti
       untracked: [],
       isRoot: (path) => path === '/srv/lab',
       exists: (path) => Object.keys(disk).some((file) => file === path || file.startsWith(`${path}/`)),
-      read: (path) => disk[path] ?? { refused: 'missing' },
+      read: (path, isStrict) =>
+        isStrict && disk[path]?.includes('\uFFFD') ? { refused: 'not-utf8' } : (disk[path] ?? { refused: 'missing' }),
     },
     options,
   );
