@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { getProtection, type Protection } from '../../operations/protection/protection.ts';
+import { findUnscheduledFailure, getProtection, type Protection } from '../../operations/protection/protection.ts';
 import { getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
@@ -25,7 +25,7 @@ export interface StackTimeline {
   readonly stack: string;
   /** False if only archives of the stack are left. */
   readonly isDeployed: boolean;
-  /** Null if the stack is not deployed, or if another one has replaced it. A failed manual backup counts here too. */
+  /** Null if the stack is not deployed, or if another one has replaced it. */
   readonly protection: Protection | null;
   readonly status: BackupStatus | null;
   /** When the last backup was taken. A safety archive is none. */
@@ -81,7 +81,7 @@ export async function listTimelines(
   const stacks = [...names].sort().map((stack) => ({
     stack,
     isDeployed: deployed.has(stack),
-    ...describeBackups(ctx, stack, archives.get(stack) ?? [], runs.get(stack) ?? []),
+    ...describeBackups(ctx, stack, archives.get(stack) ?? []),
     lastDrill: state.stack.lastDrills.get(stack),
     ...describeDrills(ctx, stack),
     archives: archives.get(stack)?.slice(0, limit) ?? [],
@@ -95,7 +95,6 @@ function describeBackups(
   ctx: OperationContext,
   stack: string,
   archives: readonly ArchiveSummary[],
-  runs: readonly RunRecord[],
 ): Pick<StackTimeline, 'protection' | 'status' | 'lastBackupMs' | 'failure'> {
   const protection = getProtection(ctx.deps, stack);
   const status = getBackupStatus(ctx, stack);
@@ -103,18 +102,8 @@ function describeBackups(
     one.kind === 'archive' && one.purpose === 'backup' ? one.madeAtMs : [],
   );
   const lastBackupMs = status?.last?.atMs ?? newestMs ?? null;
-  const known = { protection, status, lastBackupMs, failure: status?.failing?.message ?? null };
-  // The stored status covers only scheduled backups, so any other failure is taken from the history.
-  const failed = runs.find(({ operation, outcome }) => operation === 'backup' && outcome === 'failed');
-  if (status?.failing || !failed || failed.startedAtMs < (lastBackupMs ?? 0)) return known;
-  const { message: failure, startedAtMs: sinceMs } = failed;
-  const help = `fix the cause, then run \`windlass backup ${stack}\``;
-  const warning = { kind: 'failing', message: `the last backup failed: ${failure}`, help, sinceMs } as const;
-  return {
-    ...known,
-    failure,
-    protection: protection && { state: 'failing', warnings: [warning, ...protection.warnings] },
-  };
+  const failure = (status?.failing ?? findUnscheduledFailure(ctx.deps, stack))?.message ?? null;
+  return { protection, status, lastBackupMs, failure };
 }
 
 function describeDrills(ctx: OperationContext, stack: string): Pick<StackTimeline, 'drillSchedule' | 'drillTimezone'> {

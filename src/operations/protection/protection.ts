@@ -4,6 +4,7 @@
 
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import type { RunRecord } from '../../core/status/event.ts';
 import { isInFuture } from '../../core/status/stored-times.ts';
 import { listDumpProblems } from '../../state/dump-proofs.ts';
 import { findInInventory } from '../../state/inventory.ts';
@@ -85,6 +86,7 @@ export function getProtection(deps: Dependencies, stack: string, declared?: Load
   // A schedule that fails is reported even if the stack has no data or has opted out of backups.
   const warnings = [
     ...listScheduleWarnings(stack, backup),
+    ...(hasData && !backup?.failing ? listUnscheduledWarnings(deps, stack) : []),
     ...(!needs.isOptedOut || state.stack.drillSchedules.get(stack) ? listDrillWarnings(deps, stack) : []),
     ...(isWanted ? listArchiveWarnings(deps, stack, backup, needs) : []),
   ].sort((a, b) => WARNING_KINDS.indexOf(a.kind) - WARNING_KINDS.indexOf(b.kind));
@@ -122,6 +124,24 @@ function* listScheduleWarnings(stack: string, backup: BackupStatus | null): Gene
       message: `a scheduled backup is overdue${lack}`,
       help: `run \`windlass backup ${stack}\`, and ${CHECK_CONTROLLER}`,
       sinceMs: overdueSinceMs,
+    };
+}
+
+/** Returns a failed backup outside the schedule that no backup has followed. Only scheduled ones have a record of failures. */
+export function findUnscheduledFailure({ store, state, clock }: Dependencies, stack: string): RunRecord | null {
+  const [run] = store.runs({ stack, operations: ['backup'], outcome: 'failed', limit: 1 });
+  if (!run || run.trigger === 'schedule' || isInFuture(run.startedAtMs, clock.nowMs())) return null;
+  return run.startedAtMs > (state.stack.lastBackups.get(stack)?.atMs ?? 0) ? run : null;
+}
+
+function* listUnscheduledWarnings(deps: Dependencies, stack: string): Generator<ProtectionWarning> {
+  const failed = findUnscheduledFailure(deps, stack);
+  if (failed)
+    yield {
+      kind: 'failing',
+      message: `the last backup failed: ${failed.message}`,
+      help: `fix the cause, then run \`windlass backup ${stack}\``,
+      sinceMs: failed.startedAtMs,
     };
 }
 

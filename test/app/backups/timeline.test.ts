@@ -67,6 +67,7 @@ it('is failing after a failed manual backup, and takes no safety archive for a b
   expect(failing.lastBackupMs).toBe(lastBackupMs);
   expect(failing.protection?.state).toBe('failing');
   expect(failing.failure).toContain('the disk is gone');
+  expect((await sim.run(app.stacks.get({ stack: 'shop' }))).protection).toEqual(failing.protection);
 
   await backUp('backup');
   const repaired = await readTimeline();
