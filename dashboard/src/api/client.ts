@@ -1,6 +1,8 @@
 // Calls /api/v1. URLs are relative, so that the dashboard also works below a path of a reverse proxy.
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { findCure } from '../../../src/core/fault.ts';
+import { formatStackAddress } from '../../../src/core/state/stack-address.ts';
+import { isPseudoStack } from '../../../src/core/state/stack-id.ts';
 import type { ErrorBody } from '../../../src/server/errors.ts';
 
 export type Params = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -24,9 +26,12 @@ interface RequestOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Adds the node to a stack's ID, because a bare name is ambiguous if another node has a stack of the same name. */
+export const toAddress = (id: string): string => (isPseudoStack(id) ? id : formatStackAddress(id));
+
 /** Returns the API path of a stack, or of something below it: `stackPath('web@edge', 'history')`. */
 export const stackPath = (id: string, below?: string): string =>
-  `stacks/${encodeURIComponent(id)}${below === undefined ? '' : `/${below}`}`;
+  `stacks/${encodeURIComponent(toAddress(id)).replace('%40', '@')}${below === undefined ? '' : `/${below}`}`;
 
 /** The controller ends its slowest reads after two minutes, so a longer wait means that the connection is dead. */
 const READ_LIMIT_MS = 130_000;

@@ -10,11 +10,10 @@ import {
 } from '@tanstack/react-query';
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import { type AccessRole, coversStack, hasRole } from '../../../src/core/sign-in/permission.ts';
-import { formatStackAddress } from '../../../src/core/state/stack-address.ts';
-import { FLEET, isPseudoStack } from '../../../src/core/state/stack-id.ts';
+import { FLEET } from '../../../src/core/state/stack-id.ts';
 import type { StackEvent } from '../../../src/core/status/event.ts';
 import type { Session } from '../../../src/server/api/results.ts';
-import { ApiError, getJson, type Params, postJson } from './client.ts';
+import { ApiError, getJson, type Params, postJson, toAddress } from './client.ts';
 import { setControllerTime } from './clock.ts';
 import { access } from './session.ts';
 
@@ -68,9 +67,7 @@ const EVENTS_PER_PAGE = 200;
 
 /** Reads the events that `filter` selects, oldest first. `fetchNextPage` adds older ones. */
 export function useEvents(filter: Params, stack: string | undefined): UseInfiniteQueryResult<readonly StackEvent[]> {
-  // A bare name would be ambiguous if another node has a stack of the same name.
-  const address = stack === undefined || isPseudoStack(stack) ? stack : formatStackAddress(stack);
-  const params = { ...filter, stack: address, limit: EVENTS_PER_PAGE };
+  const params = { ...filter, stack: stack && toAddress(stack), limit: EVENTS_PER_PAGE };
   return useInfiniteQuery({
     queryKey: ['event-pages', params],
     queryFn: ({ signal, pageParam: before }) =>

@@ -61,12 +61,14 @@ interface Props {
 }
 
 export default function StackPage({ id, tab: chosenTab, item }: Props) {
-  const summary = useStacks().data?.find(({ name }) => name === id);
+  const stacks = useStacks().data;
+  const summary = stacks?.find(({ name }) => name === id);
   const isRemoved = summary?.conditions[0]?.reason === 'Removed';
   const tabs = isRemoved ? REMOVED_TABS : TABS;
   const tab = chosenTab ?? tabs[0]!.name;
   // Events name a stack by its ID, which the address may only abbreviate.
-  const query = useApi<StackStatus>(stackPath(id), {
+  const path = stacks && !summary ? `stacks/${encodeURIComponent(id)}` : stackPath(id);
+  const query = useApi<StackStatus>(path, {
     params: isRemoved ? { removed: true } : {},
     live: summary ? id : true,
   });

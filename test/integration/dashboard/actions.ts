@@ -142,7 +142,7 @@ export function describeActions(ui: Dashboard): void {
       const page = await ui.open(`/stacks/${proxy}`, {
         theme: 'dark',
         async prepare(target) {
-          await target.route(`**/stacks/${proxy}`, async (route) => {
+          await target.route(`**/stacks/${proxy}@local`, async (route) => {
             const json = await (await route.fetch()).json();
             json.summary.failed = { state: 'deployed', commit: { ...json.summary.running.commit, url } };
             json.summary.problem = {
@@ -178,7 +178,7 @@ export function describeActions(ui: Dashboard): void {
       const holds = [{ kind: 'held', reason: 'restored', sinceMs: Date.now(), untilMs: 0, service: '' }];
       const page = await ui.open(`/stacks/${proxy}/events`, {
         async prepare(target) {
-          await target.route(`**/stacks/${proxy}`, async (route) => {
+          await target.route(`**/stacks/${proxy}@local`, async (route) => {
             await route.fulfill({ json: { ...(await (await route.fetch()).json()), holds } });
           });
           await target.route('**/refusals', async (route) => {
@@ -222,7 +222,7 @@ export function describeActions(ui: Dashboard): void {
       const activities = [{ kind: 'job', job: MARKUP, trigger: 'cli', sinceMs: Date.now(), isCancellable: true }];
       const page = await ui.open(`/stacks/${proxy}/events`, {
         async prepare(target) {
-          await target.route(`**/stacks/${proxy}`, async (route) => {
+          await target.route(`**/stacks/${proxy}@local`, async (route) => {
             await route.fulfill({ json: { ...(await (await route.fetch()).json()), activities } });
           });
         },
@@ -241,7 +241,7 @@ export function describeActions(ui: Dashboard): void {
       const message = `volume old with the data of proxy (/data) is left behind ${MARKUP}`;
       const page = await ui.open(`/stacks/${proxy}/events`, {
         async prepare(target) {
-          await target.route(`**/stacks/${proxy}`, async (route) => {
+          await target.route(`**/stacks/${proxy}@local`, async (route) => {
             const status = await (await route.fetch()).json();
             await route.fulfill({ json: { ...status, leftBehind: [{ message }] } });
           });

@@ -171,6 +171,22 @@ export function describeLiveData(ui: Dashboard): void {
       }
     });
 
+    it('names the node of a local stack in each request, because another node may have one of its name', async () => {
+      const { shop } = ui.sample.names;
+      const addresses = new Set<string>();
+      const page = await ui.open(`/stacks/${shop}/backups`, {
+        prepare: async (target) =>
+          void target.on('request', (request) => {
+            const { pathname, searchParams } = new URL(request.url());
+            const address = /\/api\/v1\/stacks\/([^/]+)/.exec(pathname)?.[1] ?? searchParams.get('stack');
+            if (address) addresses.add(address);
+          }),
+      });
+      await page.getByRole('button', { name: 'Back up' }).first().waitFor();
+      await expect.poll(() => page.getByRole('status', { name: 'Loading' }).count(), POLL).toBe(0);
+      expect([...addresses]).toEqual([`${shop}@local`]);
+    });
+
     it("shows a job's output without its colour codes", async () => {
       const text = '\u001b[32mindexed\u001b[0m 50%\r100%';
       const page = await ui.open(`/stacks/${ui.sample.names.shop}/jobs`, {

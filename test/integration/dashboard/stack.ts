@@ -138,7 +138,7 @@ export function describeStack(ui: Dashboard): void {
       const page = await open('db', 'history', {
         async prepare(target) {
           await target.route(/\/history\b/, (route) => route.fulfill({ json: runs }));
-          await target.route(`**/api/v1/stacks/${passed.stack}`, async (route) =>
+          await target.route(`**/api/v1/stacks/${passed.stack}@local`, async (route) =>
             route.fulfill({ json: { ...(await (await route.fetch()).json()), lastRehearsal: passed } }),
           );
         },

@@ -8,6 +8,7 @@ import { formatSize } from '../../../../src/core/size.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
 import { FLEET } from '../../../../src/core/state/stack-id.ts';
 import { formatAge } from '../../../../src/core/status/format-condition.ts';
+import { toAddress } from '../../api/client.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { CopyCommand } from '../../components/copy-command.tsx';
@@ -25,7 +26,7 @@ type StackManifest = Extract<ArchiveDescription['manifest'], { stack: string }>;
 export function ArchivePage({ id }: { readonly id: string }) {
   const query = useApi<ArchiveDescription>(`backups/${encodeURIComponent(id)}`);
   const manifest = query.data?.manifest;
-  const params = { stack: manifest && 'stack' in manifest ? manifest.stack : undefined, allStores: 'true' };
+  const params = { stack: manifest && 'stack' in manifest ? toAddress(manifest.stack) : undefined, allStores: 'true' };
   const listing = useApi<readonly ArchiveSummary[]>('backups', { params, enabled: manifest !== undefined });
   const summary = listing.data?.find((archive) => archive.id === query.data?.id);
   const entry = summary && describeArchive(summary);

@@ -5,6 +5,7 @@ import { Archive } from 'lucide-react';
 import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
 import type { BackupTimelines, StackTimeline } from '../../../../src/app/backups/timeline.ts';
 import { summarizeEvidence } from '../../../../src/core/ask/summary.ts';
+import { toAddress } from '../../api/client.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { CopyCommand } from '../../components/copy-command.tsx';
@@ -28,7 +29,7 @@ interface Props {
 }
 
 export function StackBackups({ stack, offersBackup = false }: Props) {
-  const options = { params: { stack }, live: stack };
+  const options = { params: { stack: toAddress(stack) }, live: stack };
   const query = useApi<BackupTimelines>('backups/timeline', options);
   return (
     <QueryView query={query}>
@@ -58,7 +59,7 @@ interface TimelineProps extends Pick<BackupTimelines, 'fault'> {
 
 function Timeline({ timeline, fault, offersBackup }: TimelineProps) {
   const { stack, isDeployed, status, archives, archiveCount, failure } = timeline;
-  const options = { params: { stack }, live: stack, enabled: isDeployed };
+  const options = { params: { stack: toAddress(stack) }, live: stack, enabled: isDeployed };
   const coverage = useApi<readonly StackCoverage[]>('backups/coverage', options);
   const { label, tone } = PROTECTION[rateProtection(timeline, fault === null)];
   const entries = listEntries(timeline);
