@@ -241,7 +241,7 @@ const formatChange = ({ id, subject, restored }: CommitSummary): string =>
 
 const CHANGE_NOTES = {
   undeployed: '',
-  'rolled-back': ', rolled back',
+  'rolled-back': ', by the rollback',
   deployed: ', deployed before the failure',
   valid: '',
   invalid: ', which is invalid',
@@ -256,7 +256,9 @@ function formatStory(
 ): Row[] {
   const { failed, waiting, problem, holds } = summary;
   const rows: Row[] = [];
-  if (failed?.commit) rows.push(['failed', formatChange(failed.commit) + CHANGE_NOTES[failed.state]]);
+  // A manual rollback may also leave a version that has never failed.
+  const verdict = failed?.state === 'rolled-back' ? 'rejected' : 'failed';
+  if (failed?.commit) rows.push([verdict, formatChange(failed.commit) + CHANGE_NOTES[failed.state]]);
   if (problem?.isRetrying && !attempt?.lastFault) rows.push(['retrying', oneLine(problem.message)]);
   if (waiting) rows.push(['waiting', formatChange(waiting.commit) + CHANGE_NOTES[waiting.state]]);
   for (const { kind, service, message, untilMs, end } of holds) {
@@ -390,7 +392,7 @@ function formatBackup(
   if (last)
     rows.push([
       'backup',
-      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)}, took ${formatElapsed(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
+      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)} of data, took ${formatElapsed(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
     ]);
   else rows.push(['backup', io.paint('yellow', 'none yet')]);
   if (timing.schedule !== null) rows.push(['schedule', formatTiming(timing)]);
