@@ -14,6 +14,9 @@ import { findController } from '../system/controller-link.ts';
 import { AwaitedRevision, type Relation } from './awaited-revision.ts';
 import { withLiveState } from './status.ts';
 
+/** With these reasons of Ready, no commit is going to replace the version that runs. */
+const KEPT_FROM_GIT: readonly Condition['reason'][] = ['Suspended', 'Held', 'RolledBack'];
+
 export interface WaitGoal {
   readonly type: ConditionType;
   /** A prefix of the commit at which the condition must be true, or null for any commit. */
@@ -102,8 +105,11 @@ export class WaitJudge {
     if (this.#goal.isNewest) {
       // Healthy may name the deployed version. Only Ready always names the last commit that was evaluated.
       const ready = findCondition(all, 'Ready') ?? condition;
-      if ((await this.#relate(stack, ready)) === 'same') return true;
-      return (await this.#revision?.leavesAlone(stack, ready.revision)) === true;
+      // While the commit is on its way or refused, the health is still that of the release before it.
+      const isBehind = condition.type === 'Healthy' && ready.status !== 'True' && !KEPT_FROM_GIT.includes(ready.reason);
+      const basis = isBehind ? condition : ready;
+      if ((await this.#relate(stack, basis)) === 'same') return true;
+      return (await this.#revision?.leavesAlone(stack, basis.revision)) === true;
     }
     return (
       (condition.type === 'Ready' || condition.type === 'Healthy') && (await this.#revision?.isApplied(stack)) === true

@@ -161,6 +161,18 @@ describe('without --revision', () => {
     expect((await run(`wait production --for ${type} --timeout 0`)).code).toBe(1);
   });
 
+  it('does not take the health of the release before for that of a commit which is not deployed', async () => {
+    const waitForHealth = async () => (await run('wait staging --for Healthy --timeout 0')).code;
+    sim.source.push({ 'staging/compose.yaml': 'services: [' });
+    await run('reconcile staging --wait --fail-fast');
+    expect(await waitForHealth()).toBe(1);
+    sim.source.push(release('staging', '2'));
+    await run('reconcile staging --wait');
+    expect(await waitForHealth()).toBe(0);
+    await run('rollback staging --yes');
+    expect(await waitForHealth()).toBe(0);
+  });
+
   it('accepts a later commit than the one that it has fetched', async () => {
     const fetched = sim.source.push(release('staging', 'bad'));
     sim.source.push(release('staging', '2'));
