@@ -8,6 +8,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { formatLossyRestart, type RestartOptions } from '../../operations/lifecycle/recreate.ts';
 import { scaleStack } from '../../operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
+import { withRunningSecrets } from '../../operations/restore/partial/running-secrets.ts';
 import type { LifecycleAction } from '../../operations/runtime/control-types.ts';
 import type { ScaledService } from '../../operations/runtime/stack-runtime.ts';
 import { assertTasksHoldNoData } from '../../operations/storage/task-volumes.ts';
@@ -57,7 +58,10 @@ export async function changeRunState(
     const services = service === undefined ? undefined : [service];
     await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command, services);
   }
-  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, call.signal, {
+  // A new Compose container must not get a secret that was rotated since the deploy. A Swarm service keeps its own.
+  const keepsSecrets = recreate && ctx.deps.store.applied(stack)?.runtime !== 'swarm';
+  const acting = keepsSecrets ? await withRunningSecrets(ctx, stack, call.signal) : ctx;
+  const { containers, unhooked } = await runLifecycleAction(acting, stack, action, call.signal, {
     ...options,
     trigger: call.trigger,
   });

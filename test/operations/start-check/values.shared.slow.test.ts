@@ -2,8 +2,9 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are the variables of Compose
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
+import { openVault } from '../../../src/adapters/vault/embedded.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { isOutgoingSecret, isSecretName } from '../../../src/core/render/secrets/secret-names.ts';
@@ -413,6 +414,24 @@ describe('a restart that recreates', () => {
     expect(await recreate()).toMatchObject({ code: 0 });
     expect(sim.world.container('shop-web-1').id).not.toBe(id);
     expect(sim.world.container('shop-web-1').spec.settings).toEqual(spec.settings);
+  });
+
+  it('gives the deployed secret although it was rotated, and leaves the new one to the next deploy', async () => {
+    const redactor = { add: sim.deps.hide };
+    const identity = openAgeIdentity({ directory: sim.dir, redactor });
+    const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
+    onTestFinished(() => vault.close());
+    sim.deps = { ...sim.deps, vault };
+    sim.ctx = new OperationContext(sim.deps);
+    await vault.put('db', 'fleet', PASSWORD);
+    await deploy({ web: 'environment: { DB_PASSWORD: "${PW}" }', stack: 'vars: { PW: "ref+vault://db" }' });
+    const { id, spec } = sim.world.container('shop-web-1');
+    await vault.put('db', 'fleet', 'other-Horse-42');
+    expect(await recreate()).toMatchObject({ code: 0 });
+    expect(sim.world.container('shop-web-1').id).not.toBe(id);
+    expect(sim.world.container('shop-web-1').spec.settings).toEqual(spec.settings);
+    expect(await cli('apply', 'shop', '--yes')).toMatchObject({ code: 0 });
+    expect(sim.world.container('shop-web-1').spec.settings).not.toEqual(spec.settings);
   });
 
   it('is refused if the deployed values are not known any more', async () => {

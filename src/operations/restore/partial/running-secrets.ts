@@ -1,5 +1,5 @@
-// Gives a partial restore the secrets that its stack runs with. A newer value may be waiting for a deploy window, or
-// may have failed its rehearsal, and only a deploy may bring it in.
+// Gives a partial restore or a recreated container the secrets that its stack runs with. A newer value may be waiting
+// for a deploy window, or may have failed its rehearsal, and only a deploy may bring it in.
 
 import type { SecretProvider } from '../../../ports/secret-providers.ts';
 import type { Vault } from '../../../ports/vault.ts';
