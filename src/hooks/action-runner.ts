@@ -1,6 +1,6 @@
 // Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
 import { getErrorMessage } from '../core/fault.ts';
-import { type ActionOf, type HookAction, isWait } from '../core/hook/action.ts';
+import { type ActionOf, findContainerJob, getDefinition, type HookAction } from '../core/hook/action.ts';
 import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';
 import { formatMs, StillRunningError, withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, retryDuringOutage } from './engine-outage.ts';
@@ -8,9 +8,9 @@ import { mayStillBeRunning, readLeftover, recordLeftover, stopLeftover, waitForL
 import { withLiveLog } from './live-log.ts';
 import { ActionLog } from './log.ts';
 import { type ActionContext, type ActionOutcome, cancelled, failed, halted, skipped } from './outcome.ts';
-import { classifyLeftover, runAction } from './registry.ts';
 import { scaleService } from './replica-counts.ts';
 import { resolveRef } from './resolve-ref.ts';
+import { runAction } from './run-action.ts';
 import { type HookSession, INTERRUPTED } from './session.ts';
 
 type InterruptedStatus = 'repeatable' | 'consumed' | 'maybe-running';
@@ -186,7 +186,7 @@ export class ActionRunner {
       return !this.#workEnded.signal.aborted;
     });
     const status = await this.#stopInterrupted(action, attempt);
-    if (status === 'maybe-running' || classifyLeftover(action) !== 'container') return;
+    if (status === 'maybe-running' || !findContainerJob(action)) return;
     const log = new ActionLog(session.deps.redact);
     log.note(RESUMING);
     if (wasRunning || status === 'consumed') log.markStarted();
@@ -231,7 +231,7 @@ export class ActionRunner {
 
   async #runAttempt(action: HookAction, attempt: number, log: ActionLog): Promise<ActionOutcome> {
     const { ports, clock } = this.#session.deps;
-    const ended = (isWait(action) ? this.#waitsEnded : this.#workEnded).signal;
+    const ended = (getDefinition(action).isWait ? this.#waitsEnded : this.#workEnded).signal;
     const cancellation = AbortSignal.any([this.#session.signal, ended]);
     try {
       return await withDeadline({
@@ -324,8 +324,9 @@ export class ActionRunner {
     action: HookAction,
     { result, tries }: Pick<ActionRecord, 'result' | 'tries'>,
   ): Promise<void> {
-    if (action.kind !== 'job' || action.job.context !== 'container' || tries === 0) return;
-    const { success, failure } = action.job.deleteAfter;
+    const job = findContainerJob(action);
+    if (!job || tries === 0) return;
+    const { success, failure } = job.deleteAfter;
     const { clock, ports } = this.#session.deps;
     const isKept = !ports.removesEveryJob && !(isSuccessful(result) ? success : failure);
     if (isKept || mayStillBeRunning(this.#session, action)) return;

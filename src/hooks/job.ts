@@ -1,11 +1,10 @@
 // Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
 import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { Fault, getErrorMessage } from '../core/fault.ts';
-import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
+import type { ContainerJob, ExecProgram, HttpCall, Program } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/secrets/token.ts';
 import type { LogLine } from '../ports/container-engine.ts';
-import type { ExecRequest } from '../ports/hooks.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { isEngineOutage, retryDuringOutage } from './engine-outage.ts';
 import { type ActionContext, type ActionOutcome, done, failed, toCommandOutcome } from './outcome.ts';
@@ -17,7 +16,7 @@ export class DetachedError extends Fault {
   }
 }
 
-export function runJob(ctx: ActionContext, job: JobSpec): Promise<ActionOutcome> {
+export function runJob(ctx: ActionContext, job: Program): Promise<ActionOutcome> {
   switch (job.context) {
     case 'container':
       return runContainer(ctx, job);
@@ -126,12 +125,10 @@ async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promis
   }
 }
 
-type Command = Omit<ExecRequest, 'mark'>;
-
 /** An engine outage does not trigger an automatic retry, because the command may already have run. */
-export async function runExec(
+async function runExec(
   ctx: ActionContext,
-  { service, command, user, environment }: Command,
+  { service, command, user, environment }: ExecProgram,
 ): Promise<ActionOutcome> {
   const { ports, signal, log } = ctx;
   const mark = jobContainerName(ctx.run, ctx.action, ctx.attempt);
@@ -151,7 +148,7 @@ export async function runExec(
   }
 }
 
-export async function runHttp(ctx: ActionContext, call: HttpCall): Promise<ActionOutcome> {
+async function runHttp(ctx: ActionContext, call: HttpCall): Promise<ActionOutcome> {
   const { status, body } = await ctx.ports.http(call, ctx.signal);
   ctx.log.note(`${call.method} ${replaceTokens(call.url, (ref) => ref)}: status ${status}`);
   for (const line of body.split('\n')) if (line !== '') ctx.log.note(line);

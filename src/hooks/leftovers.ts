@@ -1,12 +1,11 @@
 // Tracks, awaits and stops jobs and commands that outlived a timeout or a controller crash.
 import { getErrorMessage } from '../core/fault.ts';
-import type { HookAction } from '../core/hook/action.ts';
+import { findCommand, findContainerJob, findProgram, getDefinition, type HookAction } from '../core/hook/action.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import type { HookPorts } from '../ports/hooks.ts';
 import { computeRetryDelayMs, retryDuringOutage } from './engine-outage.ts';
 import type { ActionLog } from './log.ts';
 import { type ActionOutcome, failed, toCommandOutcome } from './outcome.ts';
-import { classifyLeftover } from './registry.ts';
 import type { HookDeps, HookSession } from './session.ts';
 
 const POLL_MS = 1_000;
@@ -20,11 +19,11 @@ export function mayStillBeRunning(session: HookSession, action: HookAction): boo
 }
 
 async function isRunning(ports: HookPorts, action: HookAction, name: string, signal: AbortSignal): Promise<boolean> {
-  const work = action.kind === 'job' ? action.job : action;
+  const work = findProgram(action);
   // Nothing tells when a server has finished a request. One that only reads and may be repeated is a mere probe.
-  if ('call' in work) return action.retries === 0 || !['GET', 'HEAD'].includes(work.call.method);
-  if ('entrypoint' in work) return (await ports.findJob(name, signal)).kind === 'running';
-  return 'command' in work && ports.isExecRunning({ service: work.service, mark: name }, signal);
+  if (work?.context === 'http') return action.retries === 0 || !['GET', 'HEAD'].includes(work.call.method);
+  if (work?.context === 'container') return (await ports.findJob(name, signal)).kind === 'running';
+  return work !== null && ports.isExecRunning({ service: work.service, mark: name }, signal);
 }
 
 /**
@@ -56,8 +55,8 @@ export async function readLeftover(
   name: string,
   log: ActionLog,
 ): Promise<ActionOutcome | null> {
-  if (action.kind !== 'job' || action.job.context !== 'container') return null;
-  const { job } = action;
+  const job = findContainerJob(action);
+  if (!job) return null;
   const { ports, redact } = session.deps;
   const read = async (signal: AbortSignal): Promise<ActionOutcome | null> => {
     if ((await ports.findJob(name, signal)).kind !== 'ended') return null;
@@ -107,23 +106,11 @@ export async function stopLeftover(
 ): Promise<boolean> {
   const { ports } = session.deps;
   const name = jobContainerName(session.state.run, action, attempt);
-  switch (classifyLeftover(action)) {
-    case 'nothing':
-      return false;
-    case 'unknown':
-      return true;
-    case 'exec': {
-      const command = action.kind === 'job' ? action.job : action;
-      if (!('service' in command) || command.service === null)
-        throw new Error(`hook action ${action.id} has no service`);
-      await ports.endExec({ service: command.service, mark: name }, signal);
-      return true;
-    }
-    case 'container': {
-      const { kind } = await ports.findJob(name, signal);
-      if (kind !== 'running') return false;
-      await ports.killJob(name, signal);
-      return true;
-    }
-  }
+  const command = findCommand(action);
+  // There is no way to find out whether a request or a backup took effect.
+  if (!command) return !getDefinition(action).isRepeatable;
+  if (command.context === 'exec') await ports.endExec({ service: command.service, mark: name }, signal);
+  else if ((await ports.findJob(name, signal)).kind === 'running') await ports.killJob(name, signal);
+  else return false;
+  return true;
 }

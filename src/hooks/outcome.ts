@@ -1,5 +1,6 @@
 // Defines the context that a hook action receives and the outcome that it returns.
-import type { HookAction, ScaleTarget } from '../core/hook/action.ts';
+import type { HookAction } from '../core/hook/action.ts';
+import type { ScaleTarget } from '../core/hook/actions/scale.ts';
 import type { ActionRecord, ActionResult, ActionRun } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HookPorts } from '../ports/hooks.ts';

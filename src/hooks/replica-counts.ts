@@ -1,6 +1,6 @@
 // Scales services for a hook run, tracking their original counts and any external changes.
 import { Fault } from '../core/fault.ts';
-import type { ScaleTarget } from '../core/hook/action.ts';
+import type { ScaleTarget } from '../core/hook/actions/scale.ts';
 import { type CapturedReplicas, type ChangedCount, describeChangedCount } from '../core/hook/run-state.ts';
 import { retryDuringOutage } from './engine-outage.ts';
 import { getOwn, resolveRef } from './resolve-ref.ts';

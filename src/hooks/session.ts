@@ -1,7 +1,7 @@
 // Holds the state of one hook run and writes it to the journal.
 
 import { getErrorMessage } from '../core/fault.ts';
-import { type ActionOf, flattenActions, type HookAction } from '../core/hook/action.ts';
+import { type ActionOf, findProgram, flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
 import { type HookState, jobContainerName, type LeftoverAttempt, runKey } from '../core/hook/run-state.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -123,11 +123,11 @@ export class HookSession {
     const action = this.actions.get(actionId);
     const problem = `${action?.name ?? actionId} could not be stopped and may still be running`;
     if (!action) return problem;
-    const work = action.kind === 'job' ? action.job : action;
+    const work = findProgram(action);
     const place =
-      'entrypoint' in work || !('service' in work)
-        ? `remove ${jobContainerName(this.#state.run, action, attempt)}`
-        : `stop the containers of service ${work.service}`;
+      work?.context === 'exec'
+        ? `stop the containers of service ${work.service}`
+        : `remove ${jobContainerName(this.#state.run, action, attempt)}`;
     return `${problem}; other work on the stack waits until it has ended, or until you ${place} with Docker`;
   }
 

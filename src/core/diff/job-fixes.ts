@@ -2,7 +2,7 @@
 // slow must finish, but one that hangs must not hold up its own fix. A new image is what an ordinary update brings, so it
 // does not count.
 import type { ComposeProject } from '../compose/project.ts';
-import { flattenActions, type HookAction } from '../hook/action.ts';
+import { findProgram, flattenActions, type HookAction } from '../hook/action.ts';
 import { basename } from '../spec/repository-path.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { TreeEntry } from '../state/listing.ts';
@@ -48,10 +48,10 @@ export function isActionFixed(
 
 /** Returns what the action runs, or null if it runs nothing that the user wrote. */
 function describeWork(action: HookAction): { readonly command: readonly string[]; readonly input: unknown } | null {
-  const work = action.kind === 'job' ? action.job : action;
-  if ('call' in work) return { command: [], input: work.call };
-  if (!('command' in work)) return null;
-  const entrypoint = 'entrypoint' in work ? work.entrypoint : null;
+  const work = findProgram(action);
+  if (!work) return null;
+  if (work.context === 'http') return { command: [], input: work.call };
+  const entrypoint = work.context === 'container' ? work.entrypoint : null;
   return { command: [...(entrypoint ?? []), ...(work.command ?? [])], input: [work.service, work.environment] };
 }
 

@@ -13,10 +13,11 @@ import { getNodeName } from '../state/stack-id.ts';
 import { sortByStartOrder } from '../state/start-order.ts';
 import { findWrittenUse, listServiceUses, listSuccessors } from '../storage/service-uses.ts';
 import { locateMount, type Use } from '../storage/uses.ts';
-import { flattenActions, type HookAction } from './action.ts';
+import { flattenActions, getDefinition, type HookAction } from './action.ts';
 import type { JobSpec } from './job.ts';
 import { parseJobMount } from './mount.ts';
 import type { HookState } from './run-state.ts';
+import { listScaledServices } from './running-hooks.ts';
 
 export interface DependencyFacts {
   /** The commit's services as `withDependsOn` returns them, with those of the jobs' profiles. */
@@ -58,14 +59,14 @@ export function findStartObstacle(facts: DependencyFacts, name: string): string 
   const { desired, applied, index, changes, state } = facts;
   const scaledDown = Object.entries(state.captured).flatMap(([service, { aim }]) => (aim === 0 ? service : []));
   // An earlier action of the hook may have stopped the server on purpose, through a command.
-  const hasRunCommand = state.records.some(({ kind }) => kind === 'job' || kind === 'exec' || kind === 'http');
+  const hasRunCommand = state.records.some((record) => getDefinition(record).changesData);
   if (scaledDown.includes(name) || (hasRunCommand && state.services?.working.includes(name)))
     return 'it stopped during this phase';
   const remaining = listRemainingActions(state, facts.action);
   // The service may be a renamed one. If the hook scales its old name back up, both would run on the same data.
-  const predecessor = flattenActions(state.actions)
-    .flatMap((action) => (action.kind === 'scale' ? Object.keys(action.targets) : []))
-    .find((service) => applied && listSuccessors(applied.desired, desired, index, service).includes(name));
+  const predecessor = listScaledServices(state).find(
+    (service) => applied && listSuccessors(applied.desired, desired, index, service).includes(name),
+  );
   if (predecessor) return `this phase scales ${predecessor}, whose data it takes over`;
 
   const containers = listProjectContainers(index, desired.project);

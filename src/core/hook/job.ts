@@ -65,6 +65,10 @@ export interface HttpJob extends JobCommon {
 
 export type JobSpec = ContainerJob | ExecJob | HttpJob;
 
+export type ExecProgram = Pick<ExecJob, 'context' | 'service' | 'command' | 'user' | 'environment'>;
+/** What a job runs. The actions `exec` and `http` run the same without a job. */
+export type Program = ContainerJob | ExecProgram | Pick<HttpJob, 'context' | 'call'>;
+
 /** Wraps a script in a shell that exits at the first failing command. */
 const scriptCommand = (script: string): readonly string[] => ['/bin/sh', '-e', '-c', script];
 

@@ -1,6 +1,6 @@
 // Decides which services stay scaled down between a `pre_deploy` hook and the deploy, so that their old version never
 // sees the migrated data.
-import { flattenActions, type HookAction } from './action.ts';
+import { flattenActions, getDefinition, type HookAction } from './action.ts';
 import type { HookState } from './run-state.ts';
 
 /** Returns the services that are not scaled back now, with their original counts. */
@@ -19,14 +19,10 @@ function leadsToDeploy({ ending, actions, records }: HookState): boolean {
   if (ending !== 'superseded') return ending !== 'failed' && ending !== 'cancelled';
   // A newer commit has superseded the hook. That does not undo a migration, so the services stay down if the last `job`
   // or `exec` action has succeeded, or if the sequence has halted.
-  const last = flattenActions(actions).findLast(({ kind }) => kind === 'job' || kind === 'exec');
+  const last = flattenActions(actions).findLast((action) => getDefinition(action).mayMigrate);
   return records.some(({ id, result }) => result === 'halted' || (id === last?.id && result === 'done'));
 }
 
 /** Whether the actions would fail if the service were stopped from the start. */
 export const needsRunningService = (actions: readonly HookAction[], service: string): boolean =>
-  flattenActions(actions).some((action) => {
-    if (action.kind === 'wait-healthy') return action.services?.includes(service) ?? true;
-    if (action.kind === 'job') return action.job.context === 'exec' && action.job.service === service;
-    return action.kind === 'exec' && action.service === service;
-  });
+  flattenActions(actions).some((action) => getDefinition(action).needsRunning(action, service));

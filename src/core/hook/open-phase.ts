@@ -1,7 +1,7 @@
 // Decides what to do with a post hook, such as `post_backup`, after its operation has failed: which actions with
 // `always` must still run, and which actions are skipped.
 import type { ALWAYS_OPERATIONS } from '../spec/kinds/hooks.ts';
-import { type ActionAddress, flattenActions, type HookAction, omitActions } from './action.ts';
+import { type ActionAddress, flattenActions, getDefinition, type HookAction, omitActions } from './action.ts';
 import type { HookState } from './run-state.ts';
 
 /**
@@ -54,7 +54,4 @@ export const listSkippedActions = (actions: readonly HookAction[], open: OpenPha
 
 /** Leaves out the work that a cancelled run has done. Scaling, waits and conditions stay, as the rest relies on them. */
 export const omitFinishedWork = (actions: readonly HookAction[], { results }: PhaseProgress): readonly HookAction[] =>
-  omitActions(
-    actions,
-    (action) => ['job', 'exec', 'http', 'backup'].includes(action.kind) && results[toResultKey(action)] === true,
-  );
+  omitActions(actions, (action) => !getDefinition(action).isRepeatable && results[toResultKey(action)] === true);

@@ -4,14 +4,14 @@ import type { ComposeProject } from '../compose/project.ts';
 import type { Desired, PublishedPort } from '../state/desired.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { getNodeName } from '../state/stack-id.ts';
-import type { HookAction } from './action.ts';
+import { findProgram, type HookAction } from './action.ts';
 
 const LOOPBACK = /^(?:127(?:\.\d+){3}|0\.0\.0\.0|::1|(?:.+\.)?localhost)$/;
 const EVERY_ADDRESS = ['', '0.0.0.0', '::'];
 
 export function readUrl(action: HookAction): URL | null {
-  if (action.kind === 'http') return URL.parse(action.call.url);
-  return action.kind === 'job' && action.job.context === 'http' ? URL.parse(action.job.call.url) : null;
+  const program = findProgram(action);
+  return program?.context === 'http' ? URL.parse(program.call.url) : null;
 }
 
 /**

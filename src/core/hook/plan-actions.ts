@@ -1,10 +1,11 @@
 // Merges the app's and the stack's hook actions into one numbered sequence, sorted by weight, with defaults applied.
 import { parseDuration } from '../spec/duration.ts';
-import { checkActionPhase, type Action as Declared, getActionVerb, type HookPhase } from '../spec/kinds/hooks.ts';
-import { type ConditionTest, DEFAULT_TIMEOUT_MS, describeAction, type HookAction, type ScaleTarget } from './action.ts';
-import { type JobSpec, normalizeJobEnvironment, toHttpCall } from './job.ts';
-import { splitCommand } from './split-command.ts';
+import { type ActionVerb, type Action as Declared, getActionVerb, type HookPhase } from '../spec/kinds/hooks.ts';
+import { describeAction, getDefinition, type HookAction } from './action.ts';
+import { checkActionPhase } from './action-phases.ts';
+import type { JobSpec } from './job.ts';
 
+const DEFAULT_TIMEOUT_MS = 5 * 60_000;
 /** The default timeout of a sleep exceeds its duration by at least this much. */
 const SLEEP_SLACK_MS = 10_000;
 
@@ -62,7 +63,12 @@ export function findDeclaredPath(declared: readonly Declared[], id: string): rea
 }
 
 function buildAction(input: ActionLists, declared: Exclude<Declared, { rehearse: true }>, id: string): HookAction {
-  const body = buildActionBody(input, declared, id);
+  const kind = getActionVerb(declared) as Exclude<ActionVerb, 'rehearse'>;
+  const body = getDefinition({ kind }).build(declared, input.jobs);
+  const branches = 'if' in declared && {
+    yes: numberActions(input, inheritAlways(declared.then, declared.always), `${id}/then/`),
+    no: numberActions(input, inheritAlways(declared.else ?? [], declared.always), `${id}/else/`),
+  };
   const job = body.kind === 'job' ? body.job : null;
   const phaseError = checkActionPhase(input.phase, body.kind, job?.context ?? null);
   if (phaseError) throw new Error(`action ${id}: ${phaseError}`);
@@ -79,61 +85,9 @@ function buildAction(input: ActionLists, declared: Exclude<Declared, { rehearse:
     once: declared.once ?? null,
     ...(declared.always && { always: true as const }),
   } as const;
-  const unnamed: HookAction = { ...body, ...common, name: '' };
+  const unnamed = { ...body, ...branches, ...common, name: '' } as HookAction;
   return { ...unnamed, name: declared.name ?? describeAction(unnamed) };
-}
-
-/** Omits the common fields from each member of the union. */
-type BodyOf<A> = A extends HookAction
-  ? Omit<A, 'id' | 'name' | 'timeoutMs' | 'onFailure' | 'weight' | 'retries' | 'once'>
-  : never;
-type Body = BodyOf<HookAction>;
-
-function buildActionBody(input: ActionLists, declared: Declared, id: string): Body {
-  if ('job' in declared) {
-    const job = input.jobs.get(declared.job);
-    if (!job) throw new Error(`action ${id}: job ${declared.job} not found`);
-    return { kind: 'job', job };
-  }
-  if ('scale' in declared) return { kind: 'scale', targets: declared.scale as Readonly<Record<string, ScaleTarget>> };
-  if ('halt' in declared) return { kind: 'halt', reason: declared.halt === true ? '' : declared.halt };
-  if ('wait-healthy' in declared) {
-    const services = declared['wait-healthy'];
-    return { kind: 'wait-healthy', services: services === true ? null : [services].flat() };
-  }
-  if ('exec' in declared) {
-    const { service, command, user, environment } = declared.exec;
-    return {
-      kind: 'exec',
-      service,
-      command: splitCommand(command),
-      user: user ?? null,
-      environment: normalizeJobEnvironment(environment),
-    };
-  }
-  if ('http' in declared) return { kind: 'http', call: toHttpCall(declared.http) };
-  if ('backup' in declared) return { kind: 'backup', reason: declared.backup === true ? '' : declared.backup.reason };
-  if ('sleep' in declared) return { kind: 'sleep', ms: parseDuration(declared.sleep) ?? 0 };
-  if ('if' in declared)
-    return {
-      kind: 'if',
-      value: declared.if.value,
-      test: toConditionTest(declared.if),
-      yes: numberActions(input, inheritAlways(declared.then, declared.always), `${id}/then/`),
-      no: numberActions(input, inheritAlways(declared.else ?? [], declared.always), `${id}/else/`),
-    };
-  throw new Error(`action ${id}: unsupported action type ${getActionVerb(declared)}`);
 }
 
 const inheritAlways = (branch: readonly Declared[], always = false): readonly Declared[] =>
   branch.map((action) => ({ always, ...action }));
-
-type DeclaredCondition = Extract<Declared, { readonly if: unknown }>['if'];
-
-function toConditionTest(condition: DeclaredCondition): ConditionTest {
-  if (condition.equals !== undefined) return { kind: 'equals', to: String(condition.equals) };
-  if (condition.not_equals !== undefined) return { kind: 'not-equals', to: String(condition.not_equals) };
-  if (condition.in !== undefined) return { kind: 'in', list: condition.in.map(String) };
-  if (condition.empty !== undefined) return { kind: 'empty', expected: condition.empty };
-  throw new Error('an `if` condition passed validation but has no comparison');
-}

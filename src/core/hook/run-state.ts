@@ -1,7 +1,7 @@
 // Defines the stored state of a hook run, which lets it resume after a crash. It contains no secret values.
 import { createHash } from 'node:crypto';
 import type { Fault } from '../fault.ts';
-import { flattenActions, type HookAction, isHttpAction } from './action.ts';
+import { type ActionKind, findCommand, flattenActions, type HookAction } from './action.ts';
 import type { Ending, HookChart, HookOutcome } from './chart.ts';
 import type { HookPhase } from './phase.ts';
 
@@ -33,7 +33,7 @@ export type ActionResult = 'done' | 'halted' | 'failed' | 'cancelled' | 'skipped
 export interface ActionRecord {
   readonly id: string;
   readonly name: string;
-  readonly kind: string;
+  readonly kind: ActionKind;
   readonly result: ActionResult;
   readonly branch: 'yes' | 'no' | null;
   /** A redacted explanation of the result. It may be empty. */
@@ -167,10 +167,9 @@ export function findFailedCommand({ run, actions, records, services }: HookState
   const last = records.at(-1);
   if (run.operation !== 'update' || run.phase !== 'pre_update' || last?.result !== 'failed') return null;
   const action = flattenActions(actions).find(({ id }) => id === last.id);
-  if (action?.onFailure !== 'abort' || isHttpAction(action) || (last.exitCode === null && !last.wasCutShort))
-    return null;
-  const command = action.kind === 'job' ? action.job : action;
-  if (!('service' in command)) return null;
+  if (action?.onFailure !== 'abort' || (last.exitCode === null && !last.wasCutShort)) return null;
+  const command = findCommand(action);
+  if (!command) return null;
   return {
     commandService: command.service ?? '',
     startedServices: services?.started ?? [],

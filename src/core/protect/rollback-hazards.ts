@@ -2,7 +2,7 @@
 // and the rollback would then start the old version on that data.
 import { join } from 'node:path';
 import { listDatabaseServers } from '../databases/servers.ts';
-import { flattenActions, isHttpAction } from '../hook/action.ts';
+import { findCommand, flattenActions } from '../hook/action.ts';
 import { renderHooks } from '../render/hooks.ts';
 import type { LoadedFleet, LoadedStack } from '../spec/loaded.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
@@ -71,7 +71,7 @@ export function listRollbackHazards(
     );
   const runsCommands = (['pre_update', 'post_update', 'post_deployed'] as const)
     .flatMap((phase) => flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions))
-    .some((action) => (action.kind === 'job' || action.kind === 'exec') && !isHttpAction(action));
+    .some(findCommand);
   const usesDatabase =
     Object.keys(stack.integrate).length + listDatabaseServers(desired, stack).length > 0 ||
     desired.services.some(namesDatabase) ||

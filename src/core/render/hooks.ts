@@ -1,6 +1,6 @@
 // Renders the actions of a hook phase. Secrets become tokens, and runtime refs stay unresolved.
 // In an app, `environment`, `image` and `http` values are templates. Scripts and commands are used verbatim.
-import { flattenActions, type HookAction } from '../hook/action.ts';
+import { findProgram, flattenActions, type HookAction } from '../hook/action.ts';
 import { type HttpCall, type JobSpec, toJobSpec } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
 import { isMap } from '../json.ts';
@@ -107,13 +107,8 @@ export function renderHooks(stack: LoadedStack, fleet: StacksByName, phase: Hook
   if (diagnostics.length > 0) return { actions: [], secrets: [], diagnostics };
   const actions = planActions({ phase, lists: [declared as ActionLists['lists'][number]], jobs });
   for (const action of flattenActions(actions)) {
-    const call =
-      action.kind === 'http'
-        ? action.call
-        : action.kind === 'job' && action.job.context === 'http'
-          ? action.job.call
-          : null;
-    const problem = call === null ? null : checkHttpCall(call);
+    const program = findProgram(action);
+    const problem = program?.context === 'http' ? checkHttpCall(program.call) : null;
     if (problem !== null)
       reportError('HOOK_CALL_INVALID', `${phase}, action ${action.id}: invalid HTTP request`, problem);
   }

@@ -7,7 +7,7 @@ import { listDatabaseServers } from '../../core/databases/servers.ts';
 import type { Cause, Change, Repair } from '../../core/diff/change.ts';
 import { isOneShot } from '../../core/diff/one-shots.ts';
 import { Fault } from '../../core/fault.ts';
-import { flattenActions, type HookAction } from '../../core/hook/action.ts';
+import { findCommand, flattenActions } from '../../core/hook/action.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import { matchesAnyGlob } from '../../core/spec/backup-selection.ts';
 import type { Stake } from '../../core/start-check/stake.ts';
@@ -182,7 +182,7 @@ function listWriters(update: EvaluatedStack): Writers {
   const { before, after } = findDuePhases(update, attempt);
   const commands = [...before, ...after]
     .flatMap((phase) => flattenActions(renderPhaseActions(stack, snapshot, phase).actions))
-    .flatMap(toCommand);
+    .flatMap((action) => findCommand(action) ?? []);
   const withOwnMounts = commands.flatMap((job) => ('volumes' in job && job.volumes !== null ? job : []));
   const sources = withOwnMounts.flatMap((job) => [
     ...listWritableSources(listJobMounts(job, desired)),
@@ -197,11 +197,6 @@ function listWriters(update: EvaluatedStack): Writers {
     locations: sources.map((source) => locate(name, source)),
     texts: commands.flatMap(({ command, environment }) => [...(command ?? ['']), ...Object.values(environment)]),
   };
-}
-
-function toCommand(action: HookAction) {
-  if (action.kind === 'exec') return action;
-  return action.kind === 'job' && action.job.context !== 'http' ? action.job : [];
 }
 
 function canWriteFiles({ name, resolved, index }: EvaluatedStack, writers: Writers, data: DataLocation): boolean {

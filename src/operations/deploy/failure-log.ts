@@ -3,6 +3,7 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { listDependencies } from '../../core/diff/stages.ts';
 import { Fault } from '../../core/fault.ts';
+import { getDefinition } from '../../core/hook/action.ts';
 import { flattenOutline } from '../../core/hook/outline.ts';
 import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
@@ -54,8 +55,8 @@ export async function readProblemLog(ctx: OperationContext, evaluated: Evaluated
 export function findFailedCommand({ hooks }: RunRecord, { code }: Fault): KeptLog | null {
   const hook = code === 'HOOK_FAILED' ? hooks?.findLast(({ outcome }) => outcome === 'failed') : undefined;
   const action = hook?.actions.findLast(({ result }) => result === 'failed');
-  const kind = flattenOutline(hook?.outline ?? []).find(({ id }) => id === action?.id)?.kind;
-  return action && (kind === 'job' || kind === 'exec') ? { service: action.name, lines: action.tail } : null;
+  const outline = flattenOutline(hook?.outline ?? []).find(({ id }) => id === action?.id);
+  return action && outline && getDefinition(outline).mayMigrate ? { service: action.name, lines: action.tail } : null;
 }
 
 /**

@@ -1,7 +1,7 @@
 // Recognises the updates that cannot affect a stack's data, and so need neither a rehearsal nor a backup.
 
 import type { Change } from '../../core/diff/change.ts';
-import { flattenActions, type HookAction, isHttpAction } from '../../core/hook/action.ts';
+import { findCommand, findContainerJob, flattenActions, type HookAction } from '../../core/hook/action.ts';
 import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import { getUnlabelledHash } from '../../core/render/unlabelled-hash.ts';
@@ -29,7 +29,7 @@ export function isHarmlessUpdate(evaluated: EvaluatedStack, attempt: Attempt | n
   if (!restarts.every(({ cause, service }) => RELABEL_CAUSES.includes(cause) && keepsImage(service))) return false;
   const commands = (['pre_update', 'post_update', 'post_deployed'] as const)
     .flatMap((phase) => flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions))
-    .filter((action) => (action.kind === 'job' || action.kind === 'exec') && !isHttpAction(action));
+    .filter(findCommand);
   // A hook, or a service that starts again, may read a file that the running service ignores, such as a migration.
   const reloads = commands.length + restarts.length > 0 ? ['signal'] : ['signal', 'ignore'];
   const describe = ({ services, owners }: Desired): string =>
@@ -48,8 +48,7 @@ export function isHarmlessUpdate(evaluated: EvaluatedStack, attempt: Attempt | n
   });
   if (!differsOnlyInLabels) return false;
   const hasOwnInputs = (action: HookAction): boolean => {
-    if (action.kind !== 'job' || action.job.context !== 'container') return false;
-    const { service, volumes } = action.job;
+    const { service = null, volumes } = findContainerJob(action) ?? {};
     const isUnplanned = service !== null && !resolved.desired.services.some(({ name }) => name === service);
     return isUnplanned || volumes?.some((volume) => volume.startsWith('.')) === true;
   };

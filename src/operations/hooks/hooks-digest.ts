@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
-import { flattenActions } from '../../core/hook/action.ts';
+import { findContainerJob, flattenActions } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
@@ -61,9 +61,9 @@ const DEPLOY_PHASES = (['install', 'update', 'scale', 'rollback'] as const)
 /** Hashes a phase's actions, and those inputs of its jobs that the desired state does not cover. */
 export function digestPhase(subject: Subject, phase: HookPhase): string {
   const { actions } = renderHooks(withHashedJobs(subject.stack), subject.snapshot.fleet.stacks, phase);
-  const inputs = flattenActions(actions).flatMap((action) =>
-    action.kind === 'job' && action.job.context === 'container' ? listJobInputs(subject, action.job) : [],
-  );
+  const inputs = flattenActions(actions)
+    .flatMap((action) => findContainerJob(action) ?? [])
+    .flatMap((job) => listJobInputs(subject, job));
   return digestParts(JSON.stringify([actions, inputs]));
 }
 
@@ -83,7 +83,7 @@ const listActions = ({ stack, snapshot }: Subject, phases: readonly HookPhase[])
 async function withJobServices(subject: Subject, phases: readonly HookPhase[], resolve: ResolveJob): Promise<Subject> {
   const jobServices = new Map<string, string>();
   for (const action of listActions(subject, phases)) {
-    const service = action.kind === 'job' && action.job.context === 'container' ? action.job.service : null;
+    const service = findContainerJob(action)?.service ?? null;
     if (service === null || jobServices.has(service)) continue;
     if (subject.resolved.desired.services.some(({ name }) => name === service)) continue;
     jobServices.set(service, toStackVersion((await resolve(service)).desired, '').services.get(service) ?? '');

@@ -1,5 +1,5 @@
 // Garbage-collects this controller's hook job containers.
-import { flattenActions } from '../../core/hook/action.ts';
+import { findContainerJob, flattenActions } from '../../core/hook/action.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import { removeExpiredJobs } from '../../hooks/expired-jobs.ts';
 import type { OperationContext } from '../context.ts';
@@ -8,11 +8,7 @@ import { getStacksDir } from '../stack-paths.ts';
 const awaitsExpiringJob = ({ actions, current, ended }: HookState): boolean =>
   !ended &&
   flattenActions(actions).some(
-    (action) =>
-      action.id === current?.id &&
-      action.kind === 'job' &&
-      action.job.context === 'container' &&
-      action.job.ttlMs !== null,
+    (action) => action.id === current?.id && typeof findContainerJob(action)?.ttlMs === 'number',
   );
 
 /** Removes the finished job containers whose TTL has expired, unless a hook has yet to read the result of one. */

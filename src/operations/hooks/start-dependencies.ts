@@ -3,6 +3,7 @@ import { parseProject } from '../../core/compose/project.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { isSafeRepair } from '../../core/diff/safe-repairs.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
+import { findContainerJob } from '../../core/hook/action.ts';
 import {
   findStartObstacle,
   listNeededServers,
@@ -140,7 +141,7 @@ async function loadServices(
   const services = [...withDependsOn(resolved.desired, await resolved.project(signal))];
   const isKnown = (name: string): boolean => services.some((service) => service.name === name);
   for (const next of listRemainingActions(state, action)) {
-    const name = next.kind === 'job' && next.job.context === 'container' ? next.job.service : null;
+    const name = findContainerJob(next)?.service ?? null;
     if (name === null || isKnown(name)) continue;
     const { desired, model } = await ctx.forStack(stack).resolver.resolveForJob(stack, snapshot, name, signal);
     for (const service of withDependsOn(desired, parseProject(model.text)))

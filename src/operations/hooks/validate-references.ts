@@ -1,6 +1,6 @@
 // Validates the services, networks and volumes that hooks and jobs refer to against the resolved Compose project.
 
-import { flattenActions, type HookAction } from '../../core/hook/action.ts';
+import { flattenActions, getDefinition, type HookAction } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
@@ -122,47 +122,29 @@ function validateAction(
   // A pre phase runs while the previously deployed services still exist.
   const deployed = isPrePhase(phase) ? (applied?.desired.services.map((service) => service.name) ?? []) : [];
   const allServices = [...new Set([...services, ...deployed])];
-  switch (action.kind) {
-    case 'scale':
-      for (const [service, target] of Object.entries(action.targets)) {
-        const location = locateInAction(['scale', service], 'key');
-        checkService(service, allServices, location, severity);
-        if (typeof target === 'number' && target > 0 && isOneShot(service, desired, applied) === true)
-          diagnostics.push({
-            severity: 'error',
-            code: 'ONE_SHOT_SCALED',
-            summary: `\`${service}\` is a one-shot service: scaling it to ${target} would run it again`,
-            detail: 'expected 0, "ref+hook://previous" or a service that keeps running',
-            help: 'use a job for work that must run again',
-            location,
-          });
-      }
-      break;
-    case 'wait-healthy':
-      // If a single service is written without a list, the position falls back to the whole value.
-      for (const [index, service] of (action.services ?? []).entries())
-        checkService(service, allServices, locateInAction(['wait-healthy', index]), severity);
-      break;
-    case 'exec':
-      checkService(action.service, allServices, locateInAction(['exec', 'service']), severity);
-      break;
-    case 'job': {
-      const { job } = action;
-      const location: HookField = { in: 'job', job: job.name, path: ['service'], of: 'value' };
-      if (job.context === 'exec') checkService(job.service, allServices, location, severity);
-      // A job container is created from the new revision, so its service must exist there.
-      if (job.context === 'container') {
-        // The project lacks the networks and volumes of a profile that is not enabled, so only the job's run checks
-        // them.
-        if (job.service !== null && !services.includes(job.service) && declaredServices.includes(job.service)) break;
-        if (job.service !== null) checkService(job.service, services, location, 'error');
-        diagnostics.push(...validateJobResources(job, desired));
-      }
-      break;
-    }
-    default:
-  }
-  return diagnostics;
+  for (const { service, path, of } of getDefinition(action).listServices(action))
+    checkService(service, allServices, locateInAction(path, of), severity);
+  for (const [service, target] of Object.entries(action.kind === 'scale' ? action.targets : {}))
+    if (typeof target === 'number' && target > 0 && isOneShot(service, desired, applied) === true)
+      diagnostics.push({
+        severity: 'error',
+        code: 'ONE_SHOT_SCALED',
+        summary: `\`${service}\` is a one-shot service: scaling it to ${target} would run it again`,
+        detail: 'expected 0, "ref+hook://previous" or a service that keeps running',
+        help: 'use a job for work that must run again',
+        location: locateInAction(['scale', service], 'key'),
+      });
+  if (action.kind !== 'job') return diagnostics;
+  const { job } = action;
+  const location: HookField = { in: 'job', job: job.name, path: ['service'], of: 'value' };
+  if (job.context === 'exec') checkService(job.service, allServices, location, severity);
+  if (job.context !== 'container') return diagnostics;
+  // The project lacks the networks and volumes of a profile that is not enabled, so only the job's run checks them.
+  if (job.service !== null && !services.includes(job.service) && declaredServices.includes(job.service))
+    return diagnostics;
+  // A job container is created from the new revision, so its service must exist there.
+  if (job.service !== null) checkService(job.service, services, location, 'error');
+  return [...diagnostics, ...validateJobResources(job, desired)];
 }
 
 /** A service is one-shot if it is declared so, or if it exited successfully when deployed. Returns null if unknown. */

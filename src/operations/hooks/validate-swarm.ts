@@ -1,5 +1,5 @@
 // Finds the hook actions and job settings that cannot work on Swarm.
-import type { ActionOf, HookAction } from '../../core/hook/action.ts';
+import { type ActionOf, findContainerJob, type HookAction } from '../../core/hook/action.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount, parseMountOptions } from '../../core/hook/mount.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
@@ -12,7 +12,8 @@ export function validateSwarmAction(
   desired: DesiredSwarm,
 ): readonly UnlocatedDiagnostic[] {
   if (action.kind === 'scale') return validateScale(phase, action, desired);
-  return action.kind === 'job' && action.job.context === 'container' ? validateJob(action.job) : [];
+  const job = findContainerJob(action);
+  return job ? validateJob(job) : [];
 }
 
 function validateScale(phase: HookPhase, action: ActionOf<'scale'>, desired: DesiredSwarm): UnlocatedDiagnostic[] {

@@ -1,7 +1,7 @@
 // The mounts of every container that a stack can start: its services, and its jobs that declare their own volumes.
 
 import { dirname, join, resolve } from 'node:path';
-import { flattenActions } from '../../core/hook/action.ts';
+import { findContainerJob, flattenActions } from '../../core/hook/action.ts';
 import { confineJob } from '../../core/hook/confine-job.ts';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
@@ -43,7 +43,7 @@ export function listContainerJobs({
     jobsByStack.get(stack) ??
     ([...new Set([...Object.keys(withUnhookedJobs(stack).hooks), 'pre_backup'])] as HookPhase[])
       .flatMap((phase) => flattenActions(renderHooks(withUnhookedJobs(stack), snapshot.fleet.stacks, phase).actions))
-      .flatMap((action) => (action.kind === 'job' && action.job.context === 'container' ? [action.job] : []));
+      .flatMap((action) => findContainerJob(action) ?? []);
   jobsByStack.set(stack, jobs);
   return jobs;
 }

@@ -1,7 +1,7 @@
 // Finds the migration of an update that has failed on a rehearsal's copy, and what the copy's isolation has to do with it.
 // Many applications migrate as they start, so a service that does not come up is examined in the same way.
 import type { Fault } from '../../core/fault.ts';
-import type { HookAction } from '../../core/hook/action.ts';
+import { findCommand, type HookAction } from '../../core/hook/action.ts';
 import { withDependencies } from '../../core/render/only-services.ts';
 import { isFixedAddress } from '../../core/render/sandbox.ts';
 import { NO_WAY_OUT } from '../../core/status/missed-hosts.ts';
@@ -36,10 +36,10 @@ export const describeLeftOut = (service: string): string =>
  * too, or a command of the update's hooks that has run to its end.
  */
 export async function findFailedMigration(update: FailedUpdate, fault: Fault): Promise<FailedMigration | null> {
-  const action = findFailedCommand(update.copy, fault);
+  const action = findFailedAction(update.copy, fault);
   const oneShot = findFailedOneShot(update, fault);
   if (!action && !oneShot) return null;
-  return examineFailure(update, fault, action ? getService(action) : oneShot, action);
+  return examineFailure(update, fault, action ? (findCommand(action)?.service ?? null) : oneShot, action);
 }
 
 /** Whether the error is that of a service which has lost nothing in isolation, and does not miss the network. */
@@ -75,14 +75,9 @@ function findFailedOneShot({ planned, subjects }: FailedUpdate, { code, data }: 
   return isDue ? service.name : null;
 }
 
-function findFailedCommand(copy: EvaluatedStack, { code, data }: Fault): HookAction | undefined {
+function findFailedAction(copy: EvaluatedStack, { code, data }: Fault): HookAction | undefined {
   const { phase, action, exitCode } = data;
   if (code !== 'HOOK_FAILED' || exitCode === undefined) return undefined;
   if (phase !== 'pre_update' && phase !== 'post_update') return undefined;
   return listActions(copy, phase).find(({ id }) => id === action);
-}
-
-function getService(action: HookAction): string | null {
-  if (action.kind === 'exec') return action.service;
-  return action.kind === 'job' && action.job.context !== 'http' ? action.job.service : null;
 }

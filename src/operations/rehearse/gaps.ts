@@ -2,7 +2,13 @@
 import { hasFullFirstBoot } from '../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import { listArchiveGaps } from '../../core/archive/wholeness.ts';
-import { describeAction, flattenActions, type HookAction, isHttpAction } from '../../core/hook/action.ts';
+import {
+  describeAction,
+  findContainerJob,
+  flattenActions,
+  type HookAction,
+  isHttpAction,
+} from '../../core/hook/action.ts';
 import { findJobEscape } from '../../core/hook/confine-job.ts';
 import { isWithin } from '../../core/paths.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
@@ -46,8 +52,7 @@ export function listOmittedAccess(version: Revision): readonly string[] {
 
 /** Lists the mounts that the sandbox has taken from the action, if that is a job. */
 export function listJobEscapes(desired: Desired, action: HookAction): readonly string[] {
-  if (action.kind !== 'job' || action.job.context !== 'container') return [];
-  const { name, volumes } = action.job;
+  const { name, volumes } = findContainerJob(action) ?? {};
   return (volumes ?? [])
     .flatMap((volume) => findJobEscape(desired, volume) ?? [])
     .map((access) => `job ${name} ${access}`);

@@ -3,6 +3,7 @@
 import { MANIFEST_VERSION } from '../../core/archive/manifest.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
+import { getDefinition } from '../../core/hook/action.ts';
 import { flattenOutline } from '../../core/hook/outline.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
@@ -143,7 +144,7 @@ export async function updateCopy(
 
 const listHookMigrations = (hooks: readonly HookRecord[]): Rehearsal['migrations'] =>
   hooks.flatMap(({ phase, actions, outline = [] }) => {
-    const commands = flattenOutline(outline).filter(({ kind }) => kind === 'job' || kind === 'exec');
+    const commands = flattenOutline(outline).filter((action) => getDefinition(action).mayMigrate);
     return actions
       .filter(({ id, tries }) => tries > 0 && commands.some((command) => command.id === id))
       .map(({ name, durationMs }) => ({ name: `${phase}: ${name}`, durationMs }));

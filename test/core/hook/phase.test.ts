@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
+import { checkActionPhase } from '../../../src/core/hook/action-phases.ts';
 import { type HookPhase, isPrePhase, PHASES } from '../../../src/core/hook/phase.ts';
-import { checkActionPhase, OPERATIONS } from '../../../src/core/spec/kinds/hooks.ts';
+import { OPERATIONS } from '../../../src/core/spec/kinds/hooks.ts';
 
 it('defines 22 phases: pre and post for ten operations, post_deployed and test', () => {
   const around = OPERATIONS.flatMap((operation) => [`pre_${operation}`, `post_${operation}`]);

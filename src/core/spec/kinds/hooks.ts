@@ -1,4 +1,4 @@
-// The schema of hook phases and actions, and the rules for which action may run in which phase.
+// The schema of hook phases and actions.
 import { type Static, Type } from 'typebox';
 import { getErrorMessage } from '../../fault.ts';
 import { splitCommand } from '../../hook/split-command.ts';
@@ -254,7 +254,8 @@ const actions = {
   if: Type.Object({ if: Condition, then: Nested, else: Type.Optional(Nested), ...commonFields }, strict),
 };
 
-export const ACTIONS = Object.keys(actions) as readonly (keyof typeof actions)[];
+export type ActionVerb = keyof typeof actions;
+export const ACTIONS = Object.keys(actions) as readonly ActionVerb[];
 
 /** Every kind that has hooks includes this in its `$defs`. */
 export const actionDefinition = {
@@ -274,7 +275,7 @@ export const Hooks = Type.Unsafe<Partial<Record<HookPhase, readonly Action[]>>>(
 });
 
 /** Returns the key that determines the type of an action, such as `job` or `scale`. */
-export function getActionVerb(action: Action): keyof typeof actions {
+export function getActionVerb(action: Action): ActionVerb {
   const verb = ACTIONS.find((key) => key in action);
   if (!verb) throw new Error('an action that passed its schema has no verb');
   return verb;
@@ -309,27 +310,4 @@ export const hasTemplate = (url: string): boolean => /\{[{%]/.test(url);
 export function checkHookUrl(url: string): string | null {
   if (/[\s\u0000-\u001f\u007f]/.test(url)) return 'expected a URL without spaces or control characters';
   return /^https?:\/\//.test(url) && URL.canParse(url) ? null : 'expected an http or https URL';
-}
-
-/** The phases in which the stack's containers may not be running, which rules out `exec`. */
-const PHASES_WITHOUT_EXEC: ReadonlySet<HookPhase> = new Set([
-  'pre_install',
-  'post_uninstall',
-  'pre_restore',
-  'pre_recover',
-  'pre_rollback',
-]);
-/** The phases in which the stack is not installed. */
-const PHASES_WITHOUT_SERVICES: ReadonlySet<HookPhase> = new Set(['pre_install', 'post_uninstall']);
-
-/** Returns why an action cannot run in a phase, or null if it can. */
-export function checkActionPhase(phase: HookPhase, verb: string, context: string | null): string | null {
-  if (verb === 'rehearse') return phase === 'pre_update' ? null : 'only an update can be rehearsed';
-  if (verb === 'exec' || (verb === 'job' && context === 'exec'))
-    return PHASES_WITHOUT_EXEC.has(phase)
-      ? `exec needs a running container, and the stack may have none in ${phase}`
-      : null;
-  if (verb === 'scale' || verb === 'wait-healthy' || verb === 'backup')
-    return PHASES_WITHOUT_SERVICES.has(phase) ? `the stack has no services in ${phase}` : null;
-  return null;
 }

@@ -1,10 +1,11 @@
 // Checks hooks and jobs against the jobs and services that a stack or app declares.
+
+import { checkActionPhase } from '../../hook/action-phases.ts';
 import { isPrePhase } from '../../hook/phase.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import {
   type Action,
   ALWAYS_OPERATIONS,
-  checkActionPhase,
   checkHookCommand,
   checkHookUrl,
   getActionVerb,

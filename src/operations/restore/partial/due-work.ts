@@ -3,7 +3,7 @@
 import type { ComposeProject } from '../../../core/compose/project.ts';
 import { listDatabases } from '../../../core/databases/declared.ts';
 import { isOneShot } from '../../../core/diff/one-shots.ts';
-import { flattenActions, type HookAction, isHttpAction } from '../../../core/hook/action.ts';
+import { findProgram, flattenActions, type HookAction, isHttpAction } from '../../../core/hook/action.ts';
 import { needsRunningService } from '../../../core/hook/kept-stopped.ts';
 import { parseJobMount } from '../../../core/hook/mount.ts';
 import type { HookPhase } from '../../../core/hook/phase.ts';
@@ -58,11 +58,11 @@ export function listDueHooks(subject: HookSubject, isSameVersion: boolean): read
 
 function listPrograms(actions: readonly HookAction[]): readonly Program[] {
   return actions.flatMap((action): Program[] => {
-    if (action.kind === 'exec') return [{ service: action.service, volumes: null }];
-    if (action.kind !== 'job' || action.job.context === 'http')
-      return isHttpAction(action) ? [{ service: null, volumes: null }] : [];
-    if (action.job.context === 'exec') return [{ service: action.job.service, volumes: null }];
-    const { service, volumes, networks } = action.job;
+    const program = findProgram(action);
+    if (!program) return [];
+    if (program.context === 'http') return [{ service: null, volumes: null }];
+    if (program.context === 'exec') return [{ service: program.service, volumes: null }];
+    const { service, volumes, networks } = program;
     return [{ service, volumes, hasOwnNetworks: networks !== null }];
   });
 }

@@ -5,7 +5,7 @@ import { type ComposeProject, listMounts, parseProject } from '../../../core/com
 import { isCacheOrIndex } from '../../../core/databases/products.ts';
 import { listDatabaseServers } from '../../../core/databases/servers.ts';
 import { ignoreCodes } from '../../../core/fault.ts';
-import type { HookAction } from '../../../core/hook/action.ts';
+import { findCommand, findContainerJob, type HookAction } from '../../../core/hook/action.ts';
 import type { DueAction, Reach, WritableData } from '../../../core/hook/choose-actions.ts';
 import { classifyPlace, DATABASE_FILE_NAMES } from '../../../core/protect/classify.ts';
 import { withDependencies } from '../../../core/render/only-services.ts';
@@ -71,10 +71,10 @@ const isServer = (survey: Survey, service: string, client: string | null): boole
   listServers(survey).includes(service) || !withDependencies(survey.model, [service]).includes(client ?? '');
 
 async function findAccess(survey: Survey, action: HookAction): Promise<Access | null> {
-  const program = action.kind === 'job' ? action.job : action;
-  if (!('service' in program)) return null;
+  const program = findCommand(action);
+  if (!program) return null;
   const { service } = program;
-  const job = 'volumes' in program ? program : null;
+  const job = findContainerJob(action);
   const model = await loadModel(survey, service);
   const declared = model.services[service ?? ''];
   const dependencies = Object.keys(declared?.depends_on ?? {});
