@@ -409,6 +409,24 @@ describe('source layout', () => {
       /\b(clientStops|moveMarkers)\b|stack\.quiesced\b|\bquiesced\.(get|put|delete|list|entries|ids)\(|\bquiesced\b[^=;]*\} = [\w.]*\bstack;|'(quiesced|client-stop|moving)\//,
       ['state/scopes/stack.ts', 'state/stops.ts'],
     ],
+    // A restore and a move keep these stops in their own journals, so that one write stores a step and its stops.
+    [
+      'the stopped users of switched data',
+      /saveSwitch\(journal, \{ users|\.switch, users:/,
+      ['operations/restore/replace-rollback.ts', 'operations/restore/switch/data-switch.ts'],
+    ],
+    [
+      'the restart policies of a moved stack',
+      /\brestartPolicies\b/,
+      ['operations/restore/clone/move-to-node.ts', 'state/records/clone.ts'],
+    ],
+    ['the changes of restart policies', /\.setRestartPolicy\(/, ['operations/lifecycle/restart-policies.ts']],
+    [
+      'the stops and restarts of Swarm services that owe their return',
+      /(?<!function )\b(quiesce|restart)Services\(/,
+      ['operations/lifecycle/stop-and-restart.ts'],
+    ],
+    ['interrupted hooks', /(?<!function )\bresumeInterruptedHooks\(/, ['operations/lifecycle/resume-interrupted.ts']],
   ])('leaves %s to their owner', (_what, pattern, allowed) => {
     expect(
       FILES.filter((file) => pattern.test(TEXTS.get(file)!))

@@ -5,7 +5,6 @@ import { findUnknownName } from '../core/hook/chart.ts';
 import { compileHookChart } from '../core/hook/compile.ts';
 import { isPrePhase } from '../core/hook/phase.ts';
 import { type HookRun, type HookState, runKey } from '../core/hook/run-state.ts';
-import type { HookJournal } from '../ports/hooks.ts';
 import { ActionRunner } from './action-runner.ts';
 import { runMachine } from './machine.ts';
 import { restoreReplicaCounts } from './restore-replicas.ts';
@@ -153,28 +152,17 @@ function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {
   });
 }
 
-/**
- * Resumes every run in the journal, with stacks in parallel. Call it before anything else changes those stacks. A run
- * is skipped if `loadDeps` returns null. The first error is thrown after the other stacks have finished.
- */
+/** Resumes the interrupted runs of one stack, one after another. Call it before anything else changes that stack. */
 export async function resumeHooks(
-  journal: HookJournal,
-  loadDeps: (state: HookState) => HookDeps | null | Promise<HookDeps | null>,
+  states: readonly HookState[],
+  loadDeps: (state: HookState) => HookDeps | Promise<HookDeps>,
   options: ResumeOptions = {},
 ): Promise<readonly HookResult[]> {
-  const byStack = Map.groupBy(journal.all(), ({ run }) => run.stack);
   const results: HookResult[] = [];
-  const stacks = await Promise.allSettled(
-    [...byStack.values()].map(async (states) => {
-      for (const state of states) {
-        const deps = await loadDeps(state);
-        if (!deps) continue;
-        const handle = resumeHook(deps, state, options);
-        results.push(await (options.supervise?.(handle, state) ?? handle.result));
-      }
-    }),
-  );
-  for (const result of stacks) if (result.status === 'rejected') throw result.reason;
+  for (const state of states) {
+    const handle = resumeHook(await loadDeps(state), state, options);
+    results.push(await (options.supervise?.(handle, state) ?? handle.result));
+  }
   return results;
 }
 

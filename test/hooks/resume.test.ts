@@ -72,7 +72,7 @@ it('keeps waiting while the engine is unreachable', async () => {
 
 it('leaves the job to the next process if the wait is cancelled', async () => {
   const world = await crashIn(WORK);
-  const resumed = resumeHooks(world.process.journal, () => world.process.deps(), { signal: AbortSignal.abort() });
+  const resumed = resumeHooks(world.process.journal.all(), () => world.process.deps(), { signal: AbortSignal.abort() });
   await expect(world.run(resumed)).rejects.toMatchObject({ name: 'AbortError' });
   expect(world.effects).toEqual([]);
   expect((await resume(world)).outcome).toBe('succeeded');

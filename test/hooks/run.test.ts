@@ -793,33 +793,6 @@ describe('a leftover job container from an earlier run', () => {
 });
 
 describe('resuming at controller startup', () => {
-  it('continues with the other stacks when one cannot be resumed', async () => {
-    const world = new FakeWorld({ app: 2 });
-    world.scripts.set('work', { durationMs: 10_000 });
-    const actions = world.plan('post_update', around, { work: {}, after: {} });
-    world.onCall = (name) => {
-      if (name === 'watchJob') world.process.kill();
-    };
-    for (const stack of ['one', 'two', 'three']) {
-      world.restart();
-      await world.runUntilCrash(world.start(actions, { run: { stack, project: stack } }).result);
-    }
-    world.onCall = () => {};
-    await world.clock.advance(60_000);
-    world.restart();
-    const { journal } = world.process;
-    const resumed = resumeHooks(journal, (state) => {
-      if (state.run.stack === 'one') throw new Fault('NOT_FOUND', 'no such stack any more');
-      return state.run.stack === 'two' ? null : world.process.deps();
-    });
-    await expect(world.run(resumed)).rejects.toThrow('no such stack any more');
-    expect(world.journaled().map((state) => `${state.run.stack} ${state.ended?.outcome}`)).toEqual([
-      'one undefined',
-      'two undefined',
-      'three succeeded',
-    ]);
-  });
-
   it('restores replica counts and fails a sequence that `decide` rejects', async () => {
     const world = new FakeWorld({ app: 2 });
     const actions = world.plan('pre_update', around, { work: {}, after: {} });
@@ -830,7 +803,7 @@ describe('resuming at controller startup', () => {
     world.onCall = () => {};
     const { journal } = world.restart();
     const [result] = await world.run(
-      resumeHooks(journal, () => world.process.deps(), {
+      resumeHooks(journal.all(), () => world.process.deps(), {
         decide: async () => ({ ending: 'failed', message: 'its commit is lost' }),
       }),
     );

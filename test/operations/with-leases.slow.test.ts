@@ -5,7 +5,7 @@ import { encodeGroup } from '../../src/core/archive/manifest.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { recordManualRollback } from '../../src/operations/deploy/rollback.ts';
-import { runHookManually } from '../../src/operations/hooks/run-manually.ts';
+import { runHookManually } from '../../src/operations/lifecycle/run-hook.ts';
 import { scaleStack } from '../../src/operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../src/operations/lifecycle/start-stop.ts';
 import { uninstall } from '../../src/operations/lifecycle/uninstall.ts';

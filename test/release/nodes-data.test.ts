@@ -227,7 +227,7 @@ it('stores no archive of a read that is cut, and restarts the service when the n
   await expect(backup(cutting, STACK, { signal })).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
   expect([(await deps.archives!.store.list()).map(({ id }) => id), await isRunning()]).toEqual([[archive], false]);
   await reconnect();
-  await unquiesceStack(ctx, STACK, signal);
+  await unquiesceStack(ctx, STACK, { signal });
   expect(await isRunning()).toBe(true);
 });
 

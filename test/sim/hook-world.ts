@@ -172,7 +172,7 @@ export class FakeWorld {
   }
 
   resume(): Promise<readonly HookResult[]> {
-    return resumeHooks(this.process.journal, () => this.process.deps());
+    return resumeHooks(this.process.journal.all(), () => this.process.deps());
   }
 }
 

@@ -1,7 +1,7 @@
 // Runs a hook phase manually.
 import type { HookRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { runHookManually } from '../../operations/hooks/run-manually.ts';
+import { runHookManually } from '../../operations/lifecycle/run-hook.ts';
 import type { Call } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import type { PhaseInput } from './sequences.ts';

@@ -21,9 +21,8 @@ import type { RunRecorder } from '../guards/run-recorder.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { endAbandonedPhases, endPostPhase, withRemarks } from '../hooks/end-open-phases.ts';
 import { openPostPhase } from '../hooks/open-phases.ts';
-import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { unquiesceStack } from '../lifecycle/quiesce.ts';
+import { finishInterruptedWork } from '../lifecycle/resume-interrupted.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import { type BackupOptions, runsHooks } from './backup-options.ts';
 import { type BackupTurn, withBackupTurn } from './backup-turn.ts';
@@ -92,8 +91,13 @@ async function runBackup(
   const { stack, revision, desired } = applied;
   const startRun = () => run.start({ operation: 'backup', trigger, revision, digest: desired.digest, hooks: [] }).id;
   const subject = await turn.begin(startRun, async (signal) => {
-    if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], { ...options, signal });
-    await unquiesceStack(ctx, stack, signal, options.move);
+    const { isNested, move, note } = options;
+    await finishInterruptedWork(ctx, stack, {
+      signal,
+      move,
+      ...(note && { note }),
+      ...(isNested && { leaves: 'hooks' }),
+    });
     const subject = await loadBackupSubject(ctx, applied, signal, options.allowsMissing);
     turn.hasPostHooks = runsHooks(subject, options) && Boolean(subject.stack.hooks['post_backup']?.length);
     if (turn.hasPostHooks) {

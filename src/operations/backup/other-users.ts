@@ -8,7 +8,7 @@ import type { Location } from '../../core/storage/location.ts';
 import { listContainerUses, type Use } from '../../core/storage/uses.ts';
 import { NAMESPACE_LABEL } from '../../core/swarm/objects.ts';
 import type { OperationContext } from '../context.ts';
-import { isActiveContainer } from '../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../lifecycle/running-containers.ts';
 import { isHelperContainer } from '../runtime/swarm/data/cluster-volumes.ts';
 import { type ObservedHost, observeClusterHosts } from '../runtime/swarm/data/task-storage.ts';
 import type { BackupSource, DataLocation } from './capture/data-location.ts';

@@ -288,7 +288,7 @@ class SourceReader {
    * Quiesces the services that are set to `stop` or `pause`, and those with `auto` that can write to the changed data.
    */
   async #stopWriters(changed: readonly SourceCopy[]): Promise<void> {
-    const { stack, project, signal, move, note } = this.#input;
+    const { stack, signal, move, note } = this.#input;
     const writers = changed.flatMap((copy) => this.#listAutoWriters(copy));
     for (const copy of changed)
       if (this.#listAutoWriters(copy).length > 0) this.#keptChanging.set(copy, copy.changedPaths);
@@ -304,7 +304,7 @@ class SourceReader {
     const stopped = names.filter((name) => modes.get(name) === 'stop');
     this.#stop = await this.#input.observeStop(stopped, this.#copies, changed);
     const { onHookFailure } = this.#stop;
-    await quiesceStack(this.#ctx, stack, project, modes, signal, move, { note, irreplaceable, onHookFailure });
+    await quiesceStack(this.#ctx, stack, modes, { signal, move, note, irreplaceable, onHookFailure });
     if (names.some((name) => this.#running.has(name))) this.#input.onDowntime?.();
     this.#killed = await this.#findKilledServices();
   }

@@ -56,7 +56,9 @@ async function runSteps(
     // Cleanup errors must not hide the original failure. The next operation restarts any service that is still
     // quiesced.
     if (move !== undefined)
-      await unquiesceStack(plan.ctx, order.subject.stack.name, new AbortController().signal, move).catch(() => {});
+      await unquiesceStack(plan.ctx, order.subject.stack.name, { signal: new AbortController().signal, move }).catch(
+        () => {},
+      );
     throw error;
   } finally {
     await store.close();

@@ -64,13 +64,12 @@ const resumeUpdateBackup = (
 });
 
 /**
- * Resumes and finishes the interrupted hook runs of `stacks`, or of all stacks if null. Call it with the leases held,
- * before any other change. Throws RESTORE_FAILED if a job may still be running, or if the engine does not answer while
- * replica counts are restored; that stack must then not be changed.
+ * Resumes and finishes the stack's interrupted hook runs. Throws RESTORE_FAILED if a job may still be running, or if the
+ * engine does not answer while replica counts are restored; the stack must then not be changed.
  */
 export async function resumeInterruptedHooks(
   ctx: OperationContext,
-  stacks: readonly string[] | null,
+  name: string,
   options: PhaseOptions & {
     readonly stop?: ResumeOptions['stop'];
     /** Set if no other work on the stack follows, so that a service that cannot start may be tried again later. */
@@ -81,8 +80,7 @@ export async function resumeInterruptedHooks(
   },
 ): Promise<readonly ResumedHookRun[]> {
   const { deps } = ctx;
-  const journal = deps.state.hookJournal;
-  const unfinished = journal.all().filter((state) => stacks === null || stacks.includes(state.run.stack));
+  const unfinished = deps.state.hookJournal.all().filter(({ run }) => run.stack === name);
   if (unfinished.length === 0) return [];
   /** The runs whose commit cannot be loaded, so that only their replica counts can be restored. */
   const lost = new Map<string, StopDecision>();
@@ -109,7 +107,7 @@ export async function resumeInterruptedHooks(
     });
   };
   const results = await resumeHooks(
-    { ...journal, all: () => unfinished },
+    unfinished,
     async (state) => {
       try {
         const { snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
@@ -157,10 +155,9 @@ export async function resumeInterruptedHooks(
     const subject = declared.get(runKey(result.state.run));
     recordKeptStopped(ctx, result.state);
     recordResumedRun(ctx, result, subject);
-    const { stack } = result.state.run;
     if (!isInHistory(ctx, result.state)) {
       emitCountChanges(ctx, result.state);
-      (options.ended ?? appendToLatestRun(ctx))(stack, toHookRecord(result.state));
+      (options.ended ?? appendToLatestRun(ctx))(name, toHookRecord(result.state));
     }
     if (clearHookRun(ctx, result, options.mayRetry ? subject?.stack : undefined)) kept.push(result);
   }

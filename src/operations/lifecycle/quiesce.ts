@@ -2,8 +2,6 @@
 // crash.
 
 import { awaitAll } from '../../core/async/concurrency.ts';
-import { listProjectContainers } from '../../core/diff/containers.ts';
-import { catchRefusal } from '../../core/engine-availability.ts';
 import { type Fault, ignoreFault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -15,7 +13,6 @@ import {
   findClientStopCause,
   getActiveMove,
   getClientStop,
-  getMoveMarker,
   getQuiesceCause,
   listQuiesced,
   markMove,
@@ -27,53 +24,30 @@ import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { isHealed } from '../hooks/supersede.ts';
 import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
-import { planServiceQuiesce, quiesceServices, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
+import { planServiceQuiesce } from '../runtime/swarm/data/quiesce-services.ts';
 import { endUnreachedServers, type StopOptions } from './end-servers.ts';
-import { planTaskPause, unpauseTasks } from './pause-tasks.ts';
-import { listRunningContainers } from './running-containers.ts';
-import { planQuiesce, type RestartOptions, restartContainers, stopContainers } from './stop-and-restart.ts';
+import { planTaskPause } from './pause-tasks.ts';
+import { putBackRestartPolicies } from './restart-policies.ts';
+import { listRunningContainers, observeStack } from './running-containers.ts';
+import { planQuiesce, type RestartOptions, restartListed, stopListed } from './stop-and-restart.ts';
 
-/**
- * Returns true if any of the services started after the move stopped it, even if it has exited since. Depending on the
- * restart policy, a restart of Docker or the host also starts stopped containers.
- */
-export async function hasRestartedSinceMove(
-  ctx: OperationContext,
-  stack: string,
-  project: string,
-  services: ReadonlySet<string>,
-): Promise<boolean> {
-  const moving = getMoveMarker(ctx.deps, stack);
-  const containers = listProjectContainers(await ctx.forStack(stack).observer.observe([project]), project);
-  return containers.some(({ id, service, oneOff, state, detail }) => {
-    if (!services.has(service) || oneOff) return false;
-    if (state === 'running' || state === 'restarting') return true;
-    const previous = moving?.starts[id];
-    return previous !== undefined && previous !== '' && (detail?.startedAt ?? previous) !== previous;
-  });
-}
-
-export interface QuiesceOptions {
-  readonly note?: ((line: string) => void) | undefined;
+export interface QuiesceOptions extends StopOptions {
+  /** The ID of a move. The containers then stay quiesced until that move ends. */
+  readonly move?: string | undefined;
   /** The Swarm services whose containers are paused, because a stop would replace them. */
   readonly irreplaceable?: readonly string[];
-  readonly onHookFailure?: StopOptions['onHookFailure'];
 }
 
-/**
- * Stops or pauses services as `modes` says, and records their containers. A second call adds to the containers of the
- * first. With `move`, they stay quiesced until that move ends.
- */
+/** Records the containers, and then stops or pauses them as `modes` says. A second call adds to those of the first. */
 export async function quiesceStack(
   parent: OperationContext,
   stack: string,
-  project: string,
   modes: ReadonlyMap<string, Quiesce>,
-  signal: AbortSignal,
-  move?: string,
-  { note, irreplaceable = [], onHookFailure }: QuiesceOptions = {},
+  { move, irreplaceable = [], ...options }: QuiesceOptions,
 ): Promise<void> {
   const ctx = parent.forStack(stack);
+  const project = getProjectName(stack);
+  const { signal, note } = options;
   if (isSwarmStack(ctx, stack)) {
     const stops = new Map([...modes].filter(([service]) => !irreplaceable.includes(service)));
     const services = await planServiceQuiesce(ctx, project, stops, signal);
@@ -82,19 +56,17 @@ export async function quiesceStack(
       if (mode !== 'none') note?.(`${stops.has(service) ? 'stopping' : 'pausing'} ${service}`);
     if (services.length + tasks.length === 0) return;
     addQuiesced(ctx.deps, stack, [...services, ...tasks.map(({ id }): QuiescedContainer => ({ id, how: 'pause' }))]);
-    if (services.length > 0) {
-      await endServersInTasks(ctx, project, stops, { signal, note });
-      await quiesceServices(ctx, services, signal);
-    }
+    if (services.length > 0) await endServersInTasks(ctx, project, stops, options);
+    await stopListed(ctx, stack, services, options);
     // The pauses come last, because a service that shuts down may still need the others.
     for (const { id, engine } of tasks) await finishIfCancelled(signal, (signal) => engine.pause(id, signal));
     return;
   }
   const quiesced = await planQuiesce(ctx, stack, modes, note);
-  const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
+  const containers = move === undefined ? [] : await observeStack(ctx, stack);
   if (quiesced.length > 0) addQuiesced(ctx.deps, stack, quiesced);
   if (move !== undefined) markMove(ctx.deps, stack, move, containers);
-  await stopContainers(ctx, stack, quiesced, { signal, note, onHookFailure });
+  await stopListed(ctx, stack, quiesced, options);
 }
 
 async function endServersInTasks(
@@ -120,55 +92,43 @@ async function endServersInTasks(
 export async function unquiesceStack(
   parent: OperationContext,
   stack: string,
-  signal: AbortSignal,
-  move?: string,
-  { mayRetry = false }: Pick<ResumeOptions, 'mayRetry'> = {},
+  options: ReleaseOptions,
 ): Promise<Fault | null> {
   const ctx = parent.forStack(stack);
   const moving = getActiveMove(ctx.deps, stack);
-  if (moving !== null && moving !== move) return null;
+  if (moving !== null && moving !== options.move) return null;
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
   if (moving !== null) releaseFromMove(ctx.deps, stack);
-  await releaseClient(ctx, stack, signal);
-  return restartQuiesced(ctx, stack, { signal, mayRetry });
+  await takeOverClientStop(ctx, stack, options.signal);
+  return restartQuiesced(ctx, stack, options);
 }
 
 /** Turns the containers that were stopped for the restore of their database into quiesced ones, once they may start. */
-async function releaseClient(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
-  const { engine } = ctx.deps;
+async function takeOverClientStop(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<void> {
   const stop = getClientStop(ctx.deps, stack);
   if (!stop || findClientStopCause(ctx.deps, stack) !== null) return;
   const existing = stop.containers.some(({ restart }) => restart)
-    ? await engine.observeProject(getProjectName(stack), signal)
+    ? await ctx.deps.engine.observeProject(getProjectName(stack), signal)
     : [];
-  for (const { id, restart } of stop.containers)
-    if (restart && existing.some((container) => container.id === id))
-      await resetRestartPolicy(ctx, stack, id, restart, signal);
+  const remaining = stop.containers.filter(({ id }) => existing.some((container) => container.id === id));
+  await putBackRestartPolicies(ctx, remaining, signal, warnOfLostPolicy(ctx, stack));
   const quiesced = stop.containers.map(({ restart: _back, ...entry }) => ({ ...entry, by: 'restore' as const }));
   addQuiesced(ctx.deps, stack, quiesced);
   endClientStop(ctx.deps, stack);
 }
 
-/** Puts back a restart policy that was turned off. A refusal is only reported, so that the others get theirs too. */
-export async function resetRestartPolicy(
-  ctx: OperationContext,
-  stack: string,
-  id: string,
-  policy: string,
-  signal: AbortSignal,
-): Promise<void> {
-  const refusal = await catchRefusal(ctx.deps.engine.setRestartPolicy(id, policy, signal));
-  if (refusal?.code === 'ENGINE_TIMEOUT') throw refusal;
-  if (refusal) warn(ctx, stack, `cannot give container ${id.slice(0, 12)} its restart policy back: ${refusal.message}`);
-}
+export const warnOfLostPolicy = (ctx: OperationContext, stack: string) => (id: string, refusal: Fault) =>
+  warn(ctx, stack, `cannot give container ${id.slice(0, 12)} its restart policy back: ${refusal.message}`);
 
 function warn({ deps }: OperationContext, stack: string, message: string): void {
   publishEvent(deps, { stack, level: 'warning', reason: 'Unhealthy', message: deps.redact(message), revision: '' });
 }
 
-interface ResumeOptions extends RestartOptions {
+interface ReleaseOptions extends RestartOptions {
+  /** The ID of the move that releases its own stop. */
+  readonly move?: string | undefined;
   /** Set if no other work on the stack follows, so that the record may stay for another try. */
-  readonly mayRetry?: boolean;
+  readonly mayRetry?: boolean | undefined;
 }
 
 /**
@@ -178,12 +138,12 @@ interface ResumeOptions extends RestartOptions {
 export async function restartQuiesced(
   ctx: OperationContext,
   stack: string,
-  options: ResumeOptions,
+  options: ReleaseOptions,
 ): Promise<Fault | null> {
   const { deps } = ctx;
-  const quiesced = listQuiesced(ctx.deps, stack);
+  const quiesced = listQuiesced(deps, stack);
   if (quiesced.length === 0) return null;
-  const cause = getQuiesceCause(ctx.deps, stack);
+  const cause = getQuiesceCause(deps, stack);
   options.note?.('starting the services again');
   let isRefused = false;
   const onRefused = (): void => {
@@ -202,21 +162,4 @@ async function isLeftToHeals(ctx: OperationContext, name: string): Promise<boole
   const applied = ctx.deps.store.applied(name);
   const loaded = applied && (await loadStackAtRevision(ctx, applied.revision, name).catch(ignoreFault));
   return !loaded || isHealed(ctx, loaded.stack);
-}
-
-/** Starts the containers or Swarm services, and changes no record. */
-export async function restartListed(
-  ctx: OperationContext,
-  stack: string,
-  quiesced: readonly QuiescedContainer[],
-  options: RestartOptions,
-): Promise<Fault | null> {
-  const isOnSwarm = quiesced.some(({ service, how }) => service || (how === 'pause' && isSwarmStack(ctx, stack)));
-  if (!isOnSwarm) return restartContainers(ctx, stack, quiesced, options);
-  const paused = quiesced.filter(({ how }) => how === 'pause').map(({ id }) => id);
-  const [lost, fault] = await awaitAll([
-    unpauseTasks(ctx, getProjectName(stack), paused, options.signal),
-    restartServices(ctx, stack, quiesced, options),
-  ]);
-  return lost ?? fault;
 }

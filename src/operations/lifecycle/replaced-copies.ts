@@ -16,6 +16,8 @@ import type { Dependencies } from '../dependencies.ts';
 import { listOutdatedMarks, updateRetiredMarks } from '../reconcile/retired-marks.ts';
 import { stopService } from '../runtime/compose/stop-service.ts';
 import { probeNode } from '../runtime/node-outage.ts';
+import { mayHaveRestartPolicy, turnOffRestartPolicies } from './restart-policies.ts';
+import { isActiveContainer, observeStack } from './running-containers.ts';
 
 type HoldStore = Pick<Dependencies, 'store'>;
 
@@ -52,28 +54,18 @@ export function dropUnfinishedWork(
   dropStops(deps, stack);
 }
 
-export const isActiveContainer = ({ state }: ObservedContainer): boolean =>
-  state === 'running' || state === 'restarting' || state === 'paused';
-
-export const observeStack = async (ctx: OperationContext, stack: string): Promise<readonly ObservedContainer[]> =>
-  listProjectContainers(await ctx.forStack(stack).observer.observe([getProjectName(stack)]), getProjectName(stack));
-
-/**
- * Stops the stack's containers and turns their restart policies off, because the engine starts even a stopped `restart:
- * always` container at boot.
- */
+/** Stops the stack's containers, so that not even a reboot starts them. Returns them as they were before. */
 export async function stopForGood(
   ctx: OperationContext,
   stack: string,
   signal: AbortSignal,
 ): Promise<readonly ObservedContainer[]> {
-  const { deps } = ctx.forStack(stack);
+  const node = ctx.forStack(stack);
   const containers = await observeStack(ctx, stack);
-  for (const { id, detail } of containers)
-    if (detail?.resources.restart !== 'no') await deps.engine.setRestartPolicy(id, 'no', signal);
+  await turnOffRestartPolicies(node, containers.filter(mayHaveRestartPolicy), signal);
   // The engine may have restarted a container in the meantime.
   const active = (await observeStack(ctx, stack)).filter(isActiveContainer);
-  await stopService({ deps, signal }, active, 'halt');
+  await stopService({ deps: node.deps, signal }, active, 'halt');
   return containers;
 }
 
@@ -99,8 +91,7 @@ export async function stopReplacedCopies(
     if (containers.every((container) => known.has(container.id) && !isActiveContainer(container))) return [];
     const before = await stopForGood(ctx, stack, signal);
     for (const { id } of before) known.add(id);
-    if (before.every((container) => !isActiveContainer(container) && container.detail?.resources.restart === 'no'))
-      return [];
+    if (before.every((container) => !isActiveContainer(container) && !mayHaveRestartPolicy(container))) return [];
     publishEvent(ctx.deps, {
       stack,
       level: 'warning',

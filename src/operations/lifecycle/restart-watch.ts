@@ -1,15 +1,14 @@
 // Waits for containers that were stopped or paused to become healthy again. All waits share the stack's deploy timeout.
 
-import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isOneShot } from '../../core/diff/one-shots.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import { getProjectName } from '../../core/state/stack-id.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { createContainerFault, findFailure, isReady, POLL_MS } from '../runtime/compose/wait.ts';
+import { observeStack } from './running-containers.ts';
 
 /** A server that cannot start usually exits within this time. */
 const STABLE_MS = 1_000;
@@ -64,12 +63,11 @@ export class RestartWatch {
   }
 
   async #wait(isAwaited: (container: ObservedContainer) => boolean, stableMs: number): Promise<Fault | null> {
-    const { deps, observer } = this.#ctx;
-    const project = this.#applied?.project ?? getProjectName(this.#stack);
+    const { deps } = this.#ctx;
     const announced = new Set<string>();
     let stable = { starts: '', sinceMs: deps.clock.nowMs() };
     for (;;) {
-      const containers = listProjectContainers(await observer.observe([project]), project).filter(
+      const containers = (await observeStack(this.#ctx, this.#stack)).filter(
         (container) =>
           this.#expected.has(container.id) && !isOneShot(this.#applied, container.service) && isAwaited(container),
       );

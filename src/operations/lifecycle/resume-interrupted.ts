@@ -1,5 +1,5 @@
-// Recovers a stack after a crash, before any other work on it: resumes its interrupted hooks and restarts its quiesced
-// services.
+// Finishes what a crash has interrupted on a stack, before any other work on it: resumes its hooks and restarts its
+// quiesced services.
 
 import { withSteps } from '../../state/current-steps.ts';
 import { listQuiescedStacks } from '../../state/stops.ts';
@@ -25,38 +25,56 @@ export const listUnreleasedStacks = (ctx: OperationContext): readonly string[] =
   ]),
 ];
 
-type Options = Omit<Parameters<typeof resumeInterruptedHooks>[2], 'ended'> & {
+type FinishOptions = Parameters<typeof resumeInterruptedHooks>[2] & {
+  /** The part of the interrupted work that the operation leaves as it is. */
+  readonly leaves?: 'hooks' | 'stops' | undefined;
+  /** The ID of the move that may release its own stop. */
+  readonly move?: string | undefined;
+  /** Runs `resume`, which finishes the hooks. */
+  readonly around?: (resume: (note?: (line: string) => void) => Promise<void>) => Promise<unknown>;
+  readonly onResumed?: (phase: ResumedHookRun) => void;
+};
+
+/**
+ * Call this with the stack's lease held, before any other change. Returns the hook phases that it has finished. Throws
+ * RESTORE_FAILED if their replica counts cannot be restored.
+ */
+export async function finishInterruptedWork(
+  ctx: OperationContext,
+  stack: string,
+  { leaves, move, around = (resume) => resume(), onResumed, ...options }: FinishOptions,
+): Promise<readonly ResumedHookRun[]> {
+  let resumed: readonly ResumedHookRun[] = [];
+  if (leaves !== 'hooks')
+    await around(async (note) => {
+      resumed = await resumeInterruptedHooks(ctx, stack, { ...options, ...(note && { note }) });
+      for (const phase of resumed) onResumed?.(phase);
+    });
+  const signal = options.stop ? AbortSignal.any([options.signal, options.stop]) : options.signal;
+  if (leaves !== 'stops') await unquiesceStack(ctx, stack, { signal, move, mayRetry: options.mayRetry });
+  return resumed;
+}
+
+type RecoveryOptions = Omit<FinishOptions, 'ended' | 'around'> & {
   /** Runs `resume`, so that the caller can do other work under the stack's lease meanwhile. */
   readonly around?: (resume: () => Promise<void>, signal: AbortSignal) => Promise<void>;
 };
 
-/**
- * Calls `onResumed` for each hook phase that it finishes. Throws LOCK_HELD if the stack is locked, and RESTORE_FAILED
- * if its replica counts cannot be restored.
- */
+/** Crash recovery, which also runs the post phases that are still owed. Throws LOCK_HELD if the stack is locked. */
 export async function resumeInterruptedWork(
   ctx: OperationContext,
   stack: string,
-  {
-    onResumed,
-    around = (resume) => resume(),
-    ...options
-  }: Options & { readonly onResumed: (phase: ResumedHookRun) => void },
+  { around = (resume) => resume(), ...options }: RecoveryOptions,
 ): Promise<void> {
   const entry = { operation: 'crash-recovery', stack } as const;
   await withStackAccess(ctx.deps, [entry], { signal: options.signal, outermost: true }, async (held) => {
-    const resume = async (note: (line: string) => void): Promise<void> => {
-      for (const phase of await resumeInterruptedHooks(ctx, [stack], {
-        ...options,
-        note,
-        signal: held,
-        mayRetry: true,
-      }))
-        onResumed(phase);
-    };
-    await around(() => withSteps(ctx.deps, { stack, work: 'hook', note: options.note }, resume), held);
+    await finishInterruptedWork(ctx, stack, {
+      ...options,
+      signal: held,
+      mayRetry: true,
+      around: (resume) => around(() => withSteps(ctx.deps, { stack, work: 'hook', note: options.note }, resume), held),
+    });
     const signal = AbortSignal.any([held, options.stop ?? held]);
-    await unquiesceStack(ctx, stack, signal, undefined, { mayRetry: true });
     await endAbandonedPhases(ctx, stack, { signal, note: options.note });
     const remark = await runClientHooks(ctx, stack, { ...options, signal });
     if (remark !== null) options.note?.(remark);

@@ -1,8 +1,16 @@
-// Lists the running containers of a stack, each with the engine that runs it.
+// Lists the containers of a stack, and for the running ones also the engine that runs each.
+import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { OperationContext } from '../context.ts';
 import { listClusterEngines } from '../runtime/swarm/cluster-nodes.ts';
+
+export const isActiveContainer = ({ state }: ObservedContainer): boolean => RUNNING.has(state);
+
+export const observeStack = async (ctx: OperationContext, stack: string): Promise<readonly ObservedContainer[]> =>
+  listProjectContainers(await ctx.forStack(stack).observer.observe([getProjectName(stack)]), getProjectName(stack));
 
 export interface RunningContainer {
   readonly service: string;

@@ -12,13 +12,13 @@ import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
-import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
 import { expectReplicas } from '../reconcile/health-record.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { ScaledService } from '../runtime/stack-runtime.ts';
 import { checkManualStart } from '../start-check/manual-start.ts';
+import { finishInterruptedWork } from './resume-interrupted.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 
@@ -49,7 +49,7 @@ export async function scaleStack(
     const revision = evaluated.snapshot.revision.commit;
     const scaled: ScaledService[] = [];
     run.start({ operation: 'scale', trigger: 'cli', revision, digest: desired.digest, hooks: [] });
-    await resumeInterruptedHooks(ctx, [stack], { signal });
+    await finishInterruptedWork(ctx, stack, { signal, leaves: 'stops' });
     const options = { signal, attempt: run.record.startedAtMs, ended: run.addHook };
     await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, async () => {
       expectReplicas(deps, stack, replicas);

@@ -7,12 +7,11 @@ import type { OperationContext } from '../context.ts';
 import { makeWay } from '../guards/make-way.ts';
 import { endRemedyTurn } from '../guards/remedy-turn.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
-import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange, RunStateRequest } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
 import { checkManualStart } from '../start-check/manual-start.ts';
-import { unquiesceStack } from './quiesce.ts';
 import { checkReplacedTasks, type RestartOptions, recreateContainers } from './recreate.ts';
+import { finishInterruptedWork } from './resume-interrupted.ts';
 
 /**
  * Completed one-shot services are not started again, and replica counts stay as they are even if git declares others.
@@ -35,8 +34,7 @@ export async function runLifecycleAction(
     endRemedyTurn(deps, stack);
     // A Compose project of this name may exist without being managed by Windlass.
     if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
-    await resumeInterruptedHooks(ctx, [stack], { signal });
-    await unquiesceStack(ctx, stack, signal);
+    await finishInterruptedWork(ctx, stack, { signal });
     const applied = deps.store.applied(stack);
     const startRestart = async (services: readonly string[]): Promise<void> => {
       if (applied?.runtime === 'swarm') await checkReplacedTasks(ctx, applied, services, options);

@@ -1,6 +1,8 @@
-// Stops running containers, and starts the same ones again as Compose would: in dependency and health order, with their
-// lifecycle hooks and their shared namespaces. The caller stores the list of containers, so that it survives a crash.
+// Stops running containers or Swarm services, and starts the same ones again. Containers go as Compose would have them:
+// in dependency and health order, with their lifecycle hooks and their shared namespaces. The caller records the list
+// first, so that it survives a crash.
 
+import { awaitAll } from '../../core/async/concurrency.ts';
 import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isLater } from '../../core/diff/namespaces.ts';
@@ -12,7 +14,7 @@ import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { findInInventory } from '../../state/inventory.ts';
-import type { QuiescedContainer } from '../../state/records/quiesce.ts';
+import type { ClientStop, QuiescedContainer } from '../../state/records/quiesce.ts';
 import { listQuiesced, withQuiesced } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
 import { withStackAccess } from '../guards/with-stack-run.ts';
@@ -25,21 +27,19 @@ import { listJoinedIds, startAtFixedAddresses } from '../runtime/compose/fixed-a
 import { isRunning, selectService } from '../runtime/compose/select-restart.ts';
 import { startInOrder, stopInOrder } from '../runtime/compose/service-order.ts';
 import { finishIfCancelled, stopService } from '../runtime/compose/stop-service.ts';
+import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
+import { quiesceServices, type RestartControl, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
 import { recordCoveredData } from '../storage/covered-data.ts';
 import { endUnreachedServers, type StopOptions } from './end-servers.ts';
+import { unpauseTasks } from './pause-tasks.ts';
+import { turnOffRestartPolicies } from './restart-policies.ts';
 import { RestartWatch } from './restart-watch.ts';
+import { observeStack } from './running-containers.ts';
 
-export interface RestartOptions extends StopOptions {
-  /** Called when every container has started, before the wait for their health. */
-  readonly onStarted?: () => void;
-  /** Ends only the wait for the containers' health. The containers start in order all the same. */
-  readonly cancelWait?: AbortSignal;
-  /** Called if the engine has refused to start a service. */
-  readonly onRefused?: () => void;
-}
+export type RestartOptions = StopOptions & RestartControl;
 
-const observeProject = async (ctx: OperationContext, project: string): Promise<readonly ObservedContainer[]> =>
-  listProjectContainers(await ctx.observer.observe([project]), project);
+export const toStops = (services: readonly string[]): ReadonlyMap<string, Quiesce> =>
+  new Map(services.map((service) => [service, 'stop']));
 
 /**
  * Lists the running containers that `modes` affects, in start order. That includes those that joined a namespace of a
@@ -51,7 +51,7 @@ export async function planQuiesce(
   modes: ReadonlyMap<string, Quiesce>,
   note?: (line: string) => void,
 ): Promise<readonly QuiescedContainer[]> {
-  const running = (await observeProject(ctx.forStack(stack), getProjectName(stack))).filter(isRunning);
+  const running = (await observeStack(ctx, stack)).filter(isRunning);
   const declared = sortByStartOrder(findInInventory(ctx.deps, stack)?.desired.services ?? []).map(({ name }) => name);
   const services = [...new Set([...declared, ...modes.keys(), ...running.map(({ service }) => service)])];
   const planned: QuiescedContainer[] = [];
@@ -90,15 +90,18 @@ const selectQuiesced = (
 
 /**
  * Stops or pauses the containers side by side, but dependents first. A failed `pre_stop` hook does not keep a container
- * running.
+ * running. One with a `restart` policy loses that first. Changes no record.
  */
-export async function stopContainers(
+export async function stopListed(
   ctx: OperationContext,
   stack: string,
-  quiesced: readonly QuiescedContainer[],
+  quiesced: ClientStop['containers'],
   options: StopOptions,
 ): Promise<void> {
   if (quiesced.length === 0) return;
+  if (quiesced.some(({ service }) => service)) return quiesceServices(ctx, quiesced, options.signal);
+  const restarting = quiesced.filter(({ restart }) => restart);
+  await turnOffRestartPolicies(ctx, restarting, options.signal);
   const scope = createScope(ctx, stack, options);
   const { deps, signal } = scope;
   const beforeStop = (container: ObservedContainer): Promise<void> => endUnreachedServers(deps, container, options);
@@ -118,15 +121,23 @@ export async function stopContainers(
 /**
  * Starts the containers again and waits until they are healthy. Returns the reason if a service that worked before does
  * not come back. It is idempotent and skips removed containers. If the engine refuses a start, it starts the others and
- * returns that refusal. It throws if the engine does not answer.
+ * returns that refusal. It throws if the engine does not answer. Changes no record.
  */
-export async function restartContainers(
+export async function restartListed(
   ctx: OperationContext,
   stack: string,
   quiesced: readonly QuiescedContainer[],
   options: RestartOptions,
 ): Promise<Fault | null> {
   if (quiesced.length === 0) return null;
+  if (quiesced.some(({ service, how }) => service || (how === 'pause' && isSwarmStack(ctx, stack)))) {
+    const paused = quiesced.filter(({ how }) => how === 'pause').map(({ id }) => id);
+    const [lost, fault] = await awaitAll([
+      unpauseTasks(ctx, getProjectName(stack), paused, options.signal),
+      restartServices(ctx, stack, quiesced, options),
+    ]);
+    return lost ?? fault;
+  }
   const run = new RestartRun(ctx, stack, quiesced, options);
   const refusal = await run.startAll();
   // A start that hangs counts as refused only if the engine still answers other calls.
@@ -157,7 +168,7 @@ class RestartRun {
 
   /** Returns the first refusal of the engine, after it has tried every service. */
   async startAll(): Promise<Fault | null> {
-    const containers = await observeProject(this.#ctx, this.#scope.project);
+    const containers = await observeStack(this.#ctx, this.#stack);
     const recorded = selectQuiesced(containers, this.#quiesced);
     const waits = new Map<string, Promise<void>>();
     const refusals: Fault[] = [];
@@ -202,7 +213,7 @@ class RestartRun {
     const cutOff = due.filter((container) => isRunning(container) || container.state === 'paused');
     if (cutOff.length > 0) {
       const stops = cutOff.map(({ id }) => ({ id, how: 'stop' as const }));
-      await stopContainers(this.#ctx, this.#stack, stops, { signal });
+      await stopListed(this.#ctx, this.#stack, stops, { signal });
     }
     for (const { id } of due) this.#started.add(id);
     if (spec && hasComposeHooks(spec)) {
@@ -261,10 +272,10 @@ async function rejoinOtherStacks(
         [{ operation: 'heal', stack: other, desired }],
         { signal, outermost: true },
         async (signal) => {
-          const planned = await planQuiesce(ctx, other, new Map(cutOff.map(({ service }) => [service, 'stop'])));
+          const planned = await planQuiesce(ctx, other, toStops(cutOff.map(({ service }) => service)));
           if (listQuiesced(deps, other).length > 0) return;
           await withQuiesced(deps, other, planned, async () => {
-            await stopContainers(ctx, other, planned, { signal, note });
+            await stopListed(ctx, other, planned, { signal, note });
             const refusal = await new RestartRun(ctx, other, planned, { signal, note }).startAll();
             // The record stays, so that the next operation on that stack tries once more.
             if (refusal) throw refusal;

@@ -18,7 +18,7 @@ import type { RunRecorder } from '../guards/run-recorder.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
 import { trackUninstallPhases } from '../hooks/completed-phases.ts';
 import { tryLoadDeployedSubject } from '../hooks/load-revision.ts';
-import { getUnreportedFault, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { getUnreportedFault } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { recordLeftData } from '../reconcile/node-change.ts';
@@ -26,6 +26,7 @@ import { recordOrphanedVolumes } from '../runtime/orphaned-volumes.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { recordCoveredData } from '../storage/covered-data.ts';
 import { forgetEmptyVolumes, recordRemovedData } from '../storage/removed-data.ts';
+import { finishInterruptedWork } from './resume-interrupted.ts';
 
 export const UNINSTALL_PHASES = ['pre_uninstall', 'post_uninstall'] as const;
 export type UninstallPhase = (typeof UNINSTALL_PHASES)[number];
@@ -72,7 +73,7 @@ async function runUninstall(
       .map(({ service, name }) => `remove ${service} (${name})`),
     hooks: [],
   });
-  const resumed = await resumeInterruptedHooks(ctx, [applied.stack], { signal });
+  const resumed = await finishInterruptedWork(ctx, applied.stack, { signal, leaves: 'stops' });
   const interrupted = resumed
     .filter((phase) => phase.state.run.phase !== skipped)
     .map((phase) => getUnreportedFault(phase, applied.desired.digest, 'uninstall'))

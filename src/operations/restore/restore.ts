@@ -15,8 +15,7 @@ import { describeStuckRollback, isReplaceable } from '../guards/stuck-rollback.t
 import { withStackAccess } from '../guards/with-stack-run.ts';
 import { withRemarks } from '../hooks/end-open-phases.ts';
 import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
-import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { unquiesceStack } from '../lifecycle/quiesce.ts';
+import { finishInterruptedWork } from '../lifecycle/resume-interrupted.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findInterruption } from '../runtime/node-outage.ts';
@@ -216,8 +215,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   await recordRestoredVersion(journal);
   if (journal.record.phase === 'begun') {
     takeOverRollback(journal);
-    await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
-    await unquiesceStack(journal.ctx, target, signal);
+    await finishInterruptedWork(journal.ctx, target, { signal, note });
     // The resumed hooks may have completed a phase of the unfinished deploy, which must not run again after a rollback.
     journal.save({ before: { ...journal.record.before, attempt: store.attempt(target) } });
     if (only) await recordBrokenServices(journal, only);
@@ -237,8 +235,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   if (journal.record.phase === 'booted') {
     // Data that stays in use cannot be read again after the switch, so it is archived as late as possible.
     if (only?.exposed && journal.record.safetyArchive === null) {
-      await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
-      await unquiesceStack(journal.ctx, target, signal);
+      await finishInterruptedWork(journal.ctx, target, { signal, note });
       await takeSafetyArchive(journal, options, 'booted');
     }
     await recordLiveUses(journal);

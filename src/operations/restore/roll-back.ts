@@ -13,7 +13,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { describeStuckRollback, isReplaceable } from '../guards/stuck-rollback.ts';
 import { endPostPhase } from '../hooks/end-open-phases.ts';
-import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { finishInterruptedWork } from '../lifecycle/resume-interrupted.ts';
 import { findInterruption, findNodeOutage } from '../runtime/node-outage.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { getTreeDir } from '../stack-paths.ts';
@@ -58,7 +58,7 @@ export async function rollBack(journal: RestoreJournal): Promise<readonly string
     await removeLogTool(journal, signal);
     // Hooks may start services, so they must end before the data moves. If they fail, the deploy sets the replica counts.
     if (plan.live !== null && !journal.record.switch?.undo)
-      await resumeInterruptedHooks(journal.ctx, [target], { signal }).catch(() => []);
+      await finishInterruptedWork(journal.ctx, target, { signal, leaves: 'stops' }).catch(() => []);
     // A stack that this restore created is about to be removed, so its `always` actions must run now.
     if (plan.live === null && !journal.record.switch?.undo) remarks.push(...(await endHooks()));
     await undoSwitch(journal, signal);

@@ -12,7 +12,7 @@ import { putQuiesced } from '../../state/stops.ts';
 import { findUnrecordedUpgrade } from '../databases/version-change.ts';
 import { isSuspended } from '../hooks/supersede.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
-import { observeStack } from '../lifecycle/replaced-copies.ts';
+import { observeStack } from '../lifecycle/running-containers.ts';
 import { toDeployedVersion } from '../reconcile/list-versions.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
 import { stopServices } from '../runtime/swarm/data/stop-services.ts';
@@ -37,7 +37,7 @@ export async function startPreviousVersion(
   const { revision } = applied;
   const { target } = journal.plan;
   if (!leaveRecovery(ctx.deps, target, isTransientRestoreError(journal.record.fault?.code ?? ''))) return;
-  await unquiesceStack(ctx, target, signal);
+  await unquiesceStack(ctx, target, { signal });
   const { upgrade } = findUnrecordedUpgrade(ctx.deps, target) ?? {};
   // The applied revision still names the old server, which must never run again. The next deploy starts the new one.
   if (upgrade)

@@ -7,8 +7,8 @@ import { withLeases } from '../guards/with-leases.ts';
 import type { CompletedPhases } from '../hooks/completed-phases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { forgetPostPhase, openPostPhase } from '../hooks/open-phases.ts';
-import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { withHooks } from '../hooks/run-phase.ts';
+import { type PhaseOptions, withHooks } from '../hooks/run-phase.ts';
+import { finishInterruptedWork } from '../lifecycle/resume-interrupted.ts';
 
 export interface TransferHookOptions {
   /**
@@ -57,21 +57,21 @@ async function runPhases(
   // The operator removes a node that is gone for good from the settings, and the operation may not need it any more.
   if (!parent.nodeNames.includes(getNodeName(stack))) return;
   const ctx = parent.forStack(stack);
+  const finishHooks = (options: PhaseOptions) => finishInterruptedWork(ctx, stack, { ...options, leaves: 'stops' });
   const pending = phases.filter((phase) => !completedPhases.has(phase));
   if (pending.length === 0) {
     // A phase is recorded as completed before its journal is deleted, and a crash can come between the two.
     const hasJournal = ctx.deps.state.hookJournal
       .all()
       .some(({ run }) => run.stack === stack && phases.includes(run.phase));
-    if (hasJournal)
-      await withLeases(ctx.deps, [stack], { signal }, (signal) => resumeInterruptedHooks(ctx, [stack], { signal }));
+    if (hasJournal) await withLeases(ctx.deps, [stack], { signal }, (signal) => finishHooks({ signal }));
     return;
   }
   const applied = ctx.deps.store.applied(stack);
   if (applied) {
     await withLeases(ctx.deps, [stack], { signal }, async (signal) => {
       const progress = note ? { note } : {};
-      for (const { state, fault } of await resumeInterruptedHooks(ctx, [stack], { signal, ...progress }))
+      for (const { state, fault } of await finishHooks({ signal, ...progress }))
         if (!fault && pending.includes(state.run.phase)) completedPhases.add(state.run.phase);
       const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runningRevision };
       const postPhase = `post_${operation}`;

@@ -445,8 +445,8 @@ describe('a crash in a backup', async () => {
         // Wait for the crashed process's lease to expire, then recover as a starting controller does.
         await sim.clock.advance(31_000);
         const signal = new AbortController().signal;
-        await sim.run(resumeInterruptedHooks(sim.ctx, ['shop'], { signal }));
-        await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
+        await sim.run(resumeInterruptedHooks(sim.ctx, 'shop', { signal }));
+        await sim.run(unquiesceStack(sim.ctx, 'shop', { signal }));
         expect(states(sim), where).toEqual(UP);
         expect(listQuiescedStacks(sim.ctx.deps), where).toEqual([]);
         const { archive } = await run(sim);

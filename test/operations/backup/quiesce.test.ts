@@ -112,10 +112,10 @@ describe('the restart after a backup', () => {
   it('keeps that order after a crash', async () => {
     await deploy(ORDERED);
     const modes = new Map(['db', 'app'].map((service) => [service, 'stop' as const]));
-    await sim.run(quiesceStack(sim.ctx, 'shop', 'shop', modes, signal));
+    await sim.run(quiesceStack(sim.ctx, 'shop', modes, { signal }));
     sim.crash();
     const seen = watchAppStarts();
-    await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
+    await sim.run(unquiesceStack(sim.ctx, 'shop', { signal }));
     expect([seen, listQuiescedStacks(sim.ctx.deps)]).toEqual([['healthy'], []]);
   });
 

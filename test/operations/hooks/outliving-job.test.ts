@@ -1,7 +1,7 @@
 // A migration that outlives its process, as the controller and `apply` meet it.
 import { expect, it } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
-import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
+import { runHookManually } from '../../../src/operations/lifecycle/run-hook.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
 import { applySuccessfully, counts, files, open } from './phases-fixture.ts';

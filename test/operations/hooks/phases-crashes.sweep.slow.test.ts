@@ -44,7 +44,7 @@ describe('containers that a phase added by scaling up', () => {
         sim.crash();
         await sim.clock.advance(60_000);
         const { signal } = new AbortController();
-        await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal }));
+        await sim.run(resumeInterruptedHooks(sim.ctx, 'shop', { signal }));
         expect([callNumber, webs(sim).filter((name) => /-web-[34]$/.test(name))]).toEqual([callNumber, []]);
         for (let tries = 0; tries < 4 && (await sim.apply()) !== null; tries++);
         expect([callNumber, webs(sim)]).toEqual([callNumber, ['shop-web-1', 'shop-web-2']]);
@@ -127,7 +127,7 @@ describe('a controller crash during a deploy with hooks', () => {
         sim.crash();
         await sim.clock.advance(60_000);
         // A controller does this at startup.
-        await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal }));
+        await sim.run(resumeInterruptedHooks(sim.ctx, 'shop', { signal }));
         if (sim.deps.store.applied('shop')) await remove(sim);
         const recorded = sim.deps.store
           .runs({ stack: 'shop', limit: 10 })

@@ -8,7 +8,7 @@ import { Fault } from '../../../src/core/fault.ts';
 import type { RunRecord } from '../../../src/core/status/event.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
-import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
+import { runHookManually } from '../../../src/operations/lifecycle/run-hook.ts';
 import { scaleStack } from '../../../src/operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { listOrphanedVolumes, uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
@@ -430,7 +430,7 @@ describe('a controller crash during a deploy with hooks', () => {
     sim.source.push(files(hooks, 'echo hi', 'windlass-test/web:1'), []);
     sim.source.lose(commit);
     const { signal } = new AbortController();
-    const [result] = await sim.run(resumeInterruptedHooks(sim.ctx, ['shop'], { signal }));
+    const [result] = await sim.run(resumeInterruptedHooks(sim.ctx, 'shop', { signal }));
     expect(result?.state.ended).toMatchObject({
       outcome: 'failed',
       message: expect.stringContaining('cannot continue'),
@@ -709,7 +709,7 @@ describe('a controller crash during a deploy with hooks', () => {
     )
       await sim.clock.advance(100);
     sim.crash();
-    await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal }));
+    await sim.run(resumeInterruptedHooks(sim.ctx, 'shop', { signal }));
     expect(sim.deps.store.attempt('shop')?.completedPhases).not.toContain('post_install');
     await applySuccessfully(sim);
     expect(phases(sim)).toBe('post_install');

@@ -205,7 +205,7 @@ describe('after a crash during a job', () => {
     expect(swarm.liveTasks('shop_web')).toEqual([]);
     sim.crash();
     await sim.clock.advance(downtimeMs);
-    const [resumed] = await sim.run(resumeInterruptedHooks(sim.ctx, null, { signal: new AbortController().signal }));
+    const [resumed] = await sim.run(resumeInterruptedHooks(sim.ctx, 'shop', { signal: new AbortController().signal }));
     expect(listStarted()).toHaveLength(1);
     expect(swarm.services.map(({ Spec }) => [Spec.Name, Spec.Mode])).toEqual([
       ['shop_web', { Replicated: { Replicas: 2 } }],

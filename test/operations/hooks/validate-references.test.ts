@@ -1,7 +1,7 @@
 // Tests that invalid references in hooks are reported at plan time, before anything changes.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
-import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
+import { runHookManually } from '../../../src/operations/lifecycle/run-hook.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 

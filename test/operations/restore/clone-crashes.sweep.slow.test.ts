@@ -69,7 +69,7 @@ describe('a move', () => {
       world.restart();
       // Recover as a starting controller does.
       for (const stack of listQuiescedStacks(world.ctx.deps))
-        await world.sim.run(unquiesceStack(world.ctx, stack, never));
+        await world.sim.run(unquiesceStack(world.ctx, stack, { signal: never }));
       if (getSourceState(world) === 'running') world.data.set('shop_data', 'written since');
       const failed = await world.sim
         .run(

@@ -612,7 +612,7 @@ volumes: { include: [dump] }
     expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx.deps)]).toEqual([1, []]);
     expect(liftHolds(withRequestState('indeterminate'), 'shop')).toHaveLength(1);
     expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx.deps)]).toEqual([0, ['shop']]);
-    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', { signal: never }));
     expect([getSourceState(world), listQuiesceKeys(world)]).toEqual(['running', []]);
     // While no container is quiesced, only the request intent shows that a move is running.
     deps.store.putValue('request-intent/q1', { operation: 'move', plan });
@@ -636,7 +636,7 @@ volumes: { include: [dump] }
       /cannot be started again.*not now/,
     );
     expect(listQuiescedStacks(world.ctx.deps)).toEqual(['shop']);
-    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', { signal: never }));
     expect(getSourceState(world)).toBe('running');
   });
 

@@ -165,7 +165,7 @@ describe('a stack with a namesake on another node', () => {
     attic.failNext('start', new Fault('ENGINE_UNREACHABLE', 'injected'), 1);
     expect((await faultOf(backUp('shop@attic'))).code).toBe('ENGINE_UNREACHABLE');
     expect([listQuiescedStacks(world.ctx.deps), await world.archives.list()]).toEqual([['shop@attic'], []]);
-    await world.sim.run(unquiesceStack(world.ctx, 'shop@attic', never));
+    await world.sim.run(unquiesceStack(world.ctx, 'shop@attic', { signal: never }));
     expect(attic.container('shop-web-1').state).toBe('running');
   });
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { describePartialRestore } from '../../../src/core/request/partial-restore.ts';
-import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
+import { runHookManually } from '../../../src/operations/lifecycle/run-hook.ts';
 import { reviewParts } from '../../../src/operations/restore/partial/review-parts.ts';
 import { withRunningSecrets } from '../../../src/operations/restore/partial/running-secrets.ts';
 import { faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';

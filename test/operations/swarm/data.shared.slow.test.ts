@@ -99,7 +99,7 @@ describe('a backup', () => {
     await world.backUp().catch(() => {});
     expect(process.hasCrashed).toBe(update < 4);
     world.restart();
-    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', { signal: never }));
     await world.sim.clock.advance(20_000);
 
     expect(world.listHosts('shop_db')).toEqual(['w1']);
@@ -151,7 +151,7 @@ describe('a backup', () => {
       const observed = await world.swarm.observe();
       vi.spyOn(world.swarm, 'observe').mockResolvedValueOnce({ ...observed, tasks: [] });
       world.restart();
-      await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+      await world.sim.run(unquiesceStack(world.ctx, 'shop', { signal: never }));
     } else await world.backUp();
 
     expect(statesAtReads).toEqual(['paused']);

@@ -15,13 +15,13 @@ import { getAttemptOperation } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions, renderRestoreActions } from '../../hooks/due-phases.ts';
 import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
-import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
+import { getUnreportedFault } from '../../hooks/resume-interrupted.ts';
 import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
 import { type PhaseOptions, runPhase, type UpdateBackup } from '../../hooks/run-phase.ts';
 import { restoreStoppedServices, stopFailedDependencies } from '../../hooks/stopped-services.ts';
 import { isSuspended, type Supervision } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
-import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { finishInterruptedWork } from '../../lifecycle/resume-interrupted.ts';
 import { writeWithheldFiles } from '../../mounted-files/write-files.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { awaitMigrations } from '../await-migrations.ts';
@@ -244,7 +244,7 @@ export function createFinishHooksStep(run: DeployRun, recordHook: RecordHook): S
       return toCheckResult(lines);
     },
     async execute(ctx, { payload }) {
-      const resumed = await resumeInterruptedHooks(run.ctx, [payload.stack], {
+      const resumed = await finishInterruptedWork(run.ctx, payload.stack, {
         signal: ctx.signal,
         note: ctx.note,
         ended: recordHook,
@@ -252,7 +252,6 @@ export function createFinishHooksStep(run: DeployRun, recordHook: RecordHook): S
           (run.controller?.superseded.get(payload.stack)?.aborted && run.controller.getNewest()) ||
           (run.stacks.get(payload.stack)?.snapshot ?? null),
       });
-      await unquiesceStack(run.ctx, payload.stack, ctx.signal);
       await endAbandonedPhases(run.ctx, payload.stack, {
         signal: ctx.signal,
         note: ctx.note,

@@ -12,7 +12,7 @@ import { awaitsRecovery, getClientStop } from '../../../state/stops.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { StoppedClients } from '../../deploy/deploy-run.ts';
 import { findDuePhases, renderRestoreActions } from '../../hooks/due-phases.ts';
-import { restartListed } from '../../lifecycle/quiesce.ts';
+import { restartListed } from '../../lifecycle/stop-and-restart.ts';
 import { findDatabaseClients } from '../../links/database-uses.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { isDeployedVersion } from '../partial/compare-versions.ts';

@@ -4,26 +4,19 @@
 import { keepFault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
-import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import { planQuiesce, stopListed, toStops } from '../../lifecycle/stop-and-restart.ts';
 import { findOwnDatabaseClients } from '../../links/database-uses.ts';
 import { listActiveServiceKeys } from '../../runtime/swarm/data/quiesce-services.ts';
 import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { stopForNewData } from '../swarm/restore-context.ts';
-import { planSwarmStops, reportClient, toStops } from './stop-clients.ts';
+import { planSwarmStops, reportClient } from './stop-clients.ts';
 
 /** An upgrade keeps every row, and an isolated copy has no earlier containers. */
 export const findOwnClients = async ({ ctx, plan }: RestoreJournal, signal: AbortSignal): Promise<readonly string[]> =>
   plan.upgrade || plan.made.enclosed
     ? []
     : findOwnDatabaseClients(ctx.unrouted, plan.target, plan.only?.writers, signal);
-
-/** A failed release may have added services. Their settings are not known, so they count as clients. */
-export function isOfFailedRelease({ ctx, plan }: RestoreJournal, service: string): boolean {
-  const { store } = ctx.deps;
-  if (plan.upgrade || plan.only || !store.attempt(plan.target)?.touched) return false;
-  return store.applied(plan.target)?.desired.services.every(({ name }) => name !== service) ?? false;
-}
 
 /** Leaves out the Swarm services that are stopped already, and reports those that would lose data by a stop. */
 async function planOwnSwarmStops(journal: RestoreJournal, services: readonly string[], signal: AbortSignal) {
@@ -42,7 +35,7 @@ export async function stopOwnServices(
   const { ctx, plan } = journal;
   if (services.length === 0) return;
   if (!plan.volumeNodes)
-    return stopContainers(ctx, plan.target, await planQuiesce(ctx, plan.target, toStops(services)), { signal });
+    return stopListed(ctx, plan.target, await planQuiesce(ctx, plan.target, toStops(services)), { signal });
   const ids = (await planOwnSwarmStops(journal, services, signal)).map(({ id }) => id);
   const fault = await stopServices(ctx, ids, stopForNewData, signal).then(() => null, keepFault);
   signal.throwIfAborted();
@@ -61,8 +54,8 @@ export async function restartOwnClients(journal: RestoreJournal, signal: AbortSi
     services = services.filter((name) => names.includes(`${project}_${name}`));
   }
   if (services.length === 0) return;
-  const stopFault = await quiesceStack(ctx, target, project, toStops(services), signal).then(() => null, keepFault);
-  const fault = (await unquiesceStack(ctx, target, signal).catch(keepFault)) ?? stopFault;
+  const stopFault = await quiesceStack(ctx, target, toStops(services), { signal }).then(() => null, keepFault);
+  const fault = (await unquiesceStack(ctx, target, { signal }).catch(keepFault)) ?? stopFault;
   signal.throwIfAborted();
   if (!fault) return reportClient(journal, target, `started ${services.join(', ')} anew after its hooks`);
   const cure = `run \`windlass stack restart ${target}\``;

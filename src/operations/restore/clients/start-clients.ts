@@ -94,7 +94,7 @@ export async function startClient(ctx: OperationContext, stack: string, signal: 
     const entry = { operation: 'crash-recovery', stack } as const;
     // With a lease that can be joined, the controller would try to heal the services that are just starting.
     const fault = await withStackAccess(ctx.deps, [entry], { signal, exclusive: true }, (signal) =>
-      unquiesceStack(ctx, stack, signal),
+      unquiesceStack(ctx, stack, { signal }),
     );
     return fault && `did not come back (${fault.message}): see \`windlass get ${stack}\``;
   } catch (error) {

@@ -4,7 +4,6 @@
 import { awaitAll } from '../../../core/async/concurrency.ts';
 import { isOneShot } from '../../../core/diff/one-shots.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
-import type { Quiesce } from '../../../core/spec/kinds/backup.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { isLocked } from '../../../state/leases.ts';
@@ -15,15 +14,13 @@ import { findIrreplaceableServices } from '../../backup/hostname-caveats.ts';
 import type { OperationContext } from '../../context.ts';
 import { findReplacement, listRunningJobs } from '../../guards/blocking-states.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
-import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
-import { unquiesceStack } from '../../lifecycle/quiesce.ts';
-import { observeStack } from '../../lifecycle/replaced-copies.ts';
-import { listRunningContainers } from '../../lifecycle/running-containers.ts';
-import { planQuiesce, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import { finishInterruptedWork } from '../../lifecycle/resume-interrupted.ts';
+import { listRunningContainers, observeStack } from '../../lifecycle/running-containers.ts';
+import { planQuiesce, stopListed, toStops } from '../../lifecycle/stop-and-restart.ts';
 import { findCertainClients, findPossibleClients, type RestoredServices } from '../../links/database-clients.ts';
 import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
-import { planServiceQuiesce, quiesceServices } from '../../runtime/swarm/data/quiesce-services.ts';
+import { planServiceQuiesce } from '../../runtime/swarm/data/quiesce-services.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 
 /** The work of a client may hang on the very database that the restore repairs. */
@@ -121,8 +118,9 @@ async function reserveClient(ctx: OperationContext, stack: string, id: string, s
     { signal, outermost: true },
     async (signal) => {
       // Crash recovery would otherwise resume this work, and start services, in the middle of the switch.
-      await resumeInterruptedHooks(ctx, [stack], { signal }).catch(ignoreUnresolved);
-      await unquiesceStack(ctx, stack, signal).catch(ignoreFault);
+      await finishInterruptedWork(ctx, stack, { signal, around: (resume) => resume().catch(ignoreUnresolved) }).catch(
+        ignoreFault,
+      );
       signal.throwIfAborted();
       holdClient(ctx.deps, stack, id);
     },
@@ -139,9 +137,6 @@ async function findRunningWork(ctx: OperationContext, stack: string, signal: Abo
   return oneShot ? `one-shot ${oneShot.service}` : null;
 }
 
-export const toStops = (services: readonly string[]): ReadonlyMap<string, Quiesce> =>
-  new Map(services.map((service) => [service, 'stop']));
-
 async function stopClient(
   journal: RestoreJournal,
   stack: string,
@@ -149,34 +144,34 @@ async function stopClient(
   signal: AbortSignal,
 ): Promise<void> {
   const ctx = journal.ctx.unrouted.forStack(stack);
-  const { store, engine } = ctx.deps;
-  const applied = store.applied(stack);
+  const applied = ctx.deps.store.applied(stack);
   if (!applied) return;
   const planned: ClientStop['containers'] = applied.desired.swarm
     ? await planSwarmStops(journal, applied, services, signal)
-    : await planComposeStops(ctx, applied, services);
+    : await planComposeStops(ctx, stack, services);
   // The earlier entry of a container says how it ran before anything was stopped.
   const addPlanned = (stop: ClientStop): ClientStop => {
     const added = planned.filter(({ id }) => !stop.containers.some((known) => known.id === id));
     return { ...stop, containers: [...stop.containers, ...added] };
   };
   if (planned.length === 0 || !updateClientStop(ctx.deps, stack, addPlanned)) return;
-  for (const { id, restart } of planned) if (restart) await engine.setRestartPolicy(id, 'no', signal);
-  if (applied.desired.swarm) await quiesceServices(ctx, planned, signal);
-  else await stopContainers(ctx, stack, planned, { signal });
+  await stopListed(ctx, stack, planned, { signal });
   reportClient(journal, stack, 'stopped for the switch');
 }
 
+/** A failed release may have added services. Their settings are not known, so they count as clients. */
+export const isOfFailedRelease = ({ deps: { store } }: OperationContext, stack: string, service: string): boolean =>
+  Boolean(
+    store.attempt(stack)?.touched && store.applied(stack)?.desired.services.every(({ name }) => name !== service),
+  );
+
 async function planComposeStops(
   ctx: OperationContext,
-  { stack, desired }: Applied,
+  stack: string,
   services: readonly string[],
 ): Promise<ClientStop['containers']> {
   const containers = await observeStack(ctx, stack);
-  // A failed release may have added services. Their settings are not known, so they count as clients.
-  const added = ctx.deps.store.attempt(stack)?.touched
-    ? containers.map(({ service }) => service).filter((name) => !desired.services.some((known) => known.name === name))
-    : [];
+  const added = containers.map(({ service }) => service).filter((name) => isOfFailedRelease(ctx, stack, name));
   return (await planQuiesce(ctx, stack, toStops([...services, ...added]))).map((entry) => {
     const restart = containers.find(({ id }) => id === entry.id)?.detail?.resources.restart ?? 'no';
     return entry.how === 'stop' && /^(?:always|on-failure)/.test(restart) ? { ...entry, restart } : entry;

@@ -8,8 +8,14 @@ import { dropStops, releaseFromMove } from '../../../state/stops.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import { withLeases } from '../../guards/with-leases.ts';
-import { resetRestartPolicy } from '../../lifecycle/quiesce.ts';
-import { markReplaced, observeStack, stopForGood } from '../../lifecycle/replaced-copies.ts';
+import { warnOfLostPolicy } from '../../lifecycle/quiesce.ts';
+import { markReplaced, stopForGood } from '../../lifecycle/replaced-copies.ts';
+import {
+  mayHaveRestartPolicy,
+  putBackRestartPolicies,
+  turnOffRestartPolicies,
+} from '../../lifecycle/restart-policies.ts';
+import { observeStack } from '../../lifecycle/running-containers.ts';
 import { createMovingHold } from '../../reconcile/request-holds.ts';
 import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
 import { findInterruption } from '../../runtime/node-outage.ts';
@@ -97,11 +103,10 @@ async function fenceSource(ctx: OperationContext, plan: ClonePlan, move: MoveCon
   const { deps } = ctx;
   const { id, record, save, signal } = move;
   const { stack, target } = plan;
-  const policies = (await observeStack(ctx, stack)).flatMap(({ id: container, detail }) =>
-    detail === null || detail.resources.restart === 'no' ? [] : [[container, detail.resources.restart] as const],
-  );
-  save({ restartPolicies: { ...Object.fromEntries(policies), ...record().restartPolicies } });
-  for (const [container] of policies) await deps.engine.setRestartPolicy(container, 'no', signal);
+  const containers = (await observeStack(ctx, stack)).filter((each) => each.detail && mayHaveRestartPolicy(each));
+  const policies = Object.fromEntries(containers.map(({ id, detail }) => [id, detail!.resources.restart]));
+  save({ restartPolicies: { ...policies, ...record().restartPolicies } });
+  await turnOffRestartPolicies(ctx, containers, signal);
   // This check must come after the restart policies are off: until then, a restart of the engine starts the containers.
   if (plan.archive === null && (await isBackupStale(ctx, plan))) {
     save({ archive: null, backupAtMs: null, restore: null });
@@ -141,10 +146,8 @@ async function undoMove(ctx: OperationContext, plan: ClonePlan, move: MoveContex
   deps.store.putHold(stack, createMovingHold(target, id, deps.clock.nowMs()));
   if (record().returned === undefined) save({ returned: await returnWrites(ctx, plan, move) });
   const { restartPolicies = {}, returned, holds = [] } = record();
-  for (const { id: container } of await observeStack(ctx, stack)) {
-    const policy = restartPolicies[container];
-    if (policy !== undefined) await resetRestartPolicy(ctx, stack, container, policy, signal);
-  }
+  const containers = (await observeStack(ctx, stack)).map(({ id }) => ({ id, restart: restartPolicies[id] }));
+  await putBackRestartPolicies(ctx, containers, signal, warnOfLostPolicy(ctx, stack));
   await restartSource(ctx, plan, move);
   await reinstateHolds(ctx, stack, holds, signal);
   await updateRetiredMarks(ctx.unrouted.deps, ctx.node.name, signal);

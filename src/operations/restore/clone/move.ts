@@ -5,7 +5,7 @@ import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
-import { dropStops, getActiveMove } from '../../../state/stops.ts';
+import { dropStops, getActiveMove, getMoveMarker } from '../../../state/stops.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { planFullStop } from '../../backup/backup-sources.ts';
 import type { OperationContext } from '../../context.ts';
@@ -13,7 +13,8 @@ import type { Dependencies } from '../../dependencies.ts';
 import { withLeases } from '../../guards/with-leases.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { withHooks } from '../../hooks/run-phase.ts';
-import { hasRestartedSinceMove, quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { observeStack } from '../../lifecycle/running-containers.ts';
 import { uninstall } from '../../lifecycle/uninstall.ts';
 import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
 import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
@@ -110,7 +111,13 @@ export async function isBackupStale(ctx: OperationContext, { stack, target }: Cl
   const applied = store.applied(stack);
   if (!applied || store.applied(target)) return false;
   if (findUnfinishedRestore(ctx.deps, target)) return false;
-  return hasRestartedSinceMove(ctx, stack, applied.project, new Set(applied.desired.services.map(({ name }) => name)));
+  const starts = getMoveMarker(ctx.deps, stack)?.starts ?? {};
+  return (await observeStack(ctx, stack)).some(({ id, service, oneOff, state, detail }) => {
+    if (oneOff || !applied.desired.services.some(({ name }) => name === service)) return false;
+    if (state === 'running' || state === 'restarting') return true;
+    // Depending on the restart policy, a restart of Docker or the host starts stopped containers, which may exit again.
+    return Boolean(starts[id]) && (detail?.startedAt ?? starts[id]) !== starts[id];
+  });
 }
 
 /** Stops every service, including any that was started after the backup. */
@@ -122,7 +129,7 @@ export async function stopSource(
 ): Promise<void> {
   const applied = ctx.deps.store.applied(stack);
   if (!applied) throw new Fault('PLAN_STALE', `stack ${stack} is no longer deployed`);
-  await quiesceStack(ctx, stack, applied.project, planFullStop(applied.desired), signal, move);
+  await quiesceStack(ctx, stack, planFullStop(applied.desired), { signal, move });
 }
 
 /** Restarts the source of a failed move. If the engine does not answer, crash recovery starts the containers later. */
@@ -136,7 +143,7 @@ export async function restartSource(
   const { signal } = new AbortController();
   let state = 'restarted unchanged';
   try {
-    const fault = await unquiesceStack(ctx, stack, signal, id, { mayRetry: true });
+    const fault = await unquiesceStack(ctx, stack, { signal, move: id, mayRetry: true });
     if (fault) state = `is unchanged, but ${deps.redact(fault.message)}`;
   } catch (error) {
     state = `is still stopped because its restart failed: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;

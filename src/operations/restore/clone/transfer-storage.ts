@@ -30,7 +30,7 @@ import { findHostnameData } from '../../backup/hostname-caveats.ts';
 import { listOtherUses, locateMountSource } from '../../backup/other-users.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
 import { getStacksDir, getTreeDir } from '../../stack-paths.ts';
 import { checkStorage } from '../../storage/check-storage.ts';
 import { holdsData, inspectLocation } from '../../storage/inspect-location.ts';

@@ -9,7 +9,7 @@ import { formatLocation, overlaps } from '../../../core/storage/location.ts';
 import { listContainerUses, listModelUses, listTaskUses, type Use } from '../../../core/storage/uses.ts';
 import { getServiceKey, listLiveTasks, listStackServices } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { isSwarmStack } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { getStacksDir } from '../../stack-paths.ts';

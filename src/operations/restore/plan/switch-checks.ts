@@ -8,7 +8,7 @@ import { getProjectName } from '../../../core/state/stack-id.ts';
 import { type DataLocation, describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
 import { findForeignUser } from '../swarm/restore-context.ts';
 import { checkMoves } from '../switch/check-moves.ts';
 import { findDataReach, findUnstoppableUser, listDataUsers } from '../switch/data-users.ts';

@@ -8,7 +8,7 @@ import type { DataMove } from '../../../state/records/data-switch.ts';
 import type { SafetySource } from '../../../state/records/safety-source.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { escapeTarGlob } from '../../backup/capture/data-location.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
 import { findActiveUser, findVolumeNode } from '../swarm/restore-context.ts';
 import { findDataReach, isHelper, listDataUsers } from '../switch/data-users.ts';

@@ -13,11 +13,11 @@ import type { DataMove, DataSwitch, DataUser, SwitchTarget } from '../../../stat
 import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { putSwitchLock } from '../../guards/switch-lock.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
-import { findOwnClients, isOfFailedRelease, stopOwnServices } from '../clients/own-clients.ts';
-import { stopClients } from '../clients/stop-clients.ts';
+import { findOwnClients, stopOwnServices } from '../clients/own-clients.ts';
+import { isOfFailedRelease, stopClients } from '../clients/stop-clients.ts';
 import { reportLostMetadata } from '../lost-metadata.ts';
 import { assertChosenUnpacked } from '../partial/check-chosen.ts';
 import { selectFileRecords } from '../partial/tracked-files.ts';
@@ -301,9 +301,11 @@ export async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal
   await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents, locations }, signal);
   // The clients of a restored server may cache its data, or migrate it as they start.
   const stopped = [...clients, ...(plan.only?.stopped ?? [])];
+  const isAdded = (service: string): boolean =>
+    !plan.upgrade && !plan.only && isOfFailedRelease(ctx, plan.target, service);
   const isClient = (container: ObservedContainer): boolean =>
     container.project === getProjectName(plan.target) &&
-    (stopped.includes(container.service) || isOfFailedRelease(journal, container.service)) &&
+    (stopped.includes(container.service) || isAdded(container.service)) &&
     !container.oneOff &&
     isActiveContainer(container);
   for (let round = 1; ; round++) {
@@ -364,8 +366,8 @@ export async function releaseUsers(
   if (!record.switch) return;
   const users = record.switch.users.filter(({ project }) => isSelected(formatStackId(project, ctx.node.name)));
   const failures = await bringBackUsers(ctx, users, signal);
-  for (const { name, project, state } of users) {
-    const failure = failures.get(name);
+  for (const { id, name, project, state } of users) {
+    const failure = failures.get(id);
     if (failure !== undefined) journal.report(`container ${name}`, `did not come back: ${ctx.deps.redact(failure)}`);
     else if (project !== getProjectName(journal.plan.target) && state !== 'stopped')
       journal.report(`container ${name}`, 'stopped for the switch and started again');

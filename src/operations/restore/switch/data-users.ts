@@ -13,8 +13,13 @@ import type { DataUser } from '../../../state/records/data-switch.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { isController } from '../../backup/other-users.ts';
 import type { OperationContext } from '../../context.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
-import { planQuiesce, restartContainers, stopContainers } from '../../lifecycle/stop-and-restart.ts';
+import {
+  mayHaveRestartPolicy,
+  putBackRestartPolicies,
+  turnOffRestartPolicies,
+} from '../../lifecycle/restart-policies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
+import { planQuiesce, restartListed, stopListed, toStops } from '../../lifecycle/stop-and-restart.ts';
 import { stopService } from '../../runtime/compose/stop-service.ts';
 
 /** Everything through which a container can reach the data. */
@@ -120,18 +125,14 @@ export function toDataUser(container: ObservedContainer): DataUser {
   };
 }
 
-/**
- * Stops the containers and turns their restart policies off, because the engine starts even a stopped `restart: always`
- * container when it boots.
- */
+/** Stops the containers, so that not even a reboot starts them. */
 export async function stopUsers(
   ctx: OperationContext,
   users: readonly ObservedContainer[],
   signal: AbortSignal,
 ): Promise<void> {
   const { engine, store } = ctx.deps;
-  for (const { id, detail } of users)
-    if (detail?.resources.restart !== 'no') await engine.setRestartPolicy(id, 'no', signal);
+  await turnOffRestartPolicies(ctx, users.filter(mayHaveRestartPolicy), signal);
   for (const { id, state } of users) if (state === 'paused') await engine.unpause(id, signal);
   const active = users.filter(isActiveContainer).toReversed();
   const stopped = new Set<string>();
@@ -141,11 +142,9 @@ export async function stopUsers(
     if (!oneOff && !stopped.has(id) && store.applied(stack)) {
       // A deployed stack stops in dependency order, with its `pre_stop` hooks.
       const own = active.filter((user) => user.project === project && !user.oneOff);
-      const planned = await planQuiesce(ctx, stack, new Map(own.map(({ service }) => [service, 'stop'])));
-      const stops = planned.flatMap(({ id }) =>
-        own.some((user) => user.id === id) ? [{ id, how: 'stop' as const }] : [],
-      );
-      await stopContainers(ctx, stack, stops, { signal });
+      const planned = await planQuiesce(ctx, stack, toStops(own.map(({ service }) => service)));
+      const stops = planned.filter(({ id }) => own.some((user) => user.id === id));
+      await stopListed(ctx, stack, stops, { signal });
       for (const stop of stops) stopped.add(stop.id);
     }
     if (!stopped.has(id)) await stopService({ deps: ctx.deps, signal }, [container], 'halt');
@@ -154,7 +153,7 @@ export async function stopUsers(
 
 /**
  * Returns the users to their recorded state and skips those that no longer exist. Returns the error for each container
- * that does not come back, by name. Throws if the engine cannot be reached.
+ * that does not come back, by ID. Throws if the engine cannot be reached.
  */
 export async function bringBackUsers(
   ctx: OperationContext,
@@ -173,10 +172,9 @@ export async function bringBackUsers(
     const result = await call().catch((error: unknown) =>
       error instanceof Fault && !TRANSIENT_CODES.has(error.code) ? error : Promise.reject(error),
     );
-    if (result instanceof Fault) for (const { name } of affected) failures.set(name, result.message);
+    if (result instanceof Fault) for (const { id } of affected) failures.set(id, result.message);
   };
-  for (const user of existing)
-    if (user.restart !== 'no') await attempt([user], () => engine.setRestartPolicy(user.id, user.restart, signal));
+  await putBackRestartPolicies(ctx, existing, signal, (id, { message }) => failures.set(id, message));
   const due = existing.filter(({ state, container }) => state !== 'stopped' && !isActiveContainer(container));
   // The services of a deployed stack start together, in health order and with their hooks.
   const groups = Map.groupBy(due, (user) => {
@@ -186,11 +184,11 @@ export async function bringBackUsers(
   for (const [key, group] of groups) {
     const stopped = group.map(({ id }) => ({ id, how: 'stop' as const }));
     await attempt(group, () =>
-      typeof key === 'string' ? restartContainers(ctx, key, stopped, { signal }) : engine.start(key.id, signal),
+      typeof key === 'string' ? restartListed(ctx, key, stopped, { signal }) : engine.start(key.id, signal),
     );
   }
   for (const user of existing)
-    if (user.state === 'paused' && user.container.state !== 'paused' && !failures.has(user.name))
+    if (user.state === 'paused' && user.container.state !== 'paused' && !failures.has(user.id))
       await attempt([user], () => engine.pause(user.id, signal));
   return failures;
 }

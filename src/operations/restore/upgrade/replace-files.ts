@@ -26,7 +26,7 @@ import { findServer } from '../../databases/find-server.ts';
 import type { DatabaseServer } from '../../databases/server.ts';
 import { runTool } from '../../databases/side-container.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
-import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
+import { isActiveContainer } from '../../lifecycle/running-containers.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { beginStorageChange } from '../../start-check/begin-change.ts';
 import { recordLiveUses } from '../dropped-data.ts';

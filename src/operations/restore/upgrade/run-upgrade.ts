@@ -11,8 +11,7 @@ import { publishEvent } from '../../../state/event-bus.ts';
 import { deploy } from '../../deploy/deploy.ts';
 import { rewriteAppliedFiles } from '../../deploy/steps/materialize.ts';
 import { healDeployedDuring } from '../../deploy/watch-services.ts';
-import { resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
-import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import { finishInterruptedWork } from '../../lifecycle/resume-interrupted.ts';
 import { updateStackStatus } from '../../reconcile/update-status.ts';
 import { getRevisionVerification } from '../../source/verify-revision.ts';
 import { deployForRestore, evaluateWithImages } from '../deploy-restored.ts';
@@ -52,8 +51,7 @@ export async function runUpgrade(journal: UpgradeJournal, options: UpgradeOption
     if (phase === 'booted') await switchFiles(journal, signal);
     if (phase !== 'back') {
       await removeIsolatedServers(ctx.deps, plan, signal);
-      await resumeInterruptedHooks(ctx, [plan.target], { signal, note });
-      await unquiesceStack(ctx, plan.target, signal);
+      await finishInterruptedWork(ctx, plan.target, { signal, note });
       await deployCommit(journal, options);
     }
   } catch (error) {

@@ -295,7 +295,7 @@ describe('a service with `pre_start` hooks', () => {
     sim.world.crashAt(2, 'before', 'mutating');
     await sim.run(runLifecycleAction(sim.ctx, 'shop', 'restart', signal)).catch(() => {});
     sim.crash();
-    await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
+    await sim.run(unquiesceStack(sim.ctx, 'shop', { signal }));
     expect(describeAll()).toEqual(['shop-web-1 v1 exited']);
     expect(await apply()).toBeUndefined();
     expect(listMethods()).toEqual(['up']);

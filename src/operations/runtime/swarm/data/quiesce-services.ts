@@ -120,10 +120,13 @@ function isBack(swarm: ObservedSwarm, { ID, Spec, ServiceStatus }: SwarmService)
   return listTasks(swarm, ID).filter((task) => isRunning(task) || hasCompleted(task)).length >= wanted;
 }
 
-interface RestartOptions {
+export interface RestartControl {
   readonly signal: AbortSignal;
+  /** Called when every container has started, before the wait for their health. */
   readonly onStarted?: () => void;
+  /** Ends only the wait for the containers' health. The containers start in order all the same. */
   readonly cancelWait?: AbortSignal;
+  /** Called if the engine has refused to start a service. */
   readonly onRefused?: () => void;
 }
 
@@ -135,7 +138,7 @@ export async function restartServices(
   ctx: OperationContext,
   stack: string,
   quiesced: readonly QuiescedContainer[],
-  options: RestartOptions,
+  options: RestartControl,
 ): Promise<Fault | null> {
   const { swarm: port } = ctx.deps;
   const { signal } = options;
@@ -175,7 +178,7 @@ async function waitUntilBack(
   stack: string,
   due: readonly QuiescedContainer[],
   before: ObservedSwarm,
-  { signal, cancelWait }: RestartOptions,
+  { signal, cancelWait }: RestartControl,
 ): Promise<Fault | null> {
   const { swarm: port, clock, store, settings } = deps;
   const revision = store.applied(stack)?.revision;

@@ -10,15 +10,15 @@ import type { HookRecord } from '../../core/status/event.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
+import { renderPhaseActions } from '../hooks/due-phases.ts';
+import { computeHooksDigest } from '../hooks/hooks-digest.ts';
+import { type HookSubject, tryLoadDeployedSubject } from '../hooks/load-revision.ts';
+import { clearHookRun, toHookRecord } from '../hooks/run-history.ts';
+import { type PhaseOptions, runPhase } from '../hooks/run-phase.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { recordVanished } from '../start-check/manual-start.ts';
-import { renderPhaseActions } from './due-phases.ts';
-import { computeHooksDigest } from './hooks-digest.ts';
-import { type HookSubject, tryLoadDeployedSubject } from './load-revision.ts';
-import { resumeInterruptedHooks } from './resume-interrupted.ts';
-import { clearHookRun, toHookRecord } from './run-history.ts';
-import { type PhaseOptions, runPhase } from './run-phase.ts';
+import { finishInterruptedWork } from './resume-interrupted.ts';
 
 /**
  * Uses the deployed revision, or `snapshot` if the first deploy failed. Returns null if the phase has no actions.
@@ -42,7 +42,7 @@ export async function runHookManually(
   if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
   const access = { signal: options.signal, fallback: 'HOOK_FAILED' } as const;
   return withStackRun(deps, { operation: 'hooks', stack: name }, access, async (signal, run) => {
-    await resumeInterruptedHooks(ctx, [name], { ...options, signal });
+    await finishInterruptedWork(ctx, name, { ...options, signal, leaves: 'stops' });
     const subject = applied
       ? await loadSubject(ctx, applied, snapshot, signal)
       : await resolveDeclaredSubject(ctx, declared!, snapshot, signal, true);
