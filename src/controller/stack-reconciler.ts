@@ -4,6 +4,7 @@
 // one. A deferral is the reason why the desired revision is not deployed, while the applied one is still healed.
 
 import { Semaphore } from '../core/async/concurrency.ts';
+import type { Change } from '../core/diff/change.ts';
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
@@ -19,7 +20,6 @@ import { findRollbackRequester } from '../operations/deploy/rollback.ts';
 import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
 import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { cancelForRemedy } from '../operations/guards/make-way.ts';
-import { isHalfDeployed } from '../operations/guards/unsettled-states.ts';
 import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { overtakesJobs, stopCorrectedJobs } from '../operations/jobs/wait-for-jobs.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
@@ -27,6 +27,7 @@ import { listPredecessorWindows } from '../operations/lifecycle/removal-windows.
 import { endBoundHold } from '../operations/reconcile/bound-holds.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
 import { findDormantHold } from '../operations/reconcile/dormant-stacks.ts';
+import { HEALS } from '../operations/reconcile/heal-table.ts';
 import { isRecorded, needsWork } from '../operations/reconcile/needs-work.ts';
 import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
@@ -366,7 +367,7 @@ export class StackReconciler {
       case 'skip':
         return this.#record(run, evaluated, action.outcome);
       case 'heal-around-backup':
-        await this.#partialHealer.healAround(evaluated, [], run.trigger);
+        await this.#healAround(run, evaluated);
         return run.deferral ? DONE : this.#recordBackup(run.name);
       case 'wait':
         dependencyWaits.setAwaited(run.name, facts.awaited);
@@ -382,7 +383,7 @@ export class StackReconciler {
       case 'wait-for-request':
         return this.#record(run, evaluated, action.outcome);
       case 'heal-around-stops':
-        await this.#partialHealer.healAround(evaluated, [], run.trigger);
+        await this.#healAround(run, evaluated);
         return this.#record(run, evaluated, action.outcome);
       case 'deploy':
       case 'heal':
@@ -400,10 +401,11 @@ export class StackReconciler {
     const { deps } = this.#scope;
     this.#activities.queueOnChange(run.name, run.activities);
     if (operation === 'heal') {
-      await this.#partialHealer.healAround(evaluated, [], run.trigger);
+      await this.#healAround(run, evaluated);
       return this.#record(run, evaluated, outcome);
     }
-    if (outcome.activity.kind === 'rehearsal') await this.#healBesideRehearsal(run, evaluated.index);
+    if (outcome.activity.kind === 'rehearsal')
+      await this.#partialHealer.heal(HEALS.besideRehearsal, { name: run.name, index: evaluated.index }, run.trigger);
     if (run.deferral) return this.#record(run, evaluated, outcome);
     const remedy = healsFirst || isAutomaticRetry(deps, evaluated) ? null : findRemedy(deps, evaluated);
     if (remedy && cancelForRemedy(deps, remedy)) return this.#record(run, evaluated, outcome);
@@ -444,8 +446,7 @@ export class StackReconciler {
     const restored = await ctx.revisions.evaluateApplied(run.name, declared.index);
     let result = DONE;
     let current = restored;
-    if (restored?.stakes && restored.diff.situation === 'drift')
-      await this.#partialHealer.healAround(restored, [], run.trigger);
+    if (restored?.stakes && restored.diff.situation === 'drift') await this.#healAround(run, restored);
     else if (restored && needsHealOnly(restored) && !revision.blocksHeal(declared.stack)) {
       const deferral = { evaluated: null, outcome: getHoldOutcome(hold), commit: run.commit };
       // The drift policy comes from git, because the archive has the stack's settings from the time of the backup.
@@ -453,7 +454,7 @@ export class StackReconciler {
       result = await this.#reconcileEvaluated({ ...run, deferral }, { ...restored, stack });
       current = await observeAgain(ctx, restored).catch(() => null);
     } else if (!this.#isStale(run))
-      await this.#partialHealer.healBeforeNewValues(run.name, declared.index, run.trigger);
+      await this.#partialHealer.heal(HEALS.beforeNewValues, { name: run.name, index: declared.index }, run.trigger);
     // The operator may have resumed or suspended the stack during the heal. The conditions describe the commit in git,
     // but the health is that of the services that were restored.
     const outcome = getHoldOutcome(revision.findHold(declared.stack) ?? hold);
@@ -480,11 +481,11 @@ export class StackReconciler {
     if (this.#isStale(run)) return DONE;
     if (evaluated && deferral.evaluated && !deferral.evaluated.stakes && isAtAppliedState(evaluated)) {
       // What failed was a heal and not an update. The services that it did not repair are left alone until its retry.
-      const unrepaired = deferral.evaluated.diff.changes.map(({ service }) => service);
+      const unrepaired = deferral.evaluated.diff.changes;
       // Someone else has made the repair, so the stack need not look broken until the retry.
       const isRepaired = unrepaired.length > 0 && evaluated.diff.changes.length === 0;
       if (isRepaired && evaluated.attempt?.operation === 'heal') this.#scope.queue.add(run.name, run.trigger);
-      else if (evaluated.attempt) await this.#partialHealer.healAround(evaluated, unrepaired, run.trigger);
+      else if (evaluated.attempt) await this.#healAround(run, evaluated, unrepaired);
       // Another process has deployed the stack since, which makes the failure obsolete.
       else if (deferral.evaluated.applied?.atMs !== applied.atMs) this.#scope.queue.add(run.name, run.trigger);
       return DONE;
@@ -508,11 +509,11 @@ export class StackReconciler {
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index, retriesHeal);
     const mayHeal = drifted && !revision.findHealHold(drifted.stack, run.restoring);
     // The start check holds some services, so only the others are healed.
-    if (mayHeal && drifted.stakes && !this.#isStale(run)) await this.#partialHealer.healAround(drifted, [], trigger);
+    if (mayHeal && drifted.stakes && !this.#isStale(run)) await this.#healAround(run, drifted);
     const healed = mayHeal && !drifted.stakes ? await this.#reconcileEvaluated({ ...run, deferral }, drifted) : DONE;
     if (!drifted && !this.#isStale(run)) {
-      await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
-      await this.#partialHealer.healBeforeNewValues(name, index, trigger);
+      await this.#partialHealer.heal(HEALS.afterFailedDeploy, { name, index, wanted: evaluated }, trigger);
+      await this.#partialHealer.heal(HEALS.beforeNewValues, { name, index }, trigger);
     }
     await this.#partialHealer.abandonStops(name, deferral, index);
     const result = reporter.updateStatus(name, evaluated, outcome, commit);
@@ -529,14 +530,8 @@ export class StackReconciler {
     return healed.kind === 'backoff' ? healed : result;
   }
 
-  /**
-   * Heals drift while an update is rehearsed. Another process may already have recorded that update as an unfinished
-   * deploy, but it has not changed any container yet.
-   */
-  async #healBesideRehearsal({ name, trigger }: Reconcile, index: ObservedIndex): Promise<void> {
-    const { deps, ctx } = this.#scope;
-    const applied = isHalfDeployed(deps, name) ? null : await ctx.revisions.evaluateApplied(name, index);
-    if (applied?.diff.situation === 'drift') await this.#partialHealer.healAround(applied, [], trigger);
+  #healAround({ name, trigger }: Reconcile, wanted: EvaluatedStack, ownChanges: readonly Change[] = []): Promise<void> {
+    return this.#partialHealer.heal(HEALS.besideOtherWork, { name, index: wanted.index, wanted, ownChanges }, trigger);
   }
 
   /** Returns the deploy's error, or null if it succeeded. */

@@ -5,6 +5,7 @@ import type { Attempt } from '../../src/core/state/applied.ts';
 import type { Condition } from '../../src/core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../src/core/status/event.ts';
 import { healDeployedDuring } from '../../src/operations/deploy/watch-services.ts';
+import { withLeases } from '../../src/operations/guards/with-leases.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import type { EvaluatedStack } from '../../src/operations/resolve/evaluated-stack.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
@@ -359,8 +360,9 @@ describe('the trace of a heal', { timeout: 300_000 }, () => {
       const trace = new Trace(sim, selectHeals());
       const progress = { signal: never, note() {} };
       const takeArchive = () => sim.clock.sleep(10_000);
-      const run = () =>
-        sim.run(healDeployedDuring(world.ctx, update as EvaluatedStack, 'safety-archive', progress, takeArchive));
+      const heal = () =>
+        healDeployedDuring(world.ctx, update as EvaluatedStack, 'safety-archive', progress, takeArchive);
+      const run = () => sim.run(withLeases(world.ctx.deps, [stack], { signal: never }, heal));
       trace.note(crash ? `# with a crash after ${crash}` : '# without a crash');
       if (crash) await trace.crashAfter(world, crash, run);
       await run();

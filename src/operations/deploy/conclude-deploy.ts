@@ -2,16 +2,14 @@
 // again, and records a heal or an automatic rollback. The caller stores the status, and does the work that follows.
 
 import { asFault, Fault } from '../../core/fault.ts';
-import type { StackEvent } from '../../core/status/event.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import { attempts } from '../../state/attempts.ts';
 import type { OperationContext } from '../context.ts';
 import { conclude } from '../reconcile/conclude.ts';
 import { describeHeal } from '../reconcile/describe-heal.ts';
 import { observeAgain } from '../reconcile/observe-again.ts';
-import { CONTROLLER_POLICY, type Policy } from '../reconcile/policy.ts';
-import { collectStackFacts, isLeftByDeploy, type StackFacts } from '../reconcile/stack-facts.ts';
-import { readHealTimes, updateDriftStatus } from '../reconcile/update-status.ts';
+import type { Policy } from '../reconcile/policy.ts';
+import type { StackFacts } from '../reconcile/stack-facts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { recordAutomaticRollback } from './rollback.ts';
 
@@ -66,30 +64,4 @@ export async function concludeDeploy(
   } catch (error) {
     return { ...concluded, rollbackFault: asFault(error, 'ENGINE_REFUSED') };
   }
-}
-
-/**
- * Runs `repair`, which applies the changes of `heal`, and concludes it like any heal. Other work on the stack goes on
- * beside a partial heal, so its outcome changes only the condition Drifted. Returns the event that this has caused,
- * and the error of `repair`.
- */
-export async function runPartialHeal(
-  ctx: OperationContext,
-  heal: EvaluatedStack,
-  repair: () => Promise<unknown>,
-): Promise<{ readonly event: StackEvent | null; readonly fault: Fault | null }> {
-  const facts: StackFacts = {
-    ...collectStackFacts(ctx.deps, heal, null),
-    isPartialHeal: true,
-    isDrift: true,
-    isRevert: false,
-    isOwnDrift: isLeftByDeploy(ctx.deps, heal),
-    healTimes: readHealTimes(ctx.deps, heal.name),
-  };
-  const fault = await repair().then(
-    () => null,
-    (error: unknown) => asFault(error, 'ENGINE_REFUSED'),
-  );
-  const concluded = await concludeDeploy(ctx, heal, facts, fault, CONTROLLER_POLICY);
-  return { event: concluded && updateDriftStatus(ctx.deps, heal, concluded.outcome), fault };
 }

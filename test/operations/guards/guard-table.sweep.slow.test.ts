@@ -9,7 +9,7 @@ import { Fault, ignoreCodes } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { deploy } from '../../../src/operations/deploy/deploy.ts';
-import { repairDrift } from '../../../src/operations/deploy/repair-drift.ts';
+import { repairDrift } from '../../../src/operations/deploy/run-heal.ts';
 import { BLOCKING_STATES } from '../../../src/operations/guards/blocking-states.ts';
 import { BLOCKED_BY } from '../../../src/operations/guards/find-blocker.ts';
 import { reserveRemedyTurn } from '../../../src/operations/guards/remedy-turn.ts';
