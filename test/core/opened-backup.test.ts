@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { guessClientKind } from '../../src/core/databases/products.ts';
+import { RECIPES } from '../../src/core/databases/recipes.ts';
 import { findBackupBefore, findClosestBackup, parseBackupTime } from '../../src/core/opened-backup/archive-times.ts';
-import { listClientCommands } from '../../src/core/opened-backup/client-commands.ts';
 import {
   assignService,
   listOtherPorts,
@@ -85,7 +85,7 @@ describe('client commands', () => {
 
   it('start with plain psql', () => {
     const environment = { POSTGRES_USER: 'app', POSTGRES_DB: 'shop', POSTGRES_PASSWORD: 'word' };
-    expect(listClientCommands('postgres', { environment, isSecret })[0]).toEqual({
+    expect(RECIPES.postgres.listClientCommands({ environment, isSecret })[0]).toEqual({
       command: ['psql', '-U', 'app', '-d', 'shop'],
     });
   });
@@ -100,12 +100,12 @@ describe('client commands', () => {
       MYSQL_PASSWORD: 'plain',
       MYSQL_ROOT_PASSWORD: 'plain',
     };
-    expect(JSON.stringify(listClientCommands(kind, { environment, isSecret }))).not.toMatch(/hidden|plain/);
+    expect(JSON.stringify(RECIPES[kind].listClientCommands({ environment, isSecret }))).not.toMatch(/hidden|plain/);
   });
 
   it('read a password from its file and a name from its variable, both as text', () => {
     const environment = { MARIADB_USER: 'a "b" $(c)', MARIADB_PASSWORD_FILE: '/proc/self/comm' };
-    const { command } = listClientCommands('mariadb', { environment, isSecret })[1]!;
+    const { command } = RECIPES.mariadb.listClientCommands({ environment, isSecret })[1]!;
     // This takes the place of the client. The file gives the name of the program that reads it.
     const client = ['sh', '-c', 'printf "%s|" "$MYSQL_PWD" "$@"', 'client'];
     const args = command.slice(1).flatMap((word) => (word === 'mariadb' ? client : word));

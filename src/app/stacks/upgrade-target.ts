@@ -1,6 +1,7 @@
 // Reads the image and the mounts that an upgrade request names, from the newest commit.
 import { listMounts } from '../../core/compose/project.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
+import { RECIPES } from '../../core/databases/recipes.ts';
 import {
   describeManualUpgrade,
   dropDigest,
@@ -40,7 +41,7 @@ export async function readUpgradeTarget(
       `stack ${given.stack} is ${broken.has(given.stack) ? 'invalid; see `windlass validate`' : 'not declared'}`,
     );
   if (stack.runtime === 'swarm') throw new Fault('USAGE', describeManualUpgrade(stack.name));
-  const names = listDatabases(stack).flatMap(({ service, kind }) => (kind === 'postgres' ? service : []));
+  const names = listDatabases(stack).flatMap(({ service, kind }) => (RECIPES[kind].isUpgradedByRequest ? service : []));
   if (given.service === undefined && names.length > 1)
     throw new Fault('USAGE', `choose one of ${names.join(', ')} with --service`);
   const name = given.service ?? names[0];

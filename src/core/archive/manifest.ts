@@ -1,7 +1,7 @@
 // Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
 
 import { type Static, type TSchema, Type } from 'typebox';
-import { DATABASE_KINDS } from '../databases/recipe.ts';
+import { DATABASE_KINDS } from '../databases/recipes.ts';
 import { Fault, getErrorMessage } from '../fault.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';

@@ -1,7 +1,7 @@
 // Lists the databases that a stack or its app declares.
 import { readAppBackup } from '../render/app/render-app.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
-import type { Database } from './recipe.ts';
+import { type Database, RECIPES } from './recipes.ts';
 
 export type DeclaredDatabase = Database & { readonly upgrade?: 'request' | 'image' };
 
@@ -15,3 +15,7 @@ export function listDatabases({
     ...(typeof value === 'string' ? { kind: value } : value),
   }));
 }
+
+/** Whether a new major version needs an `Upgrade` request, because the image does not upgrade the files by itself. */
+export const needsUpgradeRequest = ({ kind, upgrade }: DeclaredDatabase): boolean =>
+  RECIPES[kind].isUpgradedByRequest && upgrade !== 'image';

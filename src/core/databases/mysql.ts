@@ -3,6 +3,14 @@
 // The dump tools round FLOAT values. A second connection could read the exact values, but not from the dump's snapshot.
 // A backup tests values and not column types, or it would also stop a server whose FLOAT columns hold only short
 // numbers.
+
+import {
+  type ClientCommand,
+  type ClientInput,
+  findSetting,
+  type Setting,
+  withVariables,
+} from '../opened-backup/client-commands.ts';
 import { MysqlEditor } from './mysql-editor.ts';
 import { MysqlScanner } from './mysql-scanner.ts';
 import type { Recipe } from './recipe.ts';
@@ -199,18 +207,67 @@ for login; do
 done
 `;
 
-const createRecipe = (imageAccounts: string, settingsFiles: string): Recipe => ({
+function listMysqlCommands(clients: readonly string[], input: ClientInput): readonly ClientCommand[] {
+  const find = (name: string): Setting | undefined => findSetting(input, `MARIADB_${name}`, `MYSQL_${name}`);
+  const root = { expansion: 'root', literal: 'root' };
+  const user = find('USER');
+  const logins: readonly { readonly account: Setting; readonly password?: Setting | undefined }[] = [
+    { account: root, password: find('ROOT_PASSWORD') },
+    ...(user ? [{ account: user, password: find('PASSWORD') }] : []),
+    ...(find('ROOT_PASSWORD') ? [{ account: root }] : []),
+  ];
+  const database = find('DATABASE')?.literal;
+  return clients.flatMap((client) =>
+    logins.flatMap(({ account, password }) =>
+      [...(database ? [['-D', database]] : []), []].map((selection) => ({
+        command: withVariables(
+          { MYSQL_PWD: password },
+          [client, ...(account.literal ? ['-u', account.literal] : []), ...selection],
+          account.literal ? '' : ` -u "${account.expansion}"`,
+        ),
+      })),
+    ),
+  );
+}
+
+const DATA_FOLDER = /^\/var\/lib\/mysql$/;
+
+const SHARED = {
+  dumpEffect: 'deletes the accounts of the server that runs it, and then drops and recreates every table',
+  isUpgradedByRequest: false,
+  mayArchiveLog: false,
+  listIsolationArgs: () => [],
+  loginTest: ['-e', 'SELECT 1'],
+  startingError: /ERROR 200[23]/,
   logins: ['root', 'user'],
   findDataDirectory: () => '/var/lib/mysql',
-  settingsFiles,
-  prelude: `${prelude}image_accounts="${imageAccounts}"`,
   scripts: { ready: 'is_ready', inspect, tables, dump, lockHolders, replay, execute: `${SESSION}execute`, inexact },
   errorLine: /^ERROR \d+ (?:\(\w+\) )?at line (\d+)/,
   lockTimeout: /^ERROR 1205 |: 1205: |\(1205\)$/,
   createScanner: (listener) => new MysqlScanner(listener),
   createDigester: () => new MysqlDigester(),
   createEditor: (skipsFailed) => new MysqlEditor(skipsFailed),
-});
+} satisfies Partial<Recipe>;
 
-export const MARIADB = createRecipe("'healthcheck', 'mariadb.sys'", 'my.cnf .my.cnf *.pem');
-export const MYSQL = createRecipe("'mysql.sys', 'mysql.session', 'mysql.infoschema'", 'mysqld-auto.cnf *.pem');
+export const MARIADB: Recipe = {
+  ...SHARED,
+  products: [{ names: ['mariadb'], ending: '(?:-aria)?', traits: ['server', 'dumped', 'storage'] }],
+  isBuiltOnOfficialImage: ({ image, mounts, sets }) =>
+    mounts(DATA_FOLDER) && (image.includes('mariadb') || sets(/^MARIADB_ROOT_/)),
+  // MariaDB 11 has only the new name of the client, and early versions of 10 only the old one.
+  listClientCommands: (input) => listMysqlCommands(['mariadb', 'mysql'], input),
+  settingsFiles: 'my.cnf .my.cnf *.pem',
+  prelude: `${prelude}image_accounts="'healthcheck', 'mariadb.sys'"`,
+};
+
+export const MYSQL: Recipe = {
+  ...SHARED,
+  products: [
+    { names: ['mysql'], ending: '(?:-server)?', traits: ['server', 'dumped', 'storage'] },
+    { names: ['percona'], ending: '(?:-server)?', traits: ['server', 'storage'] },
+  ],
+  isBuiltOnOfficialImage: ({ image, mounts }) => mounts(DATA_FOLDER) && /mysql|percona/.test(image),
+  listClientCommands: (input) => listMysqlCommands(['mysql', 'mariadb'], input),
+  settingsFiles: 'mysqld-auto.cnf *.pem',
+  prelude: `${prelude}image_accounts="'mysql.sys', 'mysql.session', 'mysql.infoschema'"`,
+};

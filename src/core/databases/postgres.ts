@@ -1,5 +1,13 @@
 // The scripts (the "recipe") that inspect, dump and restore a server of PostgreSQL's official image, or of an image
 // that is built on it.
+
+import {
+  type ClientCommand,
+  type ClientInput,
+  findSetting,
+  type Setting,
+  withVariables,
+} from '../opened-backup/client-commands.ts';
 import { PostgresEditor } from './postgres-editor.ts';
 import { POSTGRES_EXTENSION_SCRIPTS } from './postgres-extensions.ts';
 import { PostgresScanner } from './postgres-scanner.ts';
@@ -143,7 +151,54 @@ in_each_database 'ANALYZE;' || :
 sql -c CHECKPOINT
 `;
 
+function listPsqlCommands(input: ClientInput): readonly ClientCommand[] {
+  const user = findSetting(input, 'POSTGRES_USER', 'POSTGRESQL_USERNAME');
+  const password = findSetting(input, 'POSTGRES_PASSWORD', 'POSTGRESQL_PASSWORD');
+  const initial = findSetting(input, 'POSTGRES_DB', 'POSTGRESQL_DATABASE');
+  const build = (database: Setting | undefined, secret: Setting | undefined): readonly string[] =>
+    withVariables(
+      {
+        PGUSER: user?.literal ? undefined : user,
+        PGDATABASE: database?.literal ? undefined : database,
+        PGPASSWORD: secret,
+      },
+      [
+        'psql',
+        ...(user && !user.literal ? [] : ['-U', user?.literal ?? 'postgres']),
+        ...(database?.literal ? ['-d', database.literal] : []),
+      ],
+    );
+  // The first database may have been dropped or renamed since the server was initialized.
+  return [initial, { expansion: 'postgres', literal: 'postgres' }].flatMap((database) => [
+    { command: build(database, undefined) },
+    ...(password ? [{ command: build(database, password) }] : []),
+    // `peer` authentication goes by the account in the container.
+    { command: build(database, undefined), user: 'postgres' },
+  ]);
+}
+
+/** Without a network, a server cannot listen on the live server's addresses or reach the archive of its write-ahead log. */
+const ISOLATED_SETTINGS = ['listen_addresses=localhost', 'logging_collector=off', 'archive_mode=off'];
+
 export const POSTGRES: Recipe = {
+  products: [
+    {
+      names: ['postgres', 'postgis', 'pgvector', 'pgvecto-rs', 'pgautoupgrade'],
+      traits: ['server', 'dumped', 'storage'],
+    },
+    { names: ['postgresql'], traits: ['server', 'storage'] },
+    { names: ['timescaledb'], ending: '(?:-ha)?', traits: ['server', 'storage'] },
+  ],
+  isBuiltOnOfficialImage: ({ mounts, sets }) =>
+    mounts(/^\/var\/lib\/postgresql/) && sets(/^POSTGRES_(?:PASSWORD|HOST_AUTH)/),
+  dumpEffect: 'starts by dropping every database that it holds, on the server that runs it',
+  isUpgradedByRequest: true,
+  mayArchiveLog: true,
+  listIsolationArgs: ([first = '']) =>
+    /^(?:postgres$|-)/.test(first) ? ISOLATED_SETTINGS.flatMap((setting) => ['-c', setting]) : [],
+  listClientCommands: listPsqlCommands,
+  loginTest: ['-w', '-c', 'SELECT 1'],
+  startingError: /starting up|not yet accepting|shutting down|Is the server running/,
   findDataDirectory: (environment) => environment['PGDATA'] || '/var/lib/postgresql/data',
   settingsFiles: '*.conf */*.conf *.crt */*.crt *.key */*.key *.pem */*.pem *.crl */*.crl',
   logins: ['owner'],

@@ -2,38 +2,13 @@
 // a wrong answer has a different cost: one stops a service, and another only adds a name to a warning.
 import { getImageName } from '../images/image-name.ts';
 import type { DesiredService } from '../state/desired.ts';
-import type { DatabaseKind } from './recipe.ts';
-
-/**
- * - `server`: an image of this name is certainly a database server.
- * - `dumped`: an image of exactly this name, without an ending, can be dumped.
- * - `storage`: the data folder of an image or service with this word in its name holds a database.
- * - `cache`: it is a cache or a search index, and so may not be the application's main database.
- */
-type Trait = 'server' | 'dumped' | 'storage' | 'cache';
-
-interface Product {
-  readonly names: readonly string[];
-  /** A pattern for what may follow the name in a server's image. */
-  readonly ending?: string;
-  /** The client program that can talk to it. */
-  readonly client?: DatabaseKind;
-  readonly traits: readonly Trait[];
-}
+import type { Product, Trait } from './recipe.ts';
+import { DATABASE_KINDS, type DatabaseKind, RECIPES } from './recipes.ts';
 
 const SERVER = '(?:-server)?';
 
-const PRODUCTS: readonly Product[] = [
-  {
-    names: ['postgres', 'postgis', 'pgvector', 'pgvecto-rs', 'pgautoupgrade'],
-    client: 'postgres',
-    traits: ['server', 'dumped', 'storage'],
-  },
-  { names: ['postgresql'], client: 'postgres', traits: ['server', 'storage'] },
-  { names: ['timescaledb'], ending: '(?:-ha)?', client: 'postgres', traits: ['server', 'storage'] },
-  { names: ['mariadb'], ending: '(?:-aria)?', client: 'mariadb', traits: ['server', 'dumped', 'storage'] },
-  { names: ['mysql'], ending: SERVER, client: 'mysql', traits: ['server', 'dumped', 'storage'] },
-  { names: ['percona'], ending: SERVER, client: 'mysql', traits: ['server', 'storage'] },
+const PRODUCTS: readonly (Product & { readonly client?: DatabaseKind })[] = [
+  ...DATABASE_KINDS.flatMap((client) => RECIPES[client].products.map((product) => ({ ...product, client }))),
   { names: ['mongodb'], ending: `(?:-community|-enterprise)?${SERVER}`, traits: ['server', 'storage'] },
   {
     names: ['mongo', 'influxdb', 'couchdb', 'clickhouse', 'cassandra', 'neo4j', 'mssql'],

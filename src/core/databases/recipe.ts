@@ -1,11 +1,26 @@
 // What Windlass must know about one kind of database server. Operations use nothing else.
+import type { ClientCommand, ClientInput } from '../opened-backup/client-commands.ts';
 
-export const DATABASE_KINDS = ['postgres', 'mariadb', 'mysql'] as const;
-export type DatabaseKind = (typeof DATABASE_KINDS)[number];
+/**
+ * - `server`: an image of this name is certainly a database server.
+ * - `dumped`: an image of exactly this name, without an ending, can be dumped.
+ * - `storage`: the data folder of an image or service with this word in its name holds a database.
+ * - `cache`: it is a cache or a search index, and so may not be the application's main database.
+ */
+export type Trait = 'server' | 'dumped' | 'storage' | 'cache';
 
-export interface Database {
-  readonly service: string;
-  readonly kind: DatabaseKind;
+export interface Product {
+  readonly names: readonly string[];
+  /** A pattern for what may follow the name in a server's image. */
+  readonly ending?: string;
+  readonly traits: readonly Trait[];
+}
+
+/** What a Compose file shows of a service whose image has an unknown name. */
+interface ServiceClues {
+  readonly image: string;
+  mounts(folder: RegExp): boolean;
+  sets(variable: RegExp): boolean;
 }
 
 /** Receives every byte of a dump, in order. */
@@ -59,6 +74,24 @@ export interface DumpScanner {
  * from the container's environment, so these appear in no argument list and never reach Windlass.
  */
 export interface Recipe {
+  /** The products that the recipe's client can talk to. */
+  readonly products: readonly Product[];
+  /** An application with a built-in server mounts the same folders, but has none of the official image's variables. */
+  isBuiltOnOfficialImage(service: ServiceClues): boolean;
+  /** What a dump does to the server that it is fed to. */
+  readonly dumpEffect: string;
+  /** Whether a request upgrades the server's files. Windlass can do that only with the tools of PostgreSQL. */
+  readonly isUpgradedByRequest: boolean;
+  /** Whether the server may archive a write-ahead log as PostgreSQL does, which a restore must then take care of. */
+  readonly mayArchiveLog: boolean;
+  /** Returns what to add to the command of a server that runs without a network. */
+  listIsolationArgs(command: readonly string[]): readonly string[];
+  /** Lists the shortest command first. Only the running server can tell which of them work. */
+  listClientCommands(input: ClientInput): readonly ClientCommand[];
+  /** The arguments with which a client only logs in and exits. */
+  readonly loginTest: readonly string[];
+  /** Matches a client's error if the server is still starting, and not if the login is wrong. */
+  readonly startingError: RegExp;
   /** Where the official image keeps its data. A running server is asked instead. */
   findDataDirectory(environment: Readonly<Record<string, string | null | undefined>>): string;
   /** Shell patterns for the files in the data directory that hold settings, which no dump contains. */

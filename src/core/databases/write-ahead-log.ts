@@ -11,7 +11,7 @@ import {
   stringifyRawJson,
   toJs,
 } from '../render/raw-json.ts';
-import type { Database } from './recipe.ts';
+import { type Database, RECIPES } from './recipes.ts';
 
 const FIRST_SECOND = Date.UTC(2025, 0, 1) / 1_000;
 
@@ -61,7 +61,7 @@ const isServerCommand = ([first = '']: readonly string[]): boolean => /^(?:(?:.*
  * live server's log archive through a shared mount or the network. Returns null if no command can turn archiving on.
  */
 export function withoutLogArchiving(text: string, databases: readonly Database[]): string | null {
-  const servers = databases.flatMap(({ kind, service }) => (kind === 'postgres' ? service : []));
+  const servers = databases.flatMap(({ kind, service }) => (RECIPES[kind].mayArchiveLog ? service : []));
   const turnOff = (args: RawValue): RawValue =>
     mapItems(args, (arg) => rawString(String(toJs(arg)).replace(/(?<=archive[_-]mode=)(?:"\w+"|'\w+'|\w+)/gi, 'off')));
   const override = (command: RawValue): RawValue =>

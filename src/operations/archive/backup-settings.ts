@@ -1,7 +1,7 @@
 // Resolves the backup settings of a stack from its Stack document and its app.
 
 import { listDatabases } from '../../core/databases/declared.ts';
-import type { Database } from '../../core/databases/recipe.ts';
+import type { Database } from '../../core/databases/recipes.ts';
 import { Fault } from '../../core/fault.ts';
 import { type BackupConfig, isOptedOut, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';

@@ -7,7 +7,7 @@
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { describeLostTable } from '../../core/databases/extension-tables.ts';
-import type { Database } from '../../core/databases/recipe.ts';
+import type { Database } from '../../core/databases/recipes.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';

@@ -5,7 +5,7 @@
 // would not do: a replay installs an extension's default version, whose own rows may differ.
 import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { type ExtensionTable, type LostTable, listLostTables } from '../../core/databases/extension-tables.ts';
-import type { Database } from '../../core/databases/recipe.ts';
+import type { Database } from '../../core/databases/recipes.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { isLeaseLost } from '../../state/lease-scope.ts';

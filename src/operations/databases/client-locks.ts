@@ -1,6 +1,6 @@
 // Ends the backup of a database's stack if its dump waits for a lock that only the update of a client will release.
 import { listDatabases } from '../../core/databases/declared.ts';
-import type { Database } from '../../core/databases/recipe.ts';
+import type { Database } from '../../core/databases/recipes.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';

@@ -1,5 +1,6 @@
 // Finds the running container of a declared database, on whichever node it is.
-import type { Database } from '../../core/databases/recipe.ts';
+
+import type { Database } from '../../core/databases/recipes.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { OperationContext } from '../context.ts';

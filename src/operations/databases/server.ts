@@ -10,8 +10,8 @@ import {
   type ExtensionTable,
   parseExtendedDatabases,
 } from '../../core/databases/extension-tables.ts';
-import { type Database, DUMP_END, FAILED_MARK, type Recipe, SHELL_FUNCTIONS } from '../../core/databases/recipe.ts';
-import { RECIPES } from '../../core/databases/recipes.ts';
+import { DUMP_END, FAILED_MARK, type Recipe, SHELL_FUNCTIONS } from '../../core/databases/recipe.ts';
+import { type Database, RECIPES } from '../../core/databases/recipes.ts';
 import { decodeFailure, describeStatement, ReplayInput } from '../../core/databases/replay-input.ts';
 import { describeSubscription } from '../../core/databases/subscriptions.ts';
 import {

@@ -1,7 +1,7 @@
 // Finds the PostgreSQL servers that a deploy would start on the files of another major version, and holds that deploy.
 import { listMounts, type ServiceMount } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
-import { listDatabases } from '../../core/databases/declared.ts';
+import { listDatabases, needsUpgradeRequest } from '../../core/databases/declared.ts';
 import { POSTGRES } from '../../core/databases/postgres.ts';
 import {
   describeManualUpgrade,
@@ -83,7 +83,7 @@ export function listGuardedServers(
   const upgraded = applied ? listUpgrades(deps, name).map(({ plan }) => plan.upgrade?.service) : [];
   return changed.filter((service) => {
     const database = declared.find((candidate) => candidate.service === service.name);
-    return database ? database.kind === 'postgres' && database.upgrade !== 'image' : upgraded.includes(service.name);
+    return database ? needsUpgradeRequest(database) : upgraded.includes(service.name);
   });
 }
 

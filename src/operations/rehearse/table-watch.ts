@@ -10,7 +10,7 @@ import {
   toId,
 } from '../../core/databases/data-loss.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
-import type { Database } from '../../core/databases/recipe.ts';
+import type { Database } from '../../core/databases/recipes.ts';
 import { describeLostTables, findShrunkenTables, listShrunken } from '../../core/databases/shrunken-tables.ts';
 import { judgeUpdate } from '../../core/databases/tables.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';

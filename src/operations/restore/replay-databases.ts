@@ -4,6 +4,7 @@
 import type { DatabaseRecord, Manifest } from '../../core/archive/manifest.ts';
 import { listMounts } from '../../core/compose/project.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
+import { RECIPES } from '../../core/databases/recipes.ts';
 import { describeTables } from '../../core/databases/tables.ts';
 import {
   EMPTY_AUTO_SETTINGS,
@@ -73,7 +74,7 @@ export async function replayDatabases(
     const stored = await readArchiveBlob(store, settings.digest, settings.sizeBytes, signal);
     const files: readonly SettingsFile[] = JSON.parse(stored.toString('utf8'));
     // The first boot must not write into the live server's archive of its write-ahead log.
-    const unarchived = database.kind === 'postgres' ? withoutArchiveSettings(files) : null;
+    const unarchived = RECIPES[database.kind].mayArchiveLog ? withoutArchiveSettings(files) : null;
     if (await server.writeSettings(unarchived ?? files)) {
       const { containerId, deps } = server;
       // Restart the server so that it reads the settings. On Swarm, a stop makes Swarm replace the task.

@@ -3,6 +3,7 @@
 import { join, relative } from 'node:path';
 import { type ComposeProject, listMounts } from '../../core/compose/project.ts';
 import { listDatabases } from '../../core/databases/declared.ts';
+import { RECIPES } from '../../core/databases/recipes.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
@@ -29,7 +30,7 @@ export async function advanceRestoredLogs(journal: RestoreJournal, signal: Abort
   if (continuesLog(journal)) return;
   const snapshot = await ctx.reader.read(plan.commit);
   const stack = snapshot.fleet.stacks.get(plan.target);
-  const servers = stack ? listDatabases(stack).filter(({ kind }) => kind === 'postgres') : [];
+  const servers = stack ? listDatabases(stack).filter(({ kind }) => RECIPES[kind].mayArchiveLog) : [];
   if (!stack || servers.length === 0) return;
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, plan.archive);
   const resolved = await ctx.resolver.resolve(stack, snapshot, signal, { generation: { volumes: {}, folders: {} } });

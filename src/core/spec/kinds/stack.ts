@@ -1,7 +1,7 @@
 // The schema of stack.yaml, which instantiates an app or configures a plain Compose project.
 
 import { type Static, Type } from 'typebox';
-import { DATABASE_KINDS } from '../../databases/recipe.ts';
+import { DATABASE_KINDS } from '../../databases/recipes.ts';
 import { Version } from './app.ts';
 import {
   Cron,
@@ -140,7 +140,10 @@ export const HostPath = Type.String({
   description: 'an absolute path other than `/`, without wildcards, `.` or `..`',
 });
 
-const DatabaseKind = oneOf(DATABASE_KINDS, { description: '`postgres`, `mariadb` or `mysql`' });
+const kindNames = DATABASE_KINDS.map((kind) => `\`${kind}\``);
+const DatabaseKind = oneOf(DATABASE_KINDS, {
+  description: `${kindNames.slice(0, -1).join(', ')} or ${kindNames.at(-1)}`,
+});
 
 export const Databases = mapOf(
   Service,

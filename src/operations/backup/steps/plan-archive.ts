@@ -1,5 +1,6 @@
 // The first step of an archive: decides what is read and where it is. It stops nothing and writes nothing to the store.
-import type { Database } from '../../../core/databases/recipe.ts';
+
+import type { Database } from '../../../core/databases/recipes.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type BackupConfig, hasDumpJobs } from '../../../core/spec/kinds/backup.ts';
 import type { ArchiveBackend } from '../../../ports/archive-backend.ts';

@@ -1,6 +1,6 @@
 // Dumps the declared databases, and works out which files are left to read.
 
-import type { Database } from '../../../core/databases/recipe.ts';
+import type { Database } from '../../../core/databases/recipes.ts';
 import type { SealedFile } from '../../archive/sealed-files.ts';
 import type { BackupSource } from '../capture/data-location.ts';
 import { excludeSealedFiles } from '../capture/exclude-sealed.ts';

@@ -2,14 +2,9 @@
 // login with it has worked.
 import { listDatabases } from '../../../core/databases/declared.ts';
 import { guessClientKind } from '../../../core/databases/products.ts';
-import type { Database } from '../../../core/databases/recipe.ts';
+import { type Database, RECIPES } from '../../../core/databases/recipes.ts';
 import { Fault } from '../../../core/fault.ts';
-import {
-  type ClientCommand,
-  isServerStarting,
-  listClientCommands,
-  toLoginTest,
-} from '../../../core/opened-backup/client-commands.ts';
+import type { ClientCommand } from '../../../core/opened-backup/client-commands.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -69,7 +64,8 @@ async function findClient(
   if (!container) throw new Fault('NOT_FOUND', 'it has no running container');
   const { deps } = await container.findContext(`runs database ${service}`);
   const settings = await deps.engine.readSettings(container.id, signal);
-  const candidates = listClientCommands(kind, {
+  const recipe = RECIPES[kind];
+  const candidates = recipe.listClientCommands({
     environment: { ...settings.image.environment, ...settings.container.environment },
     isSecret: (value) => deps.redact(value) !== value,
   });
@@ -77,10 +73,10 @@ async function findClient(
   const errors: string[] = [];
   for (const candidate of candidates)
     for (;;) {
-      const test = { ...candidate, command: [...candidate.command, ...toLoginTest(kind)] };
+      const test = { ...candidate, command: [...candidate.command, ...recipe.loginTest] };
       const error = await findLoginError(deps, container.id, test, signal);
       if (error === null) return candidate;
-      if (!isServerStarting(error) || deps.clock.nowMs() > untilMs) {
+      if (!recipe.startingError.test(error) || deps.clock.nowMs() > untilMs) {
         errors.push(error);
         break;
       }

@@ -1,6 +1,6 @@
 // Checks that an upgrade request names what git declares, and that the commit may be deployed.
 
-import { listDatabases } from '../../../core/databases/declared.ts';
+import { listDatabases, needsUpgradeRequest } from '../../../core/databases/declared.ts';
 import { dropDigest, formatMount } from '../../../core/databases/upgrade.ts';
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -47,7 +47,7 @@ export async function planUpgrade(
   const hold = findCurrentHold(deps, declared.stack);
   if (hold) throw new Fault('USAGE', `stack ${stack} is ${hold.kind}, and an upgrade deploys it: resume it first`);
   const database = listDatabases(declared.stack).find((candidate) => candidate.service === service);
-  if (database?.kind !== 'postgres' || database.upgrade === 'image')
+  if (!database || !needsUpgradeRequest(database))
     throw new Fault('USAGE', `stack ${stack} does not declare \`databases: { ${service}: postgres }\``);
 
   const isSwarm = declared.resolved.desired.swarm !== undefined;
