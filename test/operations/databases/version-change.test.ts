@@ -30,7 +30,7 @@ function findHold({
   };
   const deps = {
     settings: { stateDir: '/state' },
-    source: { variant: () => null },
+    source: { spec: { url: '/fleet' }, variant: () => null },
     state: { request: { restores: { list: () => [] } } },
     engine: {
       readSettings: async () => ({ container: {}, image: {} }),
