@@ -8,13 +8,13 @@ import { readBearerToken } from './tokens.ts';
 
 export type Lane = 'callers' | 'refusals' | 'probes' | 'webhooks' | 'pages';
 
-export function createLanes({ callerTime, strangerTime }: Limits): Readonly<Record<Lane, Pacer>> {
+export function createLanes({ callerTime, anonymousTime }: Limits): Readonly<Record<Lane, Pacer>> {
   return {
     callers: new Pacer(callerTime),
-    refusals: new Pacer(strangerTime),
-    probes: new Pacer(strangerTime),
-    webhooks: new Pacer(strangerTime),
-    pages: new Pacer(strangerTime),
+    refusals: new Pacer(anonymousTime),
+    probes: new Pacer(anonymousTime),
+    webhooks: new Pacer(anonymousTime),
+    pages: new Pacer(anonymousTime),
   };
 }
 

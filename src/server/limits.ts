@@ -29,7 +29,7 @@ export interface Limits {
   /** The share of the controller's time for all requests with a valid token or session together. */
   readonly callerTime: TimeShare;
   /** The share of time for each other kind of request: refused ones, health checks, webhooks and dashboard files. */
-  readonly strangerTime: TimeShare;
+  readonly anonymousTime: TimeShare;
   readonly connections: number;
   /** Authenticated requests in progress, streams included. */
   readonly requests: number;
@@ -52,7 +52,7 @@ export const LIMITS: Limits = {
   tokenRate: { perSecond: 50, burst: 300 },
   failureRate: { perSecond: 5, burst: 100 },
   callerTime: { share: 0.25, burstMs: 500 },
-  strangerTime: { share: 0.05, burstMs: 200 },
+  anonymousTime: { share: 0.05, burstMs: 200 },
   connections: 512,
   requests: 384,
   streams: 100,

@@ -48,7 +48,7 @@ export async function startTestServer(sim: SimEnvironment, options: TestServerOp
     dashboardDirectory: join(sim.dir, 'dashboard'),
     ...options,
     // A test sends its requests one after the other, so a smaller share would only make it wait.
-    limits: { callerTime: WHOLE_THREAD, strangerTime: WHOLE_THREAD, ...options.limits },
+    limits: { callerTime: WHOLE_THREAD, anonymousTime: WHOLE_THREAD, ...options.limits },
     app,
     settings: {
       listen: { host: '127.0.0.1', port: 0 },

@@ -49,44 +49,44 @@ const formatRequestRow = (view: RequestView): string[] => {
   ];
 };
 
-type Remedy = 'sign-again' | 'use-unrevoked-key' | 'use-policy-key' | 'fix-revocation-list';
+type Cure = 'sign-again' | 'use-unrevoked-key' | 'use-policy-key' | 'fix-revocation-list';
 
-/** Groups the reasons for ignoring a signed commit or tag by their remedy, which is printed once per request. */
+/** Groups the reasons for ignoring a signed commit or tag by their cure, which is printed once per request. */
 const IGNORED_CAUSES: readonly {
   readonly reasons: ReadonlySet<IgnoredCode>;
   readonly key: string;
   readonly message: string;
-  readonly remedy: Remedy;
+  readonly cure: Cure;
 }[] = [
   {
     reasons: new Set<IgnoredCode>(['bad-revocation-list']),
     key: 'unverified',
     message: "cannot be verified: the controller's revocation list is unreadable, so no signature counts",
-    remedy: 'fix-revocation-list',
+    cure: 'fix-revocation-list',
   },
   {
     reasons: new Set<IgnoredCode>(['revoked', 'revoked-authority', 'revoked-certificate', 'key-retired-since']),
     key: 'revoked',
     message: 'is signed with a revoked key',
-    remedy: 'use-unrevoked-key',
+    cure: 'use-unrevoked-key',
   },
   {
     reasons: new Set<IgnoredCode>(['unknown-key', 'unknown-authority', 'signer-unnamed']),
     key: 'untrusted',
     message: 'is signed with a key that is not in the current policy',
-    remedy: 'use-policy-key',
+    cure: 'use-policy-key',
   },
   {
     reasons: new Set<IgnoredCode>(['no-signature']),
     key: 'unsigned',
     message: 'has an unsigned statement about this request: a squash or rebase drops signatures',
-    remedy: 'sign-again',
+    cure: 'sign-again',
   },
   {
     reasons: new Set<IgnoredCode>(['trailers-not-last', 'trailer-duplicated']),
     key: 'altered',
     message: 'has an altered statement about this request: its commit message was squashed or edited',
-    remedy: 'sign-again',
+    cure: 'sign-again',
   },
 ];
 
@@ -96,27 +96,27 @@ const MAX_IDS_SHOWN = 5;
  * Explains why signed commits or tags were ignored, and how to fix that. Returns nothing if the request has enough
  * signatures or may already have run.
  */
-function formatRemedies(id: string, { reason, requester, ignored, missing }: RequestEvaluation): readonly string[] {
+function formatCures(id: string, { reason, requester, ignored, missing }: RequestEvaluation): readonly string[] {
   if (reason === 'request-predates-ledger' || (requester !== null && missing === 0)) return [];
   const formatRow = (key: string, text: string): string => `  ${key.padEnd(10)} ${text}`;
   const needsRequester = requester === null;
   const lines: string[] = [];
-  const remedies = new Set<Remedy>();
-  for (const { reasons, key, message, remedy } of IGNORED_CAUSES) {
+  const cures = new Set<Cure>();
+  for (const { reasons, key, message, cure } of IGNORED_CAUSES) {
     const statements = ignored.filter((statement) => reasons.has(statement.reason));
     if (statements.length === 0) continue;
-    remedies.add(remedy);
+    cures.add(cure);
     const more = statements.length > MAX_IDS_SHOWN ? ` and ${statements.length - MAX_IDS_SHOWN} more` : '';
     const ids = statements.slice(0, MAX_IDS_SHOWN).map(({ oid }) => oid.slice(0, 12));
     lines.push(formatRow(key, `${ids.join(', ')}${more} ${message}`));
   }
   // No new signature can count until the revocation list is readable.
-  if (remedies.has('fix-revocation-list'))
+  if (cures.has('fix-revocation-list'))
     return [
       ...lines,
       formatRow('fix', "repair the trust.revokedFile on the controller's host; nobody needs to sign again"),
     ];
-  if (remedies.has('sign-again')) {
+  if (cures.has('sign-again')) {
     if (needsRequester)
       lines.push(formatRow('fix', `windlass request sign ${id} --tag, by the requester, before any approval`));
     lines.push(formatRow('fix', `git fetch --tags, then windlass approve ${id} --tag, by each approver`));
@@ -124,14 +124,14 @@ function formatRemedies(id: string, { reason, requester, ignored, missing }: Req
   const signCommand = needsRequester
     ? `windlass request sign ${id} or windlass approve ${id}`
     : `windlass approve ${id}`;
-  if (remedies.has('use-unrevoked-key'))
+  if (cures.has('use-unrevoked-key'))
     lines.push(
       formatRow(
         'fix',
         `${signCommand} with a policy key that is not revoked; adding a key requires a new policy version`,
       ),
     );
-  else if (remedies.has('use-policy-key'))
+  else if (cures.has('use-policy-key'))
     lines.push(
       formatRow('fix', `${signCommand} with a key that is in the policy; adding a key requires a new policy version`),
     );
@@ -188,8 +188,8 @@ function formatSignatures(id: string, evaluation: RequestEvaluation, decidesStat
   if (requester) lines.push(`  requester  ${requester.principal} (${requester.oid.slice(0, 12)})`);
   for (const approval of approvals) lines.push(`  approved   ${approval.principal} (${approval.oid.slice(0, 12)})`);
   if (missing > 0) lines.push(`  missing    ${missing}, of ${mayStillSign.join(', ')}`);
-  const remedies = formatRemedies(id, evaluation);
-  lines.push(...remedies);
+  const cures = formatCures(id, evaluation);
+  lines.push(...cures);
   for (const statement of ignored)
     lines.push(
       `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
@@ -197,7 +197,7 @@ function formatSignatures(id: string, evaluation: RequestEvaluation, decidesStat
     );
   if (!decidesState) return lines;
   // Omit the generic help for an unsigned request if a specific cause was printed above.
-  const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
+  const isExplained = evaluation.reason === 'request-unsigned' && cures.length > 0;
   if (evaluation.state === 'refused' && !isExplained)
     lines.push(`  help       ${getRequestHelp(evaluation.reason, id)}`);
   if (evaluation.gitCommand) lines.push(`  with git   ${evaluation.gitCommand}`);

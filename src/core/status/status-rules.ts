@@ -49,7 +49,7 @@ const HEALTH_RECHECK_MS = 5_000;
 const ACTIVITY_RECHECK_MS = 10_000;
 
 const UNREPEATED_MIGRATION = 'the migration ran and failed, and is not repeated because it may have changed data';
-const HOOK_REMEDY = 'push a commit that fixes the action or the service that it needs,';
+const HOOK_CURE = 'push a commit that fixes the action or the service that it needs,';
 
 export const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 
@@ -204,7 +204,7 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ fault, gaveUpAfter }, { stack, causes }) =>
       stall(
         getReason(fault),
-        `${isUnrepeatedMigration(fault) ? UNREPEATED_MIGRATION : `gave up after attempt ${gaveUpAfter}`}; ${fault.code === 'HOOK_FAILED' && mayBeByCommit(causes) ? HOOK_REMEDY : describeFix(causes)} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
+        `${isUnrepeatedMigration(fault) ? UNREPEATED_MIGRATION : `gave up after attempt ${gaveUpAfter}`}; ${fault.code === 'HOOK_FAILED' && mayBeByCommit(causes) ? HOOK_CURE : describeFix(causes)} or run \`windlass reconcile ${stack}\`: ${fault.message}`,
         'interval',
       ),
   }),

@@ -62,9 +62,9 @@ async function isBlocked(
   const { containers } = await live.ctx.deps.engine.observe({ inspect: 'known', signal });
   // A connection pool beside the server, a published port and Swarm's load balancer hide the client's address. So a
   // lock counts as the client's unless its address is known to be another's.
-  const isStranger = ({ id, project, labels }: ObservedContainer): boolean =>
+  const isForeign = ({ id, project, labels }: ObservedContainer): boolean =>
     id === live.server.containerId ||
     ![update.resolved.desired.project, desired.project].includes(labels[NAMESPACE_LABEL] ?? project);
-  const foreign = containers.filter(isStranger).flatMap(({ networks }) => networks.flatMap(({ ips = [] }) => ips));
+  const foreign = containers.filter(isForeign).flatMap(({ networks }) => networks.flatMap(({ ips = [] }) => ips));
   return holders.some(({ address }) => !['localhost', '127.0.0.1', '::1', ...foreign].includes(address));
 }

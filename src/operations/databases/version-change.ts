@@ -255,12 +255,12 @@ export function createHoldFault(deps: Dependencies, evaluated: EvaluatedStack, c
   const { service, from, to } = change;
   return new Fault(
     'UPGRADE_REQUIRED',
-    `PostgreSQL ${to} cannot read the files of database ${service}, which are of version ${from}; ${describeRemedy(deps, evaluated, change)}`,
+    `PostgreSQL ${to} cannot read the files of database ${service}, which are of version ${from}; ${describeCure(deps, evaluated, change)}`,
     { data: { stack: evaluated.name, service, from, to } },
   );
 }
 
-export function describeRemedy(
+export function describeCure(
   deps: Dependencies,
   { name, resolved: { desired } }: EvaluatedStack,
   { service, from, to, server }: VersionChange,

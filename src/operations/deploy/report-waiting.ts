@@ -34,10 +34,10 @@ export function createJobReporter(
   { store }: Dependencies,
   stack: string,
   note: (line: string) => void,
-): (job: string, remedy: string) => void {
+): (job: string, cure: string) => void {
   let shown = '';
-  return (job, remedy) => {
-    const message = `a newer commit waits for ${job}, which may be changing data; if it hangs, ${remedy}`;
+  return (job, cure) => {
+    const message = `a newer commit waits for ${job}, which may be changing data; if it hangs, ${cure}`;
     if (message === shown) return;
     shown = message;
     note(message);

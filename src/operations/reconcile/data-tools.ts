@@ -30,10 +30,10 @@ export async function listDataTools(
 ): Promise<readonly (readonly string[])[]> {
   const node = getNodeName(stack);
   const search = (index: ObservedIndex): readonly (readonly ObservedContainer[])[] => {
-    const strangers = index.observed.containers.filter(
+    const foreign = index.observed.containers.filter(
       (container) => container.state === 'running' && !isManaged(deps, node, container),
     );
-    return stopped.map((service) => strangers.filter((container) => mayWorkOn(container, service, index, node)));
+    return stopped.map((service) => foreign.filter((container) => mayWorkOn(container, service, index, node)));
   };
   let tools = search(await observeAllContainers(deps, observed));
   // Look again, with the details of those containers. One may also have ended since an earlier observation.

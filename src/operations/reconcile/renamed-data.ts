@@ -17,8 +17,8 @@ export interface LostData {
   /** For example `volume shop_data`. */
   readonly what: string;
   /** How to bring it to the new name. Null if only keeping the old name preserves it. */
-  readonly remedy: string | null;
-  /** The old stack must be stopped before the remedy is carried out. */
+  readonly cure: string | null;
+  /** The old stack must be stopped before the cure is carried out. */
   readonly isInUse?: true;
 }
 
@@ -60,10 +60,13 @@ async function listLostStorage(
   const predecessor = { stack: former.stack, uses, isSwarm: Boolean(former.desired.swarm), node: { deps, index } };
   const after = listModelUses(await resolved.project(), { node: getNodeName(name), index });
   const findings = await findMissedData(predecessor, after, { isRelevant });
-  return findings.map((finding) => ({ what: describeMissedData(finding), ...findRemedy(deps, former, name, finding) }));
+  return findings.map((finding) => ({
+    what: describeMissedData(finding),
+    ...suggestCure(deps, former, name, finding),
+  }));
 }
 
-function findRemedy(
+function suggestCure(
   deps: Dependencies,
   { stack, desired }: Applied,
   name: string,
@@ -71,12 +74,12 @@ function findRemedy(
 ): Omit<LostData, 'what'> {
   if (location.kind === 'volume') {
     const key = desired.volumes.find((volume) => volume.name === location.name)?.key;
-    return { remedy: key === undefined ? null : `declare the volume ${key} with \`name: ${location.name}\`` };
+    return { cure: key === undefined ? null : `declare the volume ${key} with \`name: ${location.name}\`` };
   }
   const isOnHost = pathWithin(getTreeDir(deps.settings.stateDir, stack), location.path) === null;
   const to = replacement && getHostPath(replacement.location);
   return {
-    remedy:
+    cure:
       to === null || location.path === '' ? null : `move ${location.path} to ${locateTarget(deps, to, name, isOnHost)}`,
     isInUse: true,
   };
@@ -103,8 +106,7 @@ async function listLostEnvFiles(
   const lost: LostData[] = [];
   for (const path of former.desired.hostDotenvFiles ?? []) {
     const file = resolve(overlay, path);
-    if (await hostFiles.stat(file))
-      lost.push({ what: `the variables in ${file}`, remedy: `move ${file} to ${folder}/` });
+    if (await hostFiles.stat(file)) lost.push({ what: `the variables in ${file}`, cure: `move ${file} to ${folder}/` });
   }
   return lost;
 }
@@ -120,7 +122,7 @@ async function listLostSecrets(
     if (stack === name && (await vault?.mark(key, [`stack/${former.stack}`])))
       lost.push({
         what: `the generated secret ${key}`,
-        remedy: `run \`windlass vault get ${key} --scope stack/${former.stack} --reveal | windlass vault set ${key} --scope stack/${name}\``,
+        cure: `run \`windlass vault get ${key} --scope stack/${former.stack} --reveal | windlass vault set ${key} --scope stack/${name}\``,
       });
   return lost;
 }

@@ -47,17 +47,17 @@ export async function checkRenamedData(
       const { code, message } = asFault(error, 'FILES_FAILED');
       if (code === 'NOT_PREVIEWED')
         return new Fault(code, `it looks like a rename of ${former.stack}, whose data on the host it may not find`);
-      lost = [{ what: `data that cannot be checked (${message})`, remedy: null }];
+      lost = [{ what: `data that cannot be checked (${message})`, cure: null }];
     }
     if (lost.length === 0) continue;
-    const remedies = lost.flatMap(({ remedy }) => remedy ?? []);
+    const cures = lost.flatMap(({ cure }) => cure ?? []);
     const command = former.desired.swarm
       ? `windlass stack stop ${former.stack}`
       : `docker compose -p ${former.project} stop`;
     const stop = lost.some(({ isInUse }) => isInUse) ? [`run \`${command}\``] : [];
     const cure =
-      remedies.length === lost.length
-        ? `to use the data under the new name: ${[...stop, ...remedies].join('; ')}`
+      cures.length === lost.length
+        ? `to use the data under the new name: ${[...stop, ...cures].join('; ')}`
         : `set \`name: ${former.project}\` in stack.yaml`;
     return new Fault(
       'STACK_RENAMED',

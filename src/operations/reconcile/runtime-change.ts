@@ -26,7 +26,7 @@ const NAMES: Readonly<Record<RuntimeKind, string>> = { compose: 'Compose', swarm
 
 interface LostStorage {
   readonly problem: string;
-  readonly remedy: string;
+  readonly cure: string;
 }
 
 const refuse = (stack: string, message: string, cure: string): Fault =>
@@ -58,11 +58,11 @@ export async function assertSameRuntime(
     ...(await listLostStorage(deps, desired, index, (volume) => placed?.get(volume))),
     ...listAnonymousVolumes(index, project).map((where) => ({
       problem: `the anonymous volume at ${where} would not be mounted again`,
-      remedy: `copy what you need from ${where} to a named volume`,
+      cure: `copy what you need from ${where} to a named volume`,
     })),
   ];
   const steps = [
-    ...lost.map(({ remedy }) => remedy),
+    ...lost.map(({ cure }) => cure),
     `run \`windlass prune ${name}\`, which stops the stack and keeps its volumes; the next deploy then uses ${NAMES[runtime]}`,
   ];
   throw refuse(
@@ -94,7 +94,7 @@ export async function checkRuntimeData(
   return refuse(
     name,
     `stack ${name} could start without its data: ${lost.map(({ problem }) => problem).join('; ')}`,
-    `${[...new Set(lost.map(({ remedy }) => remedy))].join('; ')}; to start anyway, run \`windlass apply ${name} --without-data\``,
+    `${[...new Set(lost.map(({ cure }) => cure))].join('; ')}; to start anyway, run \`windlass apply ${name} --without-data\``,
   );
 }
 
@@ -123,11 +123,11 @@ async function listLostStorage(
       swarm
         ? {
             problem: `${data} is on ${from}, but Swarm may run service ${use.service} on another node`,
-            remedy: `add the placement constraint \`node.hostname == ${from}\` to service ${use.service}`,
+            cure: `add the placement constraint \`node.hostname == ${from}\` to service ${use.service}`,
           }
         : {
             problem: `the data of ${data} may be on ${from ? `Swarm node ${from}` : 'another Swarm node'}, where Compose on ${hosts.to} would not find it`,
-            remedy: `copy ${data} to ${hosts.to} while the stack is stopped`,
+            cure: `copy ${data} to ${hosts.to} while the stack is stopped`,
           },
     );
   }

@@ -1,5 +1,5 @@
 // `/oidc/start` sends the browser to the identity provider, and `/oidc/callback` turns its answer into a session.
-// An unfinished sign-in lives only in a signed cookie, so strangers cannot fill the controller's memory with them.
+// An unfinished sign-in lives only in a signed cookie, so anonymous callers cannot fill the memory with them.
 import { randomBytes } from 'node:crypto';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 import { getErrorMessage } from '../../core/fault.ts';

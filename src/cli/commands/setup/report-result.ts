@@ -25,9 +25,9 @@ export async function reportResult(
   const checks = plan.service === null ? [] : await runChecks(openInstallation(context, plan), call);
   const problems = checks.filter(({ ok, warning }) => !ok || warning);
   printChecks(io, problems);
-  const remedies = problems.every(({ ok }) => ok) ? failures : [...failures, 'windlass doctor'];
-  if (remedies.length > 0) {
-    io.log(`Setup is not complete. Fix the errors above, then run: ${remedies.join('; ')}`);
+  const cures = problems.every(({ ok }) => ok) ? failures : [...failures, 'windlass doctor'];
+  if (cures.length > 0) {
+    io.log(`Setup is not complete. Fix the errors above, then run: ${cures.join('; ')}`);
     return EXIT.failed;
   }
   if (!plan.controller.isRunning) io.log(`Next:\n  ${NEXT_STEPS.protect}`);

@@ -229,8 +229,8 @@ function listStayingData({ manifest, parts, chosen, unpacked }: PartsReview): re
     const identity = { kind: payload.kind, payload: payload.name };
     const restored = listPaths(chosen);
     if (!restored.includes('')) staying.push({ ...identity, path: '', except: restored });
-    const enclosed = parts.filter((part) => !chosen.includes(part) && chosen.some((outer) => liesInside(part, outer)));
-    staying.push(...listPaths(enclosed).map((path) => ({ ...identity, path, except: [] })));
+    const inner = parts.filter((part) => !chosen.includes(part) && chosen.some((outer) => liesInside(part, outer)));
+    staying.push(...listPaths(inner).map((path) => ({ ...identity, path, except: [] })));
   }
   return staying;
 }

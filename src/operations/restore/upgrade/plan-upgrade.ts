@@ -13,7 +13,7 @@ import type { UpgradePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
 import {
   createHoldFault,
-  describeRemedy,
+  describeCure,
   findNextImage,
   listVersionChanges,
   type VersionChange,
@@ -61,7 +61,7 @@ export async function planUpgrade(
   if (!request.mounts.includes(mount) && !request.mounts.includes(deps.redact(mount)))
     throw new Fault(
       'PLAN_STALE',
-      `git puts the new files into ${mount}, which the request does not name; ${describeRemedy(deps, evaluated, change)}`,
+      `git puts the new files into ${mount}, which the request does not name; ${describeCure(deps, evaluated, change)}`,
     );
   return planReplacement(ctx, evaluated, change, { safety: request.safety !== 'none', signal });
 }

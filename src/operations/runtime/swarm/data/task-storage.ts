@@ -71,7 +71,7 @@ const describeTaskData = ({ service, target, location }: Use): string =>
   `${target} of service ${service} is in ${formatLocation(location)}, which Swarm deletes when the service stops`;
 
 /**
- * Throws DATA_DELETED if a stop of the services would delete data. `alternative` is the last remedy that the error's
+ * Throws DATA_DELETED if a stop of the services would delete data. `alternative` is the last cure that the error's
  * help suggests, such as "keep the service running with `backup.quiesce: none`".
  */
 export async function assertNoTaskData(
