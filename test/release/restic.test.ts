@@ -259,7 +259,6 @@ describe('a stack with data in restic', () => {
     try {
       const { archive } = await backup(createAppContext(without), STACK, { signal: never, isNested: true });
       const { manifest } = await readArchive(without.archives!, archive);
-      expect(manifest.version).toBe(8);
       await expect(without.archives!.store.verify(first)).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED' });
       expect(manifest.payloads.map(({ restic }) => restic?.node)).toContain('local');
     } finally {

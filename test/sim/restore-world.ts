@@ -324,7 +324,6 @@ export class RestoreWorld {
       readonly folders?: Readonly<Record<string, string>>;
       readonly secrets?: Readonly<Record<string, string>>;
       readonly change?: Partial<Manifest>;
-      readonly without?: readonly (keyof Manifest)[];
     },
   ): Promise<string> {
     const snapshot = await this.ctx.reader.read(await this.sim.source.fetch());
@@ -419,13 +418,7 @@ export class RestoreWorld {
       windlass: '0.0.0',
       ...content.change,
     };
-    const older = Object.fromEntries(
-      Object.entries(manifest).filter(([key]) => !content.without?.includes(key as keyof Manifest)),
-    );
-    const { bytes } =
-      content.without === undefined
-        ? encodeManifest(manifest)
-        : { bytes: Buffer.from(JSON.stringify(sortedDeep(older))) };
+    const { bytes } = encodeManifest(manifest);
     return this.archives.putManifest(bytes, 'signed\n');
   }
 
@@ -449,16 +442,5 @@ export async function faultOf(work: Promise<unknown>): Promise<Fault> {
   if (!(error instanceof Fault)) throw error;
   return error;
 }
-
-const sortedDeep = (value: unknown): unknown =>
-  Array.isArray(value)
-    ? value.map(sortedDeep)
-    : typeof value === 'object' && value !== null
-      ? Object.fromEntries(
-          Object.entries(value)
-            .sort(([a], [b]) => (a < b ? -1 : 1))
-            .map(([key, child]) => [key, sortedDeep(child)]),
-        )
-      : value;
 
 export { computeBlobOid };

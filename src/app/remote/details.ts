@@ -58,7 +58,7 @@ export interface DiffDetailsJson {
   readonly rollback?: PlannedRollback | undefined;
 }
 
-export type ArchiveDetailsJson = Pick<ParsedArchive, 'kind' | 'derived'> | Pick<ParsedGroup, 'kind'>;
+export type ArchiveDetailsJson = Pick<ParsedArchive | ParsedGroup, 'kind'>;
 
 const toEntries = <Value>(map: ReadonlyMap<string, Value>): Entries<Value> =>
   [...map].map(([name, value]) => ({ name, value }));
@@ -158,8 +158,7 @@ export const decodeDiffDetails = ({ evaluation, files, rollback }: DiffDetailsJs
 });
 
 /** Converts an archive's details to JSON. The manifest is left out, because the reply's result already has it. */
-export const encodeArchiveDetails = (read: ParsedArchive | ParsedGroup): ArchiveDetailsJson =>
-  read.kind === 'archive' ? { kind: 'archive', derived: read.derived } : { kind: 'group' };
+export const encodeArchiveDetails = (read: ParsedArchive | ParsedGroup): ArchiveDetailsJson => ({ kind: read.kind });
 
 export const decodeArchiveDetails = (json: ArchiveDetailsJson, { id, manifest }: ArchiveDescription) =>
   ({ ...json, id, manifest }) as ParsedArchive | ParsedGroup;

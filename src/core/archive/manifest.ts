@@ -7,7 +7,6 @@ import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
 import { isKnownValid } from '../spec/validate/precompiled.ts';
-import { getProjectName } from '../state/stack-id.ts';
 import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical-json.ts';
 import { CAVEAT_KINDS, MAX_CAVEAT_LENGTH, MAX_CAVEATS } from './caveats.ts';
 import { COVERAGE_STATUSES, MOUNT_TYPES } from './coverage.ts';
@@ -19,7 +18,7 @@ import { findSchemaError } from './schema-check.ts';
 export const ARCHIVE_FORMAT = 'windlass-archive';
 const GROUP_FORMAT = 'windlass-group';
 /**
- * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
+ * The version of every new manifest of a stack or group. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
  * of payload, 5 adds packed files, 6 adds `contentBytes` and `killed`, and 7 adds dumps, `bootServices` and `ownerBase`.
  * Version 8 adds the format `restic`, the repositories inside a store, `heldStill` and `keptChanging`. Version 9
  * adds `caveats`, 10 adds `unfinishedDeploy`, `orderMs` and `only`, 11 adds `hostnames`, and 12 adds `reason`.
@@ -165,10 +164,6 @@ const requiredFields = {
   madeAtMs: AtMs,
   stack: StackId,
   payloads: Type.Array(Payload, { maxItems: 100_000 }),
-};
-
-/** The fields that an older manifest may lack. `FIELD_DEFAULTS` has their fallback values. */
-const derivableFields = {
   purpose: oneOf(['backup', 'safety']),
   /** The Compose project name. */
   project: Name,
@@ -260,7 +255,6 @@ const derivableFields = {
   windlass: Line,
 };
 
-/** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
   /** Takes the place of `madeAtMs` in the order of archives, if an earlier archive has a later date. */
   orderMs: Type.Optional(Count),
@@ -338,37 +332,30 @@ const optionalFields = {
   ),
 };
 
-const Manifest = Type.Object({ ...requiredFields, ...derivableFields, ...optionalFields }, strict);
+const Manifest = Type.Object({ ...requiredFields, ...optionalFields }, strict);
 export type Manifest = Readonly<Omit<Static<typeof Manifest>, 'payloads'>> & {
   readonly payloads: readonly PayloadRecord[];
 };
 
-export type DerivedField = keyof typeof derivableFields;
-
-/**
- * Fallbacks for missing fields, which the restore planner may replace. `project` is derived from the stack name and
- * `volumes` from the payloads.
- */
-const FIELD_DEFAULTS: Readonly<Record<Exclude<DerivedField, 'project' | 'volumes'>, unknown>> = {
+/** A backup of the controller describes no stack, so its manifest leaves out these fields. */
+const CONTROLLER_FIELDS: Omit<Manifest, 'format' | 'version' | 'madeAtMs' | 'stack' | 'spec' | 'payloads' | 'files'> = {
   purpose: 'backup',
+  project: 'controller',
   group: null,
   node: 'local',
   runtime: 'compose',
   revision: null,
-  spec: {},
   layout: { kind: 'app' },
   app: null,
   vars: {},
   ports: {},
   replicas: {},
   integrate: {},
-  files: [],
   images: [],
+  volumes: [],
   owners: [],
   vault: { keys: [], sealed: null, recipients: [] },
-  // Starting the restored stack twice is the safe default, because loading a database dump needs that. `why` is hashed
-  // into restore digests, so its text must not change.
-  boot: { kind: 'double', why: 'the archive does not say, and in doubt it is booted twice' },
+  boot: { kind: 'single', why: '' },
   restoreJobs: [],
   quiesced: [],
   notCaptured: [],
@@ -394,19 +381,8 @@ const Group = Type.Object(
 );
 export type GroupManifest = Readonly<Static<typeof Group>>;
 
-const StoredManifest = Type.Object(
-  {
-    ...requiredFields,
-    ...optionalFields,
-    ...(Object.fromEntries(
-      Object.entries(derivableFields).map(([key, schema]) => [key, Type.Optional(schema as TSchema)]),
-    ) as Record<string, TSchema>),
-  },
-  strict,
-);
-
 /** The build compiles validators for these schemas in advance. */
-export const MANIFEST_SCHEMAS = { Manifest, StoredManifest, GroupManifest: Group };
+export const MANIFEST_SCHEMAS = { Manifest, GroupManifest: Group };
 type SchemaName = keyof typeof MANIFEST_SCHEMAS;
 
 const findShapeError = (name: SchemaName, value: unknown): string | null =>
@@ -416,8 +392,6 @@ export interface ParsedArchive {
   readonly kind: 'archive';
   readonly id: string;
   readonly manifest: Manifest;
-  /** The fields that an older archive lacks. The restore plan derives and reports each one. */
-  readonly derived: readonly DerivedField[];
 }
 
 export interface ParsedGroup {
@@ -433,31 +407,6 @@ export interface EncodedManifest {
 }
 
 export const computeArchiveId = (bytes: Uint8Array): string => sha256Hex(bytes);
-
-const needsVersion8 = ({ format, restic, heldStill, keptChanging }: PayloadRecord): boolean =>
-  format === 'restic' || restic?.node !== undefined || heldStill !== undefined || keptChanging !== undefined;
-
-/** Returns the oldest version that can describe a new archive, so that as many releases as possible can restore it. */
-export function chooseManifestVersion(
-  payloads: readonly PayloadRecord[],
-  hasReplay: boolean,
-  { hasCaveats = false, hasUnfinishedDeploy = false, isOfParts = false, hasHostnames = false, hasReason = false } = {},
-): number {
-  if (hasReason) return 12;
-  if (hasHostnames) return 11;
-  if (hasUnfinishedDeploy || isOfParts) return 10;
-  if (hasCaveats) return 9;
-  if (payloads.some(needsVersion8)) return 8;
-  return hasReplay || payloads.some(({ ownerBase }) => ownerBase) ? 7 : 6;
-}
-
-/** Gives a manifest its date and order. Only an order that differs from the date needs a newer version. */
-export function dateManifest<Fields extends { readonly version: number }>(
-  fields: Fields,
-  date: Pick<Manifest, 'madeAtMs' | 'orderMs'>,
-): Fields & typeof date {
-  return { ...fields, ...date, version: date.orderMs === undefined ? fields.version : Math.max(fields.version, 10) };
-}
 
 /** Throws a plain Error if the manifest is invalid, because that is a bug in Windlass. */
 export function encodeManifest(manifest: Manifest): EncodedManifest {
@@ -481,8 +430,9 @@ function encode<T>(manifest: T, schema: SchemaName, findError: (manifest: T) => 
  * unsupported, and ARCHIVE_HOSTILE if it is unsafe or inconsistent.
  */
 export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
-  const value = parseCanonicalJson(bytes);
-  const { format, version } = value as { format?: unknown; version?: unknown };
+  const stored = parseCanonicalJson(bytes);
+  const { format, version, stack } = stored as { format?: unknown; version?: unknown; stack?: unknown };
+  const value = stack === 'controller' ? { ...CONTROLLER_FIELDS, ...stored } : stored;
   if (format !== ARCHIVE_FORMAT && format !== GROUP_FORMAT)
     throw new Fault('ARCHIVE_INVALID', 'not a Windlass archive manifest: unknown `format`');
   if (typeof version === 'number' && Number.isSafeInteger(version) && version > MANIFEST_VERSION)
@@ -491,7 +441,7 @@ export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
       `the archive has format version ${version}, but this Windlass supports only versions up to ${MANIFEST_VERSION}`,
     );
   const id = computeArchiveId(bytes);
-  const error = findShapeError(format === GROUP_FORMAT ? 'GroupManifest' : 'StoredManifest', value);
+  const error = findShapeError(format === GROUP_FORMAT ? 'GroupManifest' : 'Manifest', value);
   if (error !== null)
     throw new Fault('ARCHIVE_INVALID', `the manifest is malformed: ${error}`, { data: { archive: id } });
   if (format === GROUP_FORMAT) {
@@ -499,30 +449,10 @@ export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
     throwIfHostile(findGroupError(manifest), id);
     return { kind: 'group', id, manifest };
   }
-  const stored = value as Partial<Manifest> & Pick<Manifest, 'stack' | 'payloads'>;
-  const derived = (Object.keys(derivableFields) as DerivedField[]).filter((field) => !Object.hasOwn(stored, field));
-  const project = stored.project ?? getProjectName(stored.stack);
-  const volumes = stored.volumes ?? deriveVolumes(project, stored.payloads);
-  const defaults = { ...FIELD_DEFAULTS, project, volumes };
-  const filled = Object.fromEntries(derived.map((field) => [field, structuredClone(defaults[field])]));
-  const manifest = { ...stored, ...filled } as Manifest;
+  const manifest = value as Manifest;
   throwIfHostile(findArchiveError(manifest), id);
-  return { kind: 'archive', id, manifest, derived };
+  return { kind: 'archive', id, manifest };
 }
-
-/** Volume payloads are named after their volume key. Volumes without a payload cannot be derived. */
-const deriveVolumes = (project: string, payloads: Manifest['payloads']): Manifest['volumes'][number][] =>
-  payloads
-    .filter(({ kind }) => kind === 'volume')
-    .map(({ name }) => ({
-      key: name,
-      name: `${project}_${name}`,
-      external: false,
-      driver: 'local',
-      driverOpts: {},
-      labels: {},
-      payload: name,
-    }));
 
 function throwIfHostile(error: string | null, archive: string): void {
   if (error !== null) throw new Fault('ARCHIVE_HOSTILE', `the manifest ${error}`, { data: { archive } });
@@ -588,8 +518,8 @@ const listFileBlobs = (manifest: Manifest): readonly BlobRef[] => [
 function findArchiveError(manifest: Manifest): string | null {
   return (
     findBlobError(manifest) ??
-    findVersionError(manifest) ??
-    manifest.payloads.map((payload) => findPayloadError(payload, manifest.version)).find(Boolean) ??
+    findPartError(manifest) ??
+    manifest.payloads.map(findPayloadError).find(Boolean) ??
     findReferenceError(manifest) ??
     findDumpError(manifest) ??
     findProjectError(manifest)
@@ -602,25 +532,15 @@ function findBlobError(manifest: Manifest): string | null {
   return manifest.vault.keys.length > 0 && !manifest.vault.sealed ? 'lists vault keys without their values' : null;
 }
 
-function findVersionError(manifest: Manifest): string | null {
-  const { version, caveats, unfinishedDeploy, only, purpose } = manifest;
-  if (version < 5 && listPacks(manifest).length > 0) return 'has packed files, which its version does not support';
-  if (version < 9 && caveats) return 'has caveats, which its version does not support';
-  if (version < 10 && unfinishedDeploy) return 'names an unfinished deploy, which its version does not support';
-  if (version < 11 && manifest.hostnames) return 'has host names, which its version does not support';
-  if (version < 12 && manifest.reason) return 'has a reason, which its version does not support';
-  const mayBePart = version >= 10 && purpose === 'safety';
-  return only && !mayBePart ? 'holds only a part of its stack, which its version or purpose does not allow' : null;
-}
+const findPartError = ({ only, purpose }: Manifest): string | null =>
+  only && purpose !== 'safety' ? 'holds only a part of its stack, which its purpose does not allow' : null;
 
-function findPayloadError(payload: PayloadRecord, version: number): string | null {
+function findPayloadError(payload: PayloadRecord): string | null {
   const { kind, format, blob, plainDigest, plainBytes, restic } = payload;
   const name = JSON.stringify(payload.name);
   if (!hasSafeName(payload)) return `has a payload with an unsafe path: ${name}`;
   const isOneFile = (kind === 'file' || kind === 'host') && payload.entries.count === 2;
   if (payload.file !== undefined && !isOneFile) return `has a payload that is not a single file: ${name}`;
-  if ((format === 'tar' && version < 2) || (needsVersion8(payload) && version < 8))
-    return `has a payload format that its version does not support: ${name}`;
   const isPlain = format === 'tar' || format === 'raw';
   if (isPlain && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
     return `has an uncompressed payload that does not match its blob: ${name}`;
@@ -646,12 +566,11 @@ function findProjectError({ files, app, layout }: Manifest): string | null {
 }
 
 /** Dumps and databases must match, because an empty data directory must never be restored without its dump. */
-function findDumpError({ version, payloads, databases = [], bootServices, boot }: Manifest): string | null {
+function findDumpError({ payloads, databases = [], bootServices, boot }: Manifest): string | null {
   const dumps = payloads.flatMap(({ kind, name }) => (kind === 'dump' ? name : []));
   const services = databases.map(({ service }) => service);
   if (JSON.stringify(dumps) !== JSON.stringify(services)) return 'has dumps that do not match its databases';
   if (dumps.length === 0 && !bootServices && payloads.every(({ rebuilt }) => !rebuilt)) return null;
-  if (version < 7) return 'has dumps, which its version does not support';
   const isReplayed = boot.kind === 'double' && bootServices && dumps.every((name) => bootServices.includes(name));
   return isReplayed ? null : 'has dumps that its first boot would not replay';
 }

@@ -1,6 +1,6 @@
 // Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
 
-import { dateManifest, encodeGroup, type GroupManifest } from '../../core/archive/manifest.ts';
+import { encodeGroup, MANIFEST_VERSION } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import { takeNextOrder } from '../../state/archive-order.ts';
 import { isInInventory } from '../../state/inventory.ts';
@@ -51,9 +51,10 @@ export async function backupGroup(
       const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };
       state.archive.groupBackups.put(runId, progress);
     }
-    const manifest: Omit<GroupManifest, 'madeAtMs'> = {
+    const { bytes } = encodeGroup({
       format: 'windlass-group',
-      version: 1,
+      version: MANIFEST_VERSION,
+      ...takeNextOrder(ctx.deps),
       group,
       members: members.map(({ stack, archive }) => ({ stack, archive })),
       edges: stacks.flatMap((consumer) =>
@@ -64,8 +65,7 @@ export async function backupGroup(
         })),
       ),
       windlass: settings.version,
-    };
-    const { bytes } = encodeGroup(dateManifest(manifest, takeNextOrder(ctx.deps)));
+    });
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
     return { archive, members, ...(members.some(({ partial }) => partial) ? { partial: true } : {}) };
   } finally {

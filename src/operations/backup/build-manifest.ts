@@ -5,10 +5,9 @@ import type { Hostnames } from '../../core/archive/caveats.ts';
 import { limitCaveats, type RestoreCaveat } from '../../core/archive/caveats.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import {
-  chooseManifestVersion,
   type DatabaseRecord,
-  dateManifest,
   type FileRecord,
+  MANIFEST_VERSION,
   type Manifest,
   type ManifestVar,
 } from '../../core/archive/manifest.ts';
@@ -113,15 +112,10 @@ export async function prepareManifest(
   for (const name of applied?.failedOneShots ?? [])
     if (desired.swarm || !isOptionalOneShot(await resolved.project(), name)) failedOneShots.push(name);
   const date = takeNextOrder(deps);
-  const describe = (records: readonly PayloadRecord[], project: StoredProject): Omit<Manifest, 'madeAtMs'> => ({
+  return (records, project) => ({
     format: 'windlass-archive',
-    version: chooseManifestVersion(records, hasReplay, {
-      hasCaveats: caveats.length > 0,
-      hasHostnames,
-      hasReason: isUpdateReason(reason),
-      hasUnfinishedDeploy: Boolean(unfinishedDeploy),
-      isOfParts: capture.only !== undefined,
-    }),
+    version: MANIFEST_VERSION,
+    ...date,
     stack: stack.name,
     payloads: [...records],
     purpose: contents.purpose,
@@ -166,7 +160,6 @@ export async function prepareManifest(
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
   });
-  return (records, project) => dateManifest(describe(records, project), date);
 }
 
 /** The fields from which a restore writes the Stack document. */

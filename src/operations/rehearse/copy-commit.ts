@@ -62,7 +62,6 @@ export async function putCopyCommit(
       ...(await describeDeclaration(live, revision, hostFiles.length > 0)),
       app: app && { name: app.name, version: app.version, catalog: { origin: app.origin, directory: '' }, source: [] },
     },
-    derived: [],
     files: [...(app ? listAppFiles(snapshot, app) : listProjectFiles(revision)), ...hostFiles],
     target,
     overrides: {

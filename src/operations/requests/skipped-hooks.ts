@@ -14,7 +14,6 @@ import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { ignoreUnresolved } from '../resolve/invalid-stack.ts';
 import { collectStackFiles } from '../restore/plan/synthetic-stack.ts';
 import { RESTORE_PHASES } from '../restore/skip-hooks.ts';
-import { readCurrentFleet } from '../source/current-fleet.ts';
 
 type Hooks = Readonly<Partial<Record<string, readonly unknown[]>>>;
 
@@ -61,18 +60,15 @@ const describePhases = (stack: string, phases: readonly HookPhase[], sources: re
 /** Returns the hooks of the archived app, if there is one, and then those of the stack. */
 async function readArchivedHooks(
   ctx: OperationContext,
-  { manifest, derived }: ParsedArchive,
+  { manifest }: ParsedArchive,
   signal: AbortSignal,
 ): Promise<readonly Hooks[]> {
-  // The restore of an archive that lacks the declaration takes it from git.
-  if (derived.includes('spec') || derived.includes('app'))
-    return [(await readCurrentFleet(ctx))?.fleet.stacks.get(manifest.stack)?.hooks ?? {}];
   const own = (manifest.spec['hooks'] ?? {}) as Hooks;
   if (manifest.app === null) return [own];
   const { store } = requireArchiveTools(ctx.deps).archives;
-  const input = { ctx, manifest: { ...manifest, files: [] }, derived, live: null, archives: store, signal };
+  const input = { ctx, manifest: { ...manifest, files: [] }, archives: store, signal };
   const path = `apps/${manifest.app.name}/app.yaml`;
-  const file = (await collectStackFiles(input, null, true)).find((candidate) => candidate.path === path);
+  const file = (await collectStackFiles(input, true)).find((candidate) => candidate.path === path);
   if (!file?.blob) return [own];
   const bytes = file.isPacked
     ? await new PackReader(store).read(file.blob, file.oid)

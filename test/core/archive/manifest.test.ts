@@ -2,8 +2,6 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { canonicalBytes } from '../../../src/core/archive/canonical-json.ts';
 import {
-  chooseManifestVersion,
-  computeArchiveId,
   encodeGroup,
   encodeManifest,
   listManifestBlobs,
@@ -14,6 +12,7 @@ import {
 } from '../../../src/core/archive/manifest.ts';
 import { describeTree } from '../../../src/core/archive/payload.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { encodeEntry, parseEntry } from '../../../src/core/self-backup/entry.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from './sample.ts';
 
 const describeFault = (read: () => unknown): string => {
@@ -33,7 +32,7 @@ describe('a manifest', () => {
   it('round-trips, with the SHA-256 of its bytes as its ID', () => {
     const { id, bytes } = encodeManifest(sampleManifest());
     expect(id).toBe(createHash('sha256').update(bytes).digest('hex'));
-    expect(readManifest(bytes)).toEqual({ kind: 'archive', id, manifest: sampleManifest(), derived: [] });
+    expect(readManifest(bytes)).toEqual({ kind: 'archive', id, manifest: sampleManifest() });
   });
 
   it('has the same ID regardless of field order', () => {
@@ -64,7 +63,7 @@ describe('a manifest', () => {
     const { bytes } = encodeManifest(
       sampleManifest({ payloads: [...payloads, bind('.'), bind('./data'), bind('conf/a')] }),
     );
-    expect(readManifest(bytes)).toMatchObject({ kind: 'archive', derived: [] });
+    expect(readManifest(bytes)).toMatchObject({ kind: 'archive' });
   });
 
   it('cannot be encoded if it is invalid', () => {
@@ -74,35 +73,13 @@ describe('a manifest', () => {
   });
 });
 
-describe('an older manifest', () => {
-  it('reports which fields were derived', () => {
-    const bytes = canonicalBytes(without('vars', 'ports', 'project', 'boot', 'vault'));
-    const read = readManifest(bytes);
-    expect(read).toMatchObject({
-      kind: 'archive',
-      derived: ['project', 'vars', 'ports', 'vault', 'boot'],
-      manifest: { project: 'sso', vars: {}, boot: { kind: 'double' } },
-    });
-    expect(read.id).toBe(computeArchiveId(bytes));
-  });
+it.each(Object.keys(sampleManifest()))('refuses a manifest without %s', (field) => {
+  expect(readValue(without(field))).toMatch(/^ARCHIVE_INVALID/);
+});
 
-  it('derives missing volumes from the volume payloads', () => {
-    const read = readManifest(canonicalBytes(without('volumes')));
-    expect(read).toMatchObject({
-      derived: ['volumes'],
-      manifest: { volumes: [{ key: 'data', name: 'sso_data', external: false, driver: 'local', payload: 'data' }] },
-    });
-  });
-
-  it('needs only the required fields', () => {
-    const { format, version, madeAtMs, stack, payloads } = sampleManifest();
-    const read = readManifest(canonicalBytes({ format, version, madeAtMs, stack, payloads }));
-    expect(read.kind === 'archive' && read.derived).toHaveLength(Object.keys(sampleManifest()).length - 5);
-  });
-
-  it.each(['format', 'version', 'madeAtMs', 'stack', 'payloads'])('is invalid without %s', (field) => {
-    expect(readValue(without(field))).toMatch(/^ARCHIVE_INVALID/);
-  });
+it("reads the short manifest of a controller's backup", () => {
+  const entry = { generation: 2, madeAtMs: 5, blob: blobOf('sealed') };
+  expect(parseEntry('one', encodeEntry('one', entry))).toMatchObject(entry);
 });
 
 describe('a payload in a restic repository', () => {
@@ -130,52 +107,18 @@ describe('a payload in a restic repository', () => {
   ])('%s is refused', (_, change, code) => {
     expect(readValue(sample(change))).toMatch(new RegExp(`^${code} `));
   });
-
-  it('is rejected in a version 1 manifest', () => {
-    expect(readValue({ ...sample({}), version: 1 })).toMatch(/^ARCHIVE_HOSTILE /);
-  });
 });
 
 describe('a folder that restic has walked', () => {
   const restic = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64), node: 'edge' };
   const payload = { ...payloadOf('data', 'x'), ...describeTree(restic, 2, 5) };
-  const read = (change: object, version = 8) =>
-    readValue(sampleManifest({ version, payloads: [{ ...payload, ...change }] }));
+  const read = (change: object) => readValue(sampleManifest({ payloads: [{ ...payload, ...change }] }));
 
-  it('needs version 9 for caveats', () => {
+  it('round-trips with caveats and host names', () => {
     const caveats = [{ service: 'mq', kind: 'hostname' as const, message: 'starts empty', cure: 'set the name' }];
-    const version = chooseManifestVersion([payload], false, { hasCaveats: true });
-    expect(readManifest(encodeManifest({ ...sampleManifest(), version, caveats }).bytes).manifest).toMatchObject({
-      version: 9,
-      caveats,
-    });
-    expect(() => encodeManifest({ ...sampleManifest(), version: 8, caveats })).toThrow('caveats');
-  });
-
-  it('needs version 12 for the reason of a backup before an update', () => {
-    expect(chooseManifestVersion([payload], false, { hasHostnames: true, hasReason: true })).toBe(12);
-    expect(() => encodeManifest({ ...sampleManifest(), version: 11, reason: 'update' })).toThrow('reason');
-  });
-
-  it('needs version 11 for host names', () => {
-    const hostnames = { mq: '0123456789ab' };
-    expect(chooseManifestVersion([payload], false, { hasHostnames: true })).toBe(11);
-    expect(() => encodeManifest({ ...sampleManifest(), version: 10, hostnames })).toThrow('host names');
-    expect(() => encodeManifest({ ...sampleManifest(), version: 11, hostnames: { mq: 'other' } })).toThrow();
-  });
-
-  it('needs version 10 for an unfinished deploy', () => {
-    const unfinishedDeploy = { revision: 'a'.repeat(40), oneShots: ['migrate'] };
-    expect(chooseManifestVersion([payload], false, { hasCaveats: true, hasUnfinishedDeploy: true })).toBe(10);
-    expect(() => encodeManifest({ ...sampleManifest(), version: 9, unfinishedDeploy })).toThrow('unfinished deploy');
-  });
-
-  it('needs version 8, which no other archive gets', () => {
-    expect(chooseManifestVersion([payload], false)).toBe(8);
-    expect(chooseManifestVersion([payloadOf('data', 'x')], true)).toBe(7);
-    expect(chooseManifestVersion([payloadOf('data', 'x')], false)).toBe(6);
-    expect(() => encodeManifest(sampleManifest({ version: 8, payloads: [payload] }))).not.toThrow();
-    expect(read({}, 7)).toMatch(/^ARCHIVE_HOSTILE /);
+    const manifest = sampleManifest({ payloads: [payload], caveats, hostnames: { mq: '0123456789ab' } });
+    expect(readManifest(encodeManifest(manifest).bytes).manifest).toEqual(manifest);
+    expect(() => encodeManifest({ ...manifest, hostnames: { mq: 'other' } })).toThrow('hostnames');
   });
 
   it('is refused with another tree ID than its digest, or a node that is a path', () => {

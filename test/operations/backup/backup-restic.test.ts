@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { withRepository } from '../../../src/adapters/archive/with-repository.ts';
+import { MANIFEST_VERSION } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
@@ -130,7 +131,7 @@ describe('a backup into a repository', () => {
     expect(state()).toBe('running');
     const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     expect(read.manifest).toMatchObject({
-      version: 6,
+      version: MANIFEST_VERSION,
       payloads: [
         { name: 'data', format: 'tar', restic: { repository: 'a'.repeat(64) } },
         { name: 'spool', format: 'tar+zstd' },

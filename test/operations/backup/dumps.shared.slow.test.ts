@@ -134,11 +134,11 @@ async function deployShop(settings: object, dataSource = 'data', mediaSource = '
 
 it('names a subscription in the archive, the warnings, the event and the plan of a restore', async () => {
   const shop = await deployShop(DATABASES);
-  expect((await shop.backUp()).manifest.version).toBe(7);
+  expect((await shop.backUp()).manifest.caveats).toBeUndefined();
   shop.server.inspect += `subscription ${toHex('shop', 'feed')} t\n`;
   const { archive, manifest } = await shop.backUp();
   const cure = expect.stringContaining('ALTER SUBSCRIPTION');
-  expect(manifest).toMatchObject({ version: 9, caveats: [{ service: 'db', kind: 'subscription', cure }] });
+  expect(manifest).toMatchObject({ caveats: [{ service: 'db', kind: 'subscription', cure }] });
   expect(shop.note).toHaveBeenCalledWith(cure);
   expect(shop.sim.deps.store.events({ limit: 100 })).toContainEqual(
     expect.objectContaining({ reason: 'BackedUp', level: 'warning', message: cure }),
@@ -244,7 +244,7 @@ describe("a stack's dump jobs", () => {
     const shop = await deployShop({ backup: JOBS });
     expect(await shop.validate()).toEqual([]);
     const { manifest } = await shop.backUp();
-    expect(manifest).toMatchObject({ version: 7, bootServices: ['db'], restoreJobs: ['load'] });
+    expect(manifest).toMatchObject({ bootServices: ['db'], restoreJobs: ['load'] });
     expect(listVolumesToCreate(manifest).map(({ key }) => key)).toEqual(['data', 'dump']);
     expect(manifest.payloads[0]?.rebuilt?.paths).toEqual(['']);
     expect(describeLiveData(manifest)).toEqual([]);
@@ -299,7 +299,6 @@ describe('a declared database', () => {
     expect(manifest.databases).toMatchObject([{ service: 'db', tables: [{ name: 'shop.public.orders', rows: 2 }] }]);
     expect(manifest.quiesced).toContainEqual({ service: 'db', how: 'none' });
     expect(describeLiveData(manifest)).toEqual([]);
-    expect(() => encodeManifest({ ...manifest, version: 6 })).toThrow();
     expect(() => encodeManifest({ ...manifest, databases: [] })).toThrow();
   });
 
@@ -415,11 +414,11 @@ describe('a declared database', () => {
     expect(shop.listProofContainers()).toEqual([]);
   });
 
-  it('is stopped despite `quiesce: none` if it cannot be dumped, in an archive that older releases read', async () => {
+  it('is stopped despite `quiesce: none` if it cannot be dumped', async () => {
     const shop = await deployShop({ ...DATABASES, backup: { quiesce: { db: 'none' } } });
     shop.server.inspect = 'obstacle it is a standby\n';
     const { manifest } = await shop.backUp();
-    expect(manifest.version).toBe(6);
+    expect(manifest.databases).toBeUndefined();
     expect(manifest.quiesced).toContainEqual({ service: 'db', how: 'stop' });
     expect(shop.note).toHaveBeenCalledWith(expect.stringContaining('it is a standby'));
   });

@@ -5,9 +5,9 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../../../src/adapters/archive/export-import.ts';
 import { showArchive } from '../../../src/app/backups/list.ts';
-import { canonicalBytes, sha256Hex } from '../../../src/core/archive/canonical-json.ts';
+import { sha256Hex } from '../../../src/core/archive/canonical-json.ts';
 import { FilePacker } from '../../../src/core/archive/file-pack.ts';
-import { encodeGroup, readManifest } from '../../../src/core/archive/manifest.ts';
+import { encodeGroup } from '../../../src/core/archive/manifest.ts';
 import { SEALED_PREFIX } from '../../../src/core/archive/sealed-path.ts';
 import { ArchiveSource } from '../../../src/operations/archive/archive-source.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
@@ -62,10 +62,7 @@ describe('an archive of many project files', () => {
     expect([few.version, few.files.length, few.packedFiles]).toEqual([6, 4, undefined]);
 
     const { manifest } = await backUp(await deploy(SITE, world));
-    expect(manifest).toMatchObject({ version: 6, files: [], packedFiles: { count: MAX_UNPACKED_FILES + 1 } });
-    expect(() => readManifest(canonicalBytes({ ...manifest, version: 4 }))).toThrow(
-      expect.objectContaining({ code: 'ARCHIVE_HOSTILE' }),
-    );
+    expect(manifest).toMatchObject({ files: [], packedFiles: { count: MAX_UNPACKED_FILES + 1 } });
   });
 
   it('lists every file on request, and is otherwise shown without its packs', async () => {

@@ -54,7 +54,6 @@ it('records the unfinished deploy', async () => {
   const { world, archive, revision } = await backUp({ hasFailed: true });
   const manifest = await readManifest(world, archive);
   expect(manifest.unfinishedDeploy).toEqual({ revision, oneShots: ['migrate'] });
-  expect(manifest.version).toBe(10);
 });
 
 describe.each(['marked', 'unmarked'])('the %s archive', (kind) => {
@@ -95,7 +94,6 @@ it('does not get past a one-shot if no other version has touched the data', asyn
   const { world, archive } = await backUp({ hasFailed: false });
   const manifest = await readManifest(world, archive);
   expect(manifest.unfinishedDeploy).toBeUndefined();
-  expect(manifest.version).toBe(6);
   expect(await runDrill(world)).toMatchObject({ outcome: 'inconclusive', code: 'ONE_SHOT_FAILED' });
   expect((await faultOf(run(world, await planned(world, { archive, target: 'copy' })))).code).toBe('ONE_SHOT_FAILED');
 });

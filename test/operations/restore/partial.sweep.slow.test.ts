@@ -64,11 +64,10 @@ it('replaces and reads only the chosen data, under the deployed version and its 
   for (const { blob } of others) expect(readBlob.mock.calls.map(([digest]) => digest)).not.toContain(blob.digest);
   expect(state.volume.retained.list()).toMatchObject([{ name: 'shop_rows_before_g1' }]);
 
-  // Neither archive may pass for the stack's last state, and earlier releases must refuse the safety archive.
+  // Neither archive may pass for the stack's last state.
   expect(findLastRestore(state, 'shop')).toBeUndefined();
   expect(state.stack.lastBackups.get('shop')?.archive).toBe(archive);
   expect(await readManifest(world, safety)).toMatchObject({
-    version: 10,
     only: ['rows'],
     payloads: [{ name: 'rows' }],
   });

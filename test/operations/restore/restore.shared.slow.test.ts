@@ -789,51 +789,13 @@ describe('an unusable or incomplete archive', () => {
     writeFileSync(join(blobs, folder, name), 'x');
     expect((await faultOf(planned(world, { archive }))).code).toBe('ARCHIVE_DAMAGED');
   });
-
-  it('from an older version is completed from git, and the plan reports that', async () => {
-    const { world } = await deployShop();
-    const archive = await world.archive('shop', {
-      volumes: { data: 'older data' },
-      without: ['spec', 'vars', 'files', 'layout', 'boot', 'replicas'],
-    });
-    const plan = await planned(world, { archive });
-    expect(plan.lines.join('\n')).toMatch(/`files`.*current declaration of stack shop/);
-    expect(plan.boot.kind).toBe('double');
-    await run(world, plan);
-    expect(world.readMount('shop-web-1', '/data')).toBe('older data');
-  });
 });
 
-describe('an archive with unlisted or unmounted payloads', () => {
-  it('restores every volume payload even without a `volumes` field', async () => {
-    const { world } = await deployShop();
-    const archive = await world.archive('shop', {
-      volumes: { data: 'older data', cache: 'older cache' },
-      without: ['volumes'],
-    });
-    const plan = await planned(world, { archive });
-    expect(plan.lines).toContainEqual(expect.stringMatching(/`volumes`.*`local`/));
-    await run(world, plan);
-    expect(world.readMount('shop-web-1', '/data')).toBe('older data');
-    expect(world.readMount('shop-web-1', '/cache')).toBe('older cache');
-  });
-
-  it('is rejected without a `volumes` field if a first boot could mount a live volume', async () => {
-    const { world } = await deployShop();
-    const archive = await world.archive('shop', {
-      volumes: { data: 'older data' },
-      without: ['volumes'],
-      change: DOUBLE,
-    });
-    const fault = await faultOf(planned(world, { archive }));
-    expect(fault).toMatchObject({ code: 'ARCHIVE_INVALID', data: { volume: 'cache' } });
-  });
-
+describe('an archive with unmounted payloads', () => {
   it.each([
     ['the project folder', { folders: { '.': 'all of it' } }, '.'],
     ['an unmounted folder', { folders: { 'stacks/shop/gone': 'lost' } }, 'stacks/shop/gone'],
     ['an undeclared volume', { volumes: { data: 'old', gone: 'lost' } }, 'gone'],
-    ['an undeclared, unlisted volume', { volumes: { gone: 'lost' }, without: ['volumes' as const] }, 'gone'],
   ])('is rejected during planning: %s', async (_, content, name) => {
     const { world } = await deployShop();
     const archive = await world.archive('shop', { volumes: { data: 'old' }, ...content });

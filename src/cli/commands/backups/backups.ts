@@ -6,7 +6,6 @@ import { describeFailedDrill } from '../../../core/archive/failed-drill.ts';
 import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
 import { describeTables } from '../../../core/databases/tables.ts';
 import { oneLine } from '../../../core/escape-text.ts';
-import { Fault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { matchStackAddress } from '../../../core/state/stack-address.ts';
@@ -137,11 +136,7 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
   const isUnknown = published !== null || (store === undefined && isUnused);
   return {
     isUnknown,
-    archives: await app.backups.list({ store, stack, allStores: store === undefined }).catch((error: unknown) => {
-      // A controller up to 0.4.0 refuses `allStores`. Without the flag, only the note on removed archives needs it.
-      if (!isRemote || flags['all-stores'] || !(error instanceof Fault && error.code === 'USAGE')) throw error;
-      return app.backups.list({ store, stack });
-    }),
+    archives: await app.backups.list({ store, stack, allStores: store === undefined }),
     replicas: store === undefined ? await app.backups.replicas() : [],
     nowMs: app.system.nowMs(),
     emptyMessage: isUnknown
@@ -220,7 +215,7 @@ export const show: Command = {
       );
       return EXIT.done;
     }
-    const { manifest, derived } = read;
+    const { manifest } = read;
     const uncovered = describeUncoveredData(manifest);
     io.print(
       [
@@ -249,9 +244,6 @@ export const show: Command = {
         ...listCaveats(manifest).map((caveat) => `warning    ${oneLine(formatRestoreCaveat(caveat))}`),
         ...(uncovered.length > 0
           ? [`partial    a restore does not bring back everything: ${oneLine(uncovered.join('; '))}`]
-          : []),
-        ...(derived.length > 0
-          ? [`derived    ${derived.join(', ')}: not recorded by the older version that created this archive`]
           : []),
       ].join('\n'),
     );

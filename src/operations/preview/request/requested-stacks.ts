@@ -59,7 +59,7 @@ async function loadArchived(
   const { stack, target = stack } = request;
   const { archives } = requireArchiveTools(real.deps);
   const archive = await readArchive(archives, request.archive);
-  const { id, manifest, derived } = archive;
+  const { id, manifest } = archive;
   assertMatchingArchive(real.deps, request, manifest);
   assertWholeArchive(archive);
   const { synthetic } = await buildSyntheticStack({
@@ -67,7 +67,6 @@ async function loadArchived(
     isPreview: true,
     archive: id,
     manifest: { ...manifest, files: manifest.files.filter((file) => !isSealedFile(file)) },
-    derived,
     target,
     overrides: request,
     live,

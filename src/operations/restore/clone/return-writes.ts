@@ -1,5 +1,5 @@
 // Brings the data that the target of a failed move has written back to the source.
-import { chooseManifestVersion, dateManifest, encodeManifest } from '../../../core/archive/manifest.ts';
+import { encodeManifest, MANIFEST_VERSION } from '../../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { takeNextOrder } from '../../../state/archive-order.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
@@ -69,9 +69,7 @@ async function composeReturnArchive(ctx: OperationContext, moved: string, rescue
     return after.plainDigest === before.plainDigest ? before : after;
   });
   if (payloads.every((payload, index) => payload === manifest.payloads[index])) return null;
-  const version = Math.max(manifest.version, chooseManifestVersion(payloads, false));
-  const { bytes } = encodeManifest(
-    dateManifest({ ...manifest, version, payloads, purpose: 'safety' as const }, takeNextOrder(ctx.deps)),
-  );
+  const date = takeNextOrder(ctx.deps);
+  const { bytes } = encodeManifest({ ...manifest, ...date, version: MANIFEST_VERSION, payloads, purpose: 'safety' });
   return archives.store.putManifest(bytes, archives.sign(bytes));
 }

@@ -47,7 +47,6 @@ export async function buildDeployedCommit(
       privateVolumes: [...(privateData?.volumes ?? [])],
       privatePaths: [...(privateData?.paths ?? [])],
     },
-    derived: [],
     files: [...(app ? listAppFiles(snapshot, app) : listProjectFiles(subject)), ...hostFiles],
     target: stack.name,
     overrides: {},

@@ -15,7 +15,7 @@ import { liesInside } from './stack-parts.ts';
 
 export async function planFileRecords(
   ctx: OperationContext,
-  { archive: { manifest, derived }, next, parts, chosen }: PartsReview,
+  { archive: { manifest }, next, parts, chosen }: PartsReview,
   signal: AbortSignal,
 ): Promise<PartialRestore['files']> {
   const isRestored = (file: string): boolean => {
@@ -25,7 +25,7 @@ export async function planFileRecords(
   const deployed = next.subject.stack.files.filter(({ path, isSealed }) => !isSealed && isRestored(path));
   if (deployed.length === 0) return {};
   const archives = requireArchiveTools(ctx.deps).archives.store;
-  const files = await collectStackFiles({ ctx, manifest, derived, live: null, archives, signal }, null, false);
+  const files = await collectStackFiles({ ctx, manifest, archives, signal }, false);
   const archived = new Map(files.filter(({ sealed }) => !sealed).map((file) => [file.path, file]));
   return Object.fromEntries(
     deployed.map((file) => {

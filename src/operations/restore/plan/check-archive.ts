@@ -2,7 +2,6 @@
 
 import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
-import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { findDamage } from '../../../state/store-memory.ts';
@@ -99,20 +98,4 @@ export async function assertStageable(
     if (obstacle) throw new Fault('PAYLOAD_NO_WAY', `cannot restore the folders of ${target}: ${obstacle}`);
   }
   if (!deps.settings.plansQuickly) await assertRestorableEntries(archives, archives.store, manifest, signal);
-}
-
-/**
- * A first boot rebuilds volumes that have no payload. If the manifest does not list them, it could mount the live ones.
- */
-export function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVolume[]): void {
-  if (manifest.boot.kind !== 'double') return;
-  const unlisted = declared.find(
-    ({ key, external }) => !external && manifest.volumes.every((volume) => volume.key !== key),
-  );
-  if (unlisted !== undefined)
-    throw new Fault(
-      'ARCHIVE_INVALID',
-      `cannot tell whether the first boot must rebuild volume ${unlisted.key}: the archive has neither its data nor a \`volumes\` field`,
-      { data: { volume: unlisted.key } },
-    );
 }

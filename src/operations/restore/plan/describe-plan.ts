@@ -31,7 +31,7 @@ export async function describeRestorePlan(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { target } = plan;
-  const bytes = listManifestBlobs({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
+  const bytes = listManifestBlobs({ kind: 'archive', id: plan.archive, manifest }).reduce(
     (sum, blob) => sum + blob.sizeBytes,
     0,
   );

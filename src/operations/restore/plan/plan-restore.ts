@@ -36,7 +36,6 @@ import {
   assertMatchingArchive,
   assertStageable,
   assertWholeArchive,
-  rejectUnlistedVolumes,
   verifyBlobs,
 } from './check-archive.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
@@ -183,7 +182,7 @@ async function renderStack(
   keptImages?: SyntheticCommit['keptImages'],
 ): Promise<RenderedRestore | string> {
   const { request, ctx, placement, placed, backup, signal } = checked;
-  const { id, manifest, derived } = checked.archive;
+  const { id, manifest } = checked.archive;
   const { target } = placed;
   const { deps } = ctx;
   const { store, state } = deps;
@@ -201,7 +200,6 @@ async function renderStack(
     ctx,
     archive: id,
     manifest: { ...manifest, files: await selectArchivedFiles(deps, manifest, request, signal) },
-    derived,
     target,
     overrides: request,
     live,
@@ -273,7 +271,7 @@ async function findObstacle(
 async function draftPlan(rendered: RenderedRestore, members: readonly RestoredArchive[]): Promise<DraftPlan> {
   const { request, nodeCtx, ctx, planCtx, placed, parts, signal } = rendered;
   const { synthetic, commit, staged, evaluated, archivedImages } = rendered;
-  const { id, manifest, derived } = rendered.archive;
+  const { id, manifest } = rendered.archive;
   const { target } = placed;
   const { deps } = ctx;
   const {
@@ -281,7 +279,6 @@ async function draftPlan(rendered: RenderedRestore, members: readonly RestoredAr
     folders,
     lines: skipped,
   } = await matchStaging(planCtx, staged, manifest, evaluated, request, signal);
-  if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, evaluated.resolved.desired.volumes);
   // With `plansQuickly`, no image is copied from the original's node, so on another node a missing image is no error.
   if (!deps.settings.plansQuickly || getNodeName(manifest.stack) === ctx.node.name)
     await obtainArchivedImages(ctx, evaluated, synthetic.keptImages ? undefined : archivedImages, signal);

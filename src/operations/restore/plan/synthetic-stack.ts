@@ -2,13 +2,7 @@
 // Such a commit exists only in Windlass's state, and lets the restored stack be deployed like one from git.
 
 import { readArchivedHostnames } from '../../../core/archive/caveats.ts';
-import {
-  type DerivedField,
-  type FileRecord,
-  findFileError,
-  type Manifest,
-  type ManifestVar,
-} from '../../../core/archive/manifest.ts';
+import { type FileRecord, findFileError, type Manifest, type ManifestVar } from '../../../core/archive/manifest.ts';
 import { checkArchivePath } from '../../../core/archive/safe-path.ts';
 import { findHostPathOf, SEALED_PREFIX } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -29,7 +23,6 @@ import { readArchiveBlob } from '../../archive/read-archive.ts';
 import { openContent } from '../../archive/sealed-content.ts';
 import { computeBlobOid, createSyntheticFile } from '../../archive/synthetic-commit.ts';
 import type { OperationContext } from '../../context.ts';
-import { listBundledFiles } from '../../resolve/proxy-trust.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { mergePortOverrides } from './overrides.ts';
@@ -39,7 +32,6 @@ export interface SyntheticStackInput {
   readonly ctx: OperationContext;
   readonly archive: string;
   readonly manifest: Manifest;
-  readonly derived: readonly DerivedField[];
   readonly target: string;
   readonly overrides: RestoreOverrides;
   /** The current fleet, or null if no commit is available. */
@@ -68,27 +60,18 @@ const FLEET_FILES = ['fleet.yaml', 'fleet.yml'];
 const DEFAULT_COMPOSE = /^(?:docker-)?compose\.ya?ml$/;
 
 export async function buildSyntheticStack(input: SyntheticStackInput): Promise<SyntheticStack> {
-  const { manifest, target, overrides, live } = input;
+  const { manifest, target, overrides } = input;
   const lines: string[] = [];
-  const declared = live?.fleet.stacks.get(manifest.stack) ?? null;
-  const isMissing = (field: DerivedField): boolean => input.derived.includes(field);
-  for (const field of input.derived)
-    if (DERIVED_FROM_FLEET.has(field) && declared)
-      lines.push(`the archive has no \`${field}\` field: using the current declaration of stack ${manifest.stack}`);
-    else
-      lines.push(`the archive has no \`${field}\` field: assuming ${DEFAULT_DESCRIPTIONS[field] ?? 'an empty value'}`);
-
-  const isApp =
-    isMissing('app') && isMissing('layout') && declared ? declared.layout.kind === 'app' : manifest.app !== null;
-  const integrate = resolveIntegrations(manifest, isMissing('integrate') ? declared : null, overrides);
-  const stackFiles = input.files ?? (await collectStackFiles(input, declared, isApp));
+  const isApp = manifest.app !== null;
+  const integrate = resolveIntegrations(manifest, overrides);
+  const stackFiles = input.files ?? (await collectStackFiles(input, isApp));
   for (const { path, sealed } of stackFiles)
     if (sealed)
       lines.push(
         `host file ${path} comes from the archive until the stack follows git again; the host's copy is not changed`,
       );
-  const folder = isApp ? '' : findProjectFolder(manifest, declared, stackFiles);
-  const document = buildStackDocument(input, { declared, isApp, integrate, isMissing });
+  const folder = isApp ? '' : findProjectFolder(manifest, stackFiles);
+  const document = buildStackDocument(input, integrate);
   const docPath = isApp ? `stacks/${getProjectName(target)}.yaml` : join(folder, 'stack.yaml');
 
   const byPath = new Map<string, SyntheticFile>();
@@ -126,34 +109,11 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
   return { synthetic, integrate, lines };
 }
 
-const DERIVED_FROM_FLEET = new Set<DerivedField>([
-  'spec',
-  'layout',
-  'app',
-  'vars',
-  'ports',
-  'replicas',
-  'integrate',
-  'files',
-  'group',
-]);
-const DEFAULT_DESCRIPTIONS: Partial<Record<DerivedField, string>> = {
-  purpose: 'a backup',
-  project: 'the stack name',
-  node: '`local`',
-  runtime: '`compose`',
-  volumes: 'one `local` volume per volume payload',
-  boot: 'two boots, which is the safe default',
-};
-
-function resolveIntegrations(
+export function resolveIntegrations(
   manifest: Manifest,
-  declared: LoadedStack | null,
   { integrate = {}, skipIntegration = [] }: RestoreOverrides,
 ): Record<string, string> {
-  const original = declared
-    ? declared.integrate
-    : Object.fromEntries(Object.entries(manifest.integrate).map(([plug, edge]) => [plug, edge.provider]));
+  const original = Object.fromEntries(Object.entries(manifest.integrate).map(([plug, edge]) => [plug, edge.provider]));
   const edges: Record<string, string> = { ...original, ...integrate };
   for (const plug of skipIntegration) delete edges[plug];
   return edges;
@@ -162,32 +122,15 @@ function resolveIntegrations(
 export async function collectStackFiles(
   {
     manifest,
-    derived,
-    live,
     archives,
     signal,
     ctx,
     target,
-  }: Pick<SyntheticStackInput, 'manifest' | 'derived' | 'live' | 'archives' | 'signal' | 'ctx'> & {
+  }: Pick<SyntheticStackInput, 'manifest' | 'archives' | 'signal' | 'ctx'> & {
     readonly target?: string;
   },
-  declared: LoadedStack | null,
   isApp: boolean,
 ): Promise<readonly SyntheticFile[]> {
-  const fromFleet = (isApp ? derived.includes('app') : derived.includes('files')) && declared && live;
-  if (fromFleet) {
-    const directory = declared.layout.kind === 'app' ? declared.layout.app.directory : null;
-    const entries =
-      directory === null
-        ? declared.files
-        : live.listing.entries.filter((entry) => isStrictlyWithin(entry.path, directory));
-    const files: SyntheticFile[] = entries.flatMap(({ path, mode, oid }) =>
-      mode === '160000' ? [] : [{ path, mode, oid }],
-    );
-    if (files.length > 0 || declared.layout.kind !== 'app') return files;
-    const { name } = declared.layout.app;
-    return listBundledFiles(ctx.deps, declared, name).map(([path, text]) => createSyntheticFile(`apps/${path}`, text));
-  }
   const name = manifest.app?.name ?? '';
   const placeInApp = <File extends { readonly path: string }>(file: File): File =>
     file.path.startsWith(`apps/${name}/`) ? file : { ...file, path: `apps/${name}/${file.path}` };
@@ -235,9 +178,9 @@ async function needsArchivedCopy({ deps }: OperationContext, path: string, archi
 }
 
 /** Returns the folder where the loader discovers the project: the one with its Compose file or `.env`. */
-function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly SyntheticFile[]): string {
-  const layout = manifest.layout.kind === 'compose' ? manifest.layout : declared?.layout;
-  if (layout?.kind !== 'compose')
+function findProjectFolder(manifest: Manifest, files: readonly SyntheticFile[]): string {
+  const { layout } = manifest;
+  if (layout.kind !== 'compose')
     throw new Fault('ARCHIVE_INVALID', 'the archive contains neither an app nor a Compose project');
   const pinned = manifest.spec[FOLDER_KEY];
   if (typeof pinned === 'string' && (pinned === '' || checkArchivePath(pinned) === null)) return pinned;
@@ -255,16 +198,9 @@ function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, fil
 
 function buildStackDocument(
   { manifest, target, overrides, live }: SyntheticStackInput,
-  facts: {
-    readonly declared: LoadedStack | null;
-    readonly isApp: boolean;
-    readonly integrate: Readonly<Record<string, string>>;
-    readonly isMissing: (field: DerivedField) => boolean;
-  },
+  integrate: Readonly<Record<string, string>>,
 ): Doc {
-  const { declared, isApp, isMissing } = facts;
-  const readField = <K extends 'ports' | 'replicas'>(key: K): Doc =>
-    (isMissing(key) && declared ? declared[key] : manifest[key]) as Doc;
+  const { app, group } = manifest;
   // Drop the settings that control how git changes are rolled out. They do not apply to a restore.
   const { suspend: _suspend, windows: _windows, adopt: _adopt, onFailure: _onFailure, ...spec } = manifest.spec as Doc;
   // The synthetic commit does not hold the stacks that `dependsOn` names.
@@ -273,40 +209,33 @@ function buildStackDocument(
   delete spec[ISOLATION_KEY];
   // Even if the stack runs on several nodes, a restore brings it back on only one.
   delete spec['nodes'];
-  const vars: Doc =
-    isMissing('vars') && declared
-      ? { ...declared.vars }
-      : Object.fromEntries(
-          Object.entries(manifest.vars).flatMap(([name, variable]) => {
-            if (variable.kind !== 'secret' || overrides.secrets !== 'mint')
-              return [[name, toRestoredVar(variable, manifest, target)]];
-            const mint = findMintExpression(manifest, name);
-            // If the Stack document has no expression for this secret, the app's default still applies.
-            return mint !== null ? [[name, mint]] : isApp ? [] : [[name, '@secret!']];
-          }),
-        );
-  const hooks =
-    spec['hooks'] ?? (isMissing('spec') && declared?.layout.kind === 'compose' ? declared.hooks : undefined);
-  const group = manifest.group ?? (isMissing('group') ? declared?.group : null);
+  const vars: Doc = Object.fromEntries(
+    Object.entries(manifest.vars).flatMap(([name, variable]) => {
+      if (variable.kind !== 'secret' || overrides.secrets !== 'mint')
+        return [[name, toRestoredVar(variable, manifest, target)]];
+      const mint = findMintExpression(manifest, name);
+      // If the Stack document has no expression for this secret, the app's default still applies.
+      return mint !== null ? [[name, mint]] : app ? [] : [[name, '@secret!']];
+    }),
+  );
   return {
     ...spec,
     apiVersion: 'windlass/v1',
     kind: 'Stack',
     name: getProjectName(target),
-    ...(isApp ? { app: manifest.app?.name ?? (declared?.layout.kind === 'app' ? declared.layout.app.name : '') } : {}),
+    ...(app ? { app: app.name } : {}),
     ...(group ? { group } : {}),
     node: getNodeName(target),
     runtime: manifest.runtime,
     vars: { ...vars, ...overrides.vars },
-    integrate: facts.integrate,
+    integrate,
     ports: Object.fromEntries(
-      Object.entries(readField('ports')).filter(
+      Object.entries(manifest.ports).filter(
         // Keep the declared mapping for a bare host port, which takes its container port from it.
         ([service]) => !Object.hasOwn(overrides.ports ?? {}, service) || isHostPort(overrides.ports?.[service] ?? []),
       ),
     ),
-    replicas: readField('replicas'),
-    ...(hooks === undefined ? {} : { hooks }),
+    replicas: manifest.replicas,
     // Without this, a target that git does not declare would be pruned.
     ...(live?.fleet.stacks.has(target) || live?.fleet.broken.has(target) ? {} : { prune: false }),
   };

@@ -31,6 +31,7 @@ import { findNameConflict } from '../clone/clone-obstacles.ts';
 import { assertSpace, listStagedData, listStagingNeeds, type SpaceNeed } from '../plan/free-space.ts';
 import { mergePortOverrides } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
+import { resolveIntegrations } from '../plan/synthetic-stack.ts';
 import { planTransfer } from '../plan-transfer.ts';
 import { compareSecrets, describeRotations, selectVaultValues } from '../rotated-secrets.ts';
 import { planVaultWrites, previewVault } from '../vault-values.ts';
@@ -117,7 +118,7 @@ async function readRecovery(ctx: OperationContext, request: RecoverRequest, sign
       skipIntegration: recalled.skipIntegration?.filter((plug) => !Object.hasOwn(plugs, plug)) ?? [],
     };
     archived.set(stack, { target: getRecoverTarget(request, stack), manifest: parsed.manifest, earlier });
-    edges.push(...listEdges(stack, parsed, group.edges, earlier));
+    edges.push(...listEdges(stack, parsed, earlier));
   }
   const targets = Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)]));
   const order = orderRecovery({ ...request, members: group.members, edges, rename: { ...request.rename, ...targets } });
@@ -231,20 +232,12 @@ function listDependsOn(manifest: Manifest): readonly string[] {
   return Array.isArray(names) ? names.filter((name) => typeof name === 'string') : [];
 }
 
-/** Uses the integrations in the stack's manifest, or those in the group's manifest for an older archive. */
-function listEdges(
-  consumer: string,
-  { manifest, derived }: ParsedArchive,
-  group: readonly RecoverEdge[],
-  { integrate, skipIntegration }: RestoreOverrides = {},
-): RecoverEdge[] {
-  if (derived.includes('integrate')) return group.filter((edge) => edge.consumer === consumer);
-  const archived = Object.fromEntries(
-    Object.entries(manifest.integrate).map(([plug, { provider }]) => [plug, provider]),
-  );
-  return Object.entries({ ...archived, ...integrate }).flatMap(([plug, provider]) =>
-    skipIntegration?.includes(plug) ? [] : { consumer, plug, provider },
-  );
+function listEdges(consumer: string, { manifest }: ParsedArchive, overrides: RestoreOverrides = {}): RecoverEdge[] {
+  return Object.entries(resolveIntegrations(manifest, overrides)).map(([plug, provider]) => ({
+    consumer,
+    plug,
+    provider,
+  }));
 }
 
 function toMemberRequest(node: RecoverNode, request: RecoverRequest, earlier: RestoreOverrides = {}): RestoreRequest {

@@ -2,7 +2,7 @@
 // the restore was being prepared, so this file replaces it with an archive of the data as it was at the switch to the
 // restored data. Nothing uses the previous data by then, so reading it stops no service.
 
-import { chooseManifestVersion, encodeManifest, type Manifest } from '../../../core/archive/manifest.ts';
+import { encodeManifest, MANIFEST_VERSION, type Manifest } from '../../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
 import { withoutRebuiltPaths } from '../../../core/databases/data-directory.ts';
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
@@ -302,7 +302,7 @@ function describeFiles(
     }));
   return {
     ...declaration,
-    version: Math.max(first.version, chooseManifestVersion(payloads, false)),
+    version: MANIFEST_VERSION,
     ...(caveats.length > 0 && { caveats }),
     payloads,
     mounts,
