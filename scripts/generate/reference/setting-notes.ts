@@ -104,7 +104,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     ),
     state: 'the state directory; default: `/var/lib/windlass` for root, otherwise `~/.local/state/windlass`',
     overlay: 'a directory of untracked files and data, laid out like the repository; `none` stops using one',
-    sources: 'the repository to watch; entries after the first are ignored with a warning',
+    sources: 'the repository to watch; entries after the first are ignored, and `doctor` fails on them',
     ...under('sources[]', {
       name: ['identifies the source', 'main'],
       poll: ['how often to fetch', '60s'],
@@ -166,7 +166,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
         'the `allow` windows of stacks that declare none, and `deny` windows for all, written as in a [Stack](#stack)',
     }),
     ...under('vault', {
-      kind: 'where secrets are stored: `embedded` or `openbao`; `sops` is ignored with a warning, since `ref+sops` works with both',
+      kind: 'where secrets are stored: `embedded` or `openbao`; `sops` is ignored and fails `doctor`, since `ref+sops` works with both',
       identityFile: 'the age key; default: `age.key` in the state directory',
       address: 'the URL of the OpenBao or Vault server',
       mount: ['the KV v2 mount', 'secret'],

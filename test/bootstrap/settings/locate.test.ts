@@ -11,6 +11,7 @@ import { OWNER } from '../../../src/bootstrap/lease-owner.ts';
 import { withState } from '../../../src/bootstrap/new-host/place-backup.ts';
 import { openApp } from '../../../src/bootstrap/open-app.ts';
 import { withOwnOverlay } from '../../../src/bootstrap/own-checkout.ts';
+import { readVersion } from '../../../src/bootstrap/package-files.ts';
 import { loadSettings } from '../../../src/bootstrap/settings/load.ts';
 import { runInProcess } from '../../e2e/in-process.ts';
 
@@ -30,7 +31,9 @@ async function startController(): Promise<void> {
   process.chdir(join(folder, 'work'));
   const opened = await openApp({ config, state }, 'controller', false, () => {});
   await opened.recordSettings!().finally(opened.close);
-  withState(state, ({ state }) => state.controller.heartbeat.put({ owner: OWNER, sinceMs: Date.now() + 600_000 }));
+  withState(state, ({ state }) =>
+    state.controller.heartbeat.put({ owner: OWNER, sinceMs: Date.now() + 600_000, version: readVersion() }),
+  );
   process.chdir(join(folder, 'elsewhere'));
 }
 
@@ -127,6 +130,16 @@ it('doctor notices a changed setting, but not a comment', async () => {
   expect(await checkSettings()).toContainEqual({ check: 'settings', ok: true, says: config, help: '' });
   writeSettings('reconcile: { concurrency: 2 }\n');
   expect((await checkSettings())[0]).toMatchObject({ warning: true, says: expect.stringContaining('reconcile') });
+});
+
+it.each([
+  ['sources: [{ url: ./fleet }]\nvault:\n  kind: sops'],
+  ['sources:\n  - url: ./fleet\n  - { name: other, url: ./other }'],
+])('starts a controller with an ignored setting, whose line doctor names: %j', async (settings) => {
+  fs.writeFileSync(config, `${HEADER}nodes: { local: { host: "unix://${folder}/no-engine.sock" } }\n${settings}\n`);
+  await startController();
+  const failed = (await checkSettings()).filter(({ ok }) => !ok);
+  expect(failed).toMatchObject([{ says: expect.stringContaining(`${config}:6:`) }]);
 });
 
 it.each([

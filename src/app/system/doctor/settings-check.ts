@@ -2,6 +2,8 @@
 import { resolve } from 'node:path';
 import { FAULTS } from '../../../core/fault.ts';
 import { listNamedFiles, listNamedPaths } from '../../../core/self-backup/named-paths.ts';
+import type { Controller } from '../../../core/spec/kinds/controller.ts';
+import { parseDocument } from '../../../core/spec/yaml.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import type { Installation } from '../../../ports/installation.ts';
 import { findController } from '../controller-link.ts';
@@ -13,8 +15,12 @@ export async function checkSettings(deps: Dependencies): Promise<readonly CheckR
   const { installation } = deps;
   if (!installation) return [];
   const { workDir, stateDir } = installation.layout;
-  const paths = listNamedPaths((await installation.readSettings()).config);
-  const results = [checkLoaded(installation, findController({ deps })?.owner)];
+  const { text, config } = await installation.readSettings();
+  const paths = listNamedPaths(config);
+  const results = [
+    checkLoaded(installation, findController({ deps })?.owner),
+    ...checkIgnored(installation, text, config),
+  ];
   for (const named of paths)
     for (const file of listNamedFiles([named], workDir))
       if (!(await installation.exists(file)))
@@ -28,6 +34,22 @@ export async function checkSettings(deps: Dependencies): Promise<readonly CheckR
     results.push(isRefused ? { check: SETTINGS_CHECK, ok: false, says, help } : warn(says, help));
   }
   return results;
+}
+
+/** The controller starts in spite of these settings, because a recovery kit may hold a file that has them. */
+function checkIgnored({ layout }: Installation, text: string, config: Controller | null): readonly CheckResult[] {
+  const file = layout.settingsPath ?? 'windlass.yaml';
+  const fail = (path: readonly (string | number)[], problem: string, help: string): CheckResult => {
+    const line = parseDocument(file, text).parsed?.place(path, 'key').line;
+    return { check: SETTINGS_CHECK, ok: false, says: `${file}:${line}: ${problem}`, help };
+  };
+  const { sources = [], vault } = config ?? {};
+  const results = sources
+    .slice(1)
+    .map((_, index) => fail(['sources', index + 1], 'only the first source is watched', 'delete this entry'));
+  if (vault?.kind !== 'sops') return results;
+  const help = `delete this line${Object.keys(vault).length === 1 ? ' and `vault:`' : ''}; ref+sops works without it`;
+  return [...results, fail(['vault', 'kind'], '`kind: sops` has no effect, and the embedded vault is used', help)];
 }
 
 function checkLoaded(installation: Installation, owner: string | undefined): CheckResult {
