@@ -7,6 +7,7 @@ import { connectServices } from '../app/remote/remote-services.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { ServerOptions } from '../cli/command.ts';
 import { UsageError } from '../core/usage-error.ts';
+import { readVersion } from './package-files.ts';
 
 const ADDRESS_HELP = 'write https://HOST[:PORT][/PATH], http://HOST[:PORT][/PATH] or unix:///PATH';
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
@@ -27,7 +28,7 @@ export async function connectToServer(options: ServerOptions): Promise<SharedSer
     ...(socketPath === undefined ? {} : { socketPath }),
     ...(ca === undefined ? {} : { ca }),
   };
-  return connectServices(createApiConnection(endpoint), new RealClock(), stop);
+  return connectServices(createApiConnection(endpoint), new RealClock(), readVersion(), stop);
 }
 
 /** Errors never quote the address, because it may contain a token. */

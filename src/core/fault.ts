@@ -276,6 +276,10 @@ export const FAULTS = {
     help: 'restore that file from a backup, or move it away with its -wal and -shm files to start afresh; never restore an older ledger.db. Keep the rest of the state directory: it holds the vault, archives and mounted folders',
   },
   STATE_TOO_NEW: { retry: 'manual', help: 'the state directory was written by a newer Windlass; use that version' },
+  CONTROLLER_VERSION: {
+    retry: 'manual',
+    help: "install the controller's version of Windlass here, or upgrade the controller. If the new version is installed on its host already, run `systemctl restart windlass` there, or restart the controller; the containers keep running",
+  },
   CONTROLLER_BUSY: {
     retry: 'retry',
     help: "the reconcile stays queued, so follow it with `windlass events --follow`; if nothing happens, read the controller's log",
@@ -291,7 +295,6 @@ export const FAULTS = {
     retry: 'manual',
     help: "provide the age key that encrypted this data (age.key in the state directory, WINDLASS_AGE_KEY or `vault.identityFile`). On a replacement host, that is the old controller's key. If a vault.db was already created there with another key and holds nothing you need, move it away first",
   },
-  VAULT_KEY_EXPOSED: { retry: 'manual', help: 'chmod 600 the key file, and check who could have read it' },
   VAULT_UNREACHABLE: {
     retry: 'retry',
     help: "check the vault's address and health; deploys wait until it is reachable",

@@ -1,6 +1,7 @@
 // Commands with `--server`, against the real server on the simulator.
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { readVersion } from '../../src/bootstrap/package-files.ts';
 import { COMMANDS } from '../../src/cli/registry.ts';
 import { publishEvent } from '../../src/state/event-bus.ts';
 import { createCertificate } from '../adapters/notify/fixture.ts';
@@ -28,9 +29,12 @@ describe('with a controller', () => {
       env: { WINDLASS_SERVER: server.url, WINDLASS_API_TOKEN: OPERATOR_TOKEN, ...env },
       ...options,
     });
-  const restart = async (settings: NonNullable<TestServerOptions['settings']>): Promise<void> => {
+  const restart = async (
+    settings: NonNullable<TestServerOptions['settings']>,
+    version = readVersion(),
+  ): Promise<void> => {
     await server.close();
-    server = await startTestServer(sim, { settings });
+    server = await startTestServer(sim, { settings, version });
   };
   const emit = (message: string) =>
     publishEvent(sim.deps, { stack: 'shop', revision: '', level: 'info', reason: 'ActionRequested', message });
@@ -186,6 +190,19 @@ describe('with a controller', () => {
     expect((await remote(line, { env: { WINDLASS_API_TOKEN: 'a-wrong-token' } })).code).toBe(0);
     const wrong = await remote(`get --ca-file ${certFile}`, { env: { WINDLASS_API_TOKEN: 'a-wrong-token' } });
     expect([wrong.code, wrong.err]).toEqual([1, expect.stringContaining('[UNAUTHORIZED]')]);
+  });
+
+  it.each(['0.8.0', '99.0.0'])('refuses a controller of version %s before it acts', async (version) => {
+    await restart({}, version);
+    const { code, err } = await remote('suspend shop');
+    expect(code).toBe(1);
+    expect(err).toContain('CONTROLLER_VERSION');
+    expect(sim.deps.store.holds('shop')).toEqual([]);
+  });
+
+  it('accepts a controller of another patch release', async () => {
+    await restart({}, readVersion().replace(/\d+$/, '99'));
+    expect((await remote('get')).code).toBe(0);
   });
 
   it('refuses flags and addresses that cannot work', async () => {

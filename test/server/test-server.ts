@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readSmallFile } from '../../src/adapters/files/small-file.ts';
 import { App } from '../../src/app/app.ts';
+import { readVersion } from '../../src/bootstrap/package-files.ts';
 import type { LogEntry } from '../../src/core/status/log-entry.ts';
 import { type StartOptions, startServer } from '../../src/server/server.ts';
 import type { ServerSettings } from '../../src/server/settings.ts';
@@ -16,7 +17,9 @@ export const WEBHOOK_SECRET = 'webhook-secret-0123456789';
 const WHOLE_THREAD = { share: 1, burstMs: 1_000 };
 
 export interface TestServerOptions
-  extends Partial<Pick<StartOptions, 'app' | 'limits' | 'mount' | 'dashboardDirectory' | 'identityProvider'>> {
+  extends Partial<
+    Pick<StartOptions, 'app' | 'version' | 'limits' | 'mount' | 'dashboardDirectory' | 'identityProvider'>
+  > {
   readonly settings?: Partial<ServerSettings>;
 }
 
@@ -35,6 +38,8 @@ export interface TestServer {
 
 /** The secrets are in the files `operator`, `read-only` and `webhook` of `sim.dir`. */
 export async function startTestServer(sim: SimEnvironment, options: TestServerOptions = {}): Promise<TestServer> {
+  // A command with `--server` refuses a controller of another version, and the simulator's is 0.0.0.
+  Object.assign(sim.deps.settings, { version: options.version ?? readVersion() });
   const app = options.app ?? new App(sim.deps);
   const writeSecret = (name: string, value: string) => {
     writeFileSync(join(sim.dir, name), `${value}\n`);

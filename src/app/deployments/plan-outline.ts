@@ -56,8 +56,8 @@ export interface PlanOutline {
   readonly unreachable: ReadonlyMap<string, Fault>;
   /** The declared and undeclared stacks on the unreachable nodes. */
   readonly unknown: readonly string[];
-  /** Absent in the answer of an older controller. */
-  readonly dormant?: readonly string[] | undefined;
+  /** The suspended stacks that were never deployed. */
+  readonly dormant: readonly string[];
   /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
   /** For each stack whose uninstall hooks cannot run, the reason. */
@@ -97,7 +97,7 @@ export interface PlannedRollback {
 
 /** The stacks that a plan reports on one by one. */
 export const listActiveStacks = ({ evaluations, dormant }: PlanOutline): readonly StackOutline[] =>
-  evaluations.filter(({ name }) => !dormant?.includes(name));
+  evaluations.filter(({ name }) => !dormant.includes(name));
 
 export type NamedReview = StackReview & { readonly name: string };
 

@@ -1,6 +1,7 @@
 // Implements the services that work with `--server` by calling a remote controller. Each method only sends requests to
 // its API, and leaves the rules to the controller.
 
+import { toSafeLine } from '../../core/escape-text.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
@@ -10,7 +11,6 @@ import type { ApiConnection, ApiRequest } from '../../ports/api-connection.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ArchiveDescription } from '../backups/list.ts';
 import type { Detailed } from '../call.ts';
-import type { RollbackEnd } from '../deployments/await-rollback.ts';
 import type { DiffResult } from '../deployments/diff.ts';
 import type { PlanResult } from '../deployments/plan-result.ts';
 import type { RollbackPlan } from '../deployments/rollback-plan.ts';
@@ -19,7 +19,6 @@ import type { EventsInput } from '../stacks/events.ts';
 import type { Suspension } from '../stacks/holds.ts';
 import type { JobOutput, JobRunResult } from '../stacks/jobs.ts';
 import type { ContainerLogLine } from '../stacks/logs.ts';
-import type { StackFilter } from '../stacks/status.ts';
 import { ApiClient, createEndedEarlyFault } from './api-client.ts';
 import {
   type ArchiveDetailsJson,
@@ -44,10 +43,20 @@ const withExactStack = (input: EventsInput): EventsInput =>
     ? input
     : { ...input, stack: formatStackAddress(input.stack) };
 
-/** Checks the address and the token first. `stop` cancels the methods that take no `Call`. */
+const toMinorVersion = (version: string): string => version.split('.', 2).join('.');
+
+/** The `/cli/` routes are internal, so only a patch release is sure to leave their parameters and results as they are. */
+function assertFittingVersion(reported: unknown, own: string): void {
+  const version = typeof reported === 'string' ? toSafeLine(reported.slice(0, 40)) : 'an unknown version';
+  if (toMinorVersion(version) !== toMinorVersion(own))
+    throw new Fault('CONTROLLER_VERSION', `the controller runs ${version}, but this command is Windlass ${own}`);
+}
+
+/** Checks the address, the token and the controller's version first. `stop` cancels the methods that take no `Call`. */
 export async function connectServices(
   connection: ApiConnection,
   clock: Clock,
+  version: string,
   stop: AbortSignal,
 ): Promise<SharedServices> {
   const client = new ApiClient(connection);
@@ -58,12 +67,6 @@ export async function connectServices(
   // The API takes no limit of 0, but the request still reports an unknown stack.
   const getList = async <Item>(path: readonly string[], limit: number, query: Query = {}): Promise<Item[]> =>
     (await get<Item[]>(path, { ...query, limit: Math.max(limit, 1) })).slice(0, limit);
-  const getStatus = <T>(path: readonly string[], { node, removed }: StackFilter): Promise<T> =>
-    get<T>(path, { node, removed: removed || undefined }).catch((error: unknown) => {
-      // The controller of an earlier release refuses `removed`.
-      if (removed && error instanceof Fault && error.code === 'USAGE') return get<T>(path, { node });
-      throw error;
-    });
   const listEvents = async ({ limit, beforeSeq, sinceMs, untilMs, ...filter }: EventsInput): Promise<StackEvent[]> => {
     const query = { ...filter, before: beforeSeq, since: formatTime(sinceMs), until: formatTime(untilMs) };
     const page = await getList<StackEvent>(['events'], Math.min(limit, MAX_EVENTS_PER_PAGE), query);
@@ -78,23 +81,19 @@ export async function connectServices(
     return matches?.[0] === id ? id : formatStackAddress(id);
   };
 
-  const session = await get<{ readonly nowMs?: unknown } | null>(['session']);
+  const session = await get<{ readonly nowMs?: unknown; readonly version?: unknown } | null>(['session']);
   if (typeof session?.nowMs !== 'number')
     throw new Fault('API_BAD_RESPONSE', 'the server did not answer as a Windlass controller does');
+  assertFittingVersion(session.version, version);
   // Ages and `--until` refer to the controller's clock.
   const offsetMs = session.nowMs - clock.nowMs();
 
   return {
     stacks: {
-      list: ({ node, removed } = {}) => getStatus(['stacks'], { node, removed }),
-      get: ({ stack, removed }) => getStatus(['stacks', stack], { removed }),
+      list: ({ node, removed } = {}) => get(['stacks'], { node, removed }),
+      get: ({ stack, removed }) => get(['stacks', stack], { removed }),
       resolveAddress: ({ address, ...options }) => get(['cli', 'addresses', address], options),
-      history: ({ stack, limit, maxBackups }) =>
-        getList<RunRecord>(below(stack, 'history'), limit, { maxBackups }).catch((error: unknown) => {
-          // The controller of an earlier release refuses `maxBackups`.
-          if (error instanceof Fault && error.code === 'USAGE') return getList(below(stack, 'history'), limit);
-          throw error;
-        }),
+      history: ({ stack, limit, maxBackups }) => getList<RunRecord>(below(stack, 'history'), limit, { maxBackups }),
       events: (input) => listEvents(withExactStack(input)),
       followEvents(input, call) {
         const filter = withExactStack(input);
@@ -136,11 +135,8 @@ export async function connectServices(
         return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
       },
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),
-      restart({ stack, service, recreate }, call) {
-        // An older controller refuses parameters that it does not know.
-        const body = { service, ...(recreate && { recreate }) };
-        return client.call({ method: 'POST', path: below(stack, 'restart'), body }, call.signal, call.note);
-      },
+      restart: ({ stack, service, recreate }, { signal, note }) =>
+        client.call({ method: 'POST', path: below(stack, 'restart'), body: { service, recreate } }, signal, note),
       cancel: ({ stack }, call) =>
         client.call({ method: 'POST', path: below(stack, 'cancel') }, call.signal, call.note),
       acknowledge: ({ stack, ...body }) =>
@@ -165,28 +161,14 @@ export async function connectServices(
         const plan = await get<RollbackPlan>(path, { to });
         onPreview(plan);
         await confirm();
-        const body = { to, digest: plan.digest, ...(hold && { hold }) };
+        const body = { to, digest: plan.digest, hold };
         return { result: await client.call({ method: 'POST', path, body }, stop), details: null };
       },
-      async awaitRollback({ stack, ...query }, { stop, note }) {
-        const request = { method: 'GET', path: ['cli', ...below(stack, 'rollback')], query } as const;
-        // An older controller has no such route.
-        return (
-          (await client.call<RollbackEnd>(request, stop, note).catch(ignoreCodes('NOT_FOUND'))) ?? { outcome: 'queued' }
-        );
-      },
-      async reconcile(input, call) {
-        const {
-          stacks: named = [],
-          wait,
-          timeoutMs,
-          failFast,
-          checkImages,
-          skipRehearsal,
-          withoutData,
-          acceptLoss,
-        } = input;
-        // An older controller refuses parameters that it does not know.
+      awaitRollback: ({ stack, ...query }, { stop, note }) =>
+        client.call({ method: 'GET', path: ['cli', ...below(stack, 'rollback')], query }, stop, note),
+      async reconcile({ stacks: named = [], wait, timeoutMs, failFast, checkImages, ...input }, call) {
+        const { skipRehearsal, withoutData, acceptLoss } = input;
+        // Not every route that is posted to below has this parameter.
         const body = checkImages ? { checkImages } : {};
         const stacks: string[] = [];
         for (const stack of named.length > 0 ? named : [undefined]) {
@@ -203,7 +185,7 @@ export async function connectServices(
         }
         call.note('reconcile triggered on the controller');
         if (!wait) return { result: { by: 'controller', stacks }, details: null };
-        const query = { stack: stacks, timeoutMs, ...body, ...(failFast && { failFast }) };
+        const query = { stack: stacks, timeoutMs, checkImages, failFast };
         const request = { method: 'GET', path: ['cli', 'ready'], query } as const;
         return { result: await client.call(request, call.stop, call.note), details: null };
       },
@@ -226,18 +208,17 @@ export async function connectServices(
     backups: {
       create: ({ stack, full }, call) =>
         client.call(
-          { method: 'POST', path: ['cli', ...below(stack, 'backups')], ...(full && { query: { full } }) },
+          { method: 'POST', path: ['cli', ...below(stack, 'backups')], query: { full } },
           call.signal,
           call.note,
         ),
-      list: ({ stack, store, allStores }) => get(['backups'], { stack, store, allStores: allStores || undefined }),
+      list: ({ stack, store, allStores }) => get(['backups'], { stack, store, allStores }),
       coverage: ({ stack }) => get(['backups', 'coverage'], { stack }),
       replicas: () => get(['backups', 'replicas']),
       async show({ id, store, allFiles }) {
-        const query = { store, ...(allFiles && { allFiles }) };
         const { result, details } = await get<Detailed<ArchiveDescription, ArchiveDetailsJson>>(
           ['cli', 'backups', id],
-          query,
+          { store, allFiles },
         );
         return { result, details: decodeArchiveDetails(details, result) };
       },

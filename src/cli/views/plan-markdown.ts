@@ -73,7 +73,7 @@ export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanOutline):
     warnings.push(`the state of ${listUnknownOnNode(view, node).join(', ')} is unknown: ${message}`);
   if (prunePlan.guard)
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
-  if (view.dormant?.length) warnings.push(`suspended, and never deployed: ${view.dormant.join(', ')}`);
+  if (view.dormant.length > 0) warnings.push(`suspended, and never deployed: ${view.dormant.join(', ')}`);
   warnings.push(...formatClosedWindows(view));
   const rollbacks = Object.entries(view.rollbacks ?? {});
   for (const [stack, rollback] of rollbacks)

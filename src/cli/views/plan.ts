@@ -67,7 +67,7 @@ export function formatPlan(io: Painter, view: PlanOutline, { showsDigest = true 
       'no stacks found: expected a Compose file in the repository root, a top-level folder, stacks/*, services/* or apps/*',
       '',
     );
-  for (const [reason, names] of Map.groupBy(view.dormant ?? [], (name) => view.held.get(name)?.reason ?? ''))
+  for (const [reason, names] of Map.groupBy(view.dormant, (name) => view.held.get(name)?.reason ?? ''))
     lines.push(`suspended: ${oneLine(reason)}; not deployed: ${formatNameList(names)}`);
   lines.push(...formatClosedWindows(view).map((line) => io.paint('yellow', line)));
   if (inSync > 0) lines.push(`${inSync} in sync`);
@@ -230,7 +230,7 @@ function formatSummary(view: PlanOutline): string {
   if (toFinish > 0) parts.push(`${plural(toFinish, 'deploy')} to finish`);
   if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);
   const held = view.evaluations.filter(
-    ({ kind, name }) => view.dormant?.includes(name) || (kind === 'evaluated' && view.held.has(name)),
+    ({ kind, name }) => view.dormant.includes(name) || (kind === 'evaluated' && view.held.has(name)),
   ).length;
   if (held > 0) parts.push(`${held} held`);
   const rolledBack = Object.keys(view.rollbacks ?? {}).length;

@@ -18,7 +18,6 @@ import { findGateLog, listObservations } from '../../core/status/rehearsal.ts';
 import { formatCauses, listOutsideCauses } from '../../core/status/run-cause.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
 import type { StackHold } from '../../core/status/stack-holds.ts';
-import { summarizeStatus } from '../../core/status/summary.ts';
 import type { RunningVersion } from '../../core/status/summary-facts.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
@@ -41,25 +40,14 @@ function formatRunning(running: RunningVersion | null): string {
   return restored.commit ? shortenRevision(restored.commit) : `archive:${restored.archive.slice(0, 12)}`;
 }
 
-/** The controller of an earlier release sends no summary, so one is made from what it does send. */
-function withSummary<Status extends StackSummary | StackStatus>(status: Status): Status {
-  if (status.summary) return status;
-  const { name: stack, conditions, holds, restoredFrom: archive } = status;
-  const revision = 'revision' in status ? status.revision : status.applied?.revision;
-  const running = revision ? { revision, ...(archive && { restored: { archive } }) } : null;
-  const unknown = { attempt: null, rollback: null, startHold: null, failed: null, waiting: null };
-  return { ...status, summary: summarizeStatus({ ...unknown, stack, conditions, holds, running }) };
-}
-
 const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
 
 export function formatStatuses(
   io: Painter & { readonly width: number },
-  received: readonly StackSummary[],
+  statuses: readonly StackSummary[],
   nowMs: number,
   listsRemoved = false,
 ): string {
-  const statuses = received.map(withSummary);
   const isRemoved = ({ conditions }: StackSummary): boolean => conditions[0]?.reason === 'Removed';
   const listed = statuses.filter((status) => listsRemoved || !isRemoved(status));
   const hasBackups = statuses.some(({ backup }) => backup);
@@ -184,8 +172,7 @@ const formatGateFailure = ({ conditions, lastRehearsal }: StackStatus, message: 
 
 type Row = [key: string, text: string];
 
-export function formatStatus(io: Painter, received: StackStatus, nowMs: number): string {
-  const status = withSummary(received);
+export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
   const { lastRun, summary } = status;
   // The gate's failure is shown once, at the end.
   const held = summary.holds.find(({ kind }) => kind === 'gate')?.message;

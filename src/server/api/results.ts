@@ -22,7 +22,6 @@ import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import type { RestoreCommand } from '../../core/request/commands.ts';
 import type { Permission } from '../../core/sign-in/permission.ts';
-import type { Condition } from '../../core/status/condition.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { ErrorBody } from '../errors.ts';
 
@@ -97,7 +96,6 @@ export interface ApiResults {
   cliShowBackup: { readonly result: ArchiveDescription; readonly details: ArchiveDetailsJson };
   cliGetReceipt: ResultOf<App['requests']['receipt']>;
   cliGetDeniedTip: ResultOf<App['trust']['checkTip']>;
-  cliWait: Condition | null;
   cliWaitForStacks: ResultOf<App['stacks']['wait']>;
   cliAwaitRollback: ResultOf<App['deployments']['awaitRollback']>;
   cliWaitUntilReady: ReconcileNowResult;

@@ -1,4 +1,5 @@
 // The routes that only `windlass --server` needs: what its text output shows beyond the JSON, and long waits.
+// They are internal, and change with the command.
 import { encodeArchiveDetails, encodeDiffDetails, encodePlanDetails } from '../../app/remote/details.ts';
 import { CONDITION_TYPES } from '../../core/status/condition.ts';
 import { flag, integer, oneOf, required, text, textList } from './parameters.ts';
@@ -10,11 +11,7 @@ const stackIds = textList('The IDs of the stacks. By default, all stacks.', 1_00
 const store = text('Read this replica instead of the main store.');
 const timeoutMs = integer('How long to wait.', { min: 0, max: MAX_WAIT_MS, byDefault: 0 });
 const failFast = flag('End at the first failure instead of waiting for retries.');
-const WAIT_QUERY = {
-  for: oneOf('The condition. By default, Ready.', CONDITION_TYPES),
-  revision: text('Require the condition at a commit that starts with this. By default, the last fetched one.', 40),
-  timeoutMs,
-};
+
 const PROGRESS = { reportsProgress: true, messages: ['note', 'result', 'error'] } as const;
 
 export const CLI_ROUTES: readonly Route[] = [
@@ -86,23 +83,17 @@ export const CLI_ROUTES: readonly Route[] = [
     handle: ({ app }) => app.trust.checkTip(),
   }),
   defineRoute({
-    id: 'cliWait',
-    method: 'GET',
-    path: '/cli/stacks/{id}/wait',
-    summary: 'Wait until a condition is true, like `windlass wait`. The result is null if it is not',
-    query: WAIT_QUERY,
-    ...PROGRESS,
-    async handle({ app, stacks, query: { for: type = 'Ready', revision = null, timeoutMs }, call }) {
-      const [result] = await app.stacks.wait({ stacks, type, revision, timeoutMs, usesLastFetch: true }, call);
-      return result?.outcome === 'met' ? result.condition : null;
-    },
-  }),
-  defineRoute({
     id: 'cliWaitForStacks',
     method: 'GET',
     path: '/cli/wait',
     summary: 'Wait until a condition of several stacks is true, and give the outcome for each',
-    query: { stack: required(textList('The IDs of the stacks.', 1_000)), ...WAIT_QUERY, failFast },
+    query: {
+      stack: required(textList('The IDs of the stacks.', 1_000)),
+      for: oneOf('The condition. By default, Ready.', CONDITION_TYPES),
+      revision: text('Require the condition at a commit that starts with this. By default, the last fetched one.', 40),
+      timeoutMs,
+      failFast,
+    },
     ...PROGRESS,
     handle: ({ app, query: { stack: stacks, for: type = 'Ready', revision = null, ...options }, call }) =>
       app.stacks.wait({ stacks, type, revision, ...options, usesLastFetch: true }, call),
