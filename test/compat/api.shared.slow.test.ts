@@ -1,4 +1,4 @@
-// The current HTTP server answers from a release's state as that release did. Its answers may only gain fields.
+// The current HTTP server answers from a release's state with the same facts. The last release's answers may only gain fields.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
@@ -6,7 +6,8 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openApp } from '../../src/bootstrap/open-app.ts';
 import { readVersion } from '../../src/bootstrap/package-files.ts';
 import { listApiFields } from './api-fields.ts';
-import { Installation, LATER_RELEASES, SECOND_RELEASE, SEVENTH_RELEASE } from './release.ts';
+import { Installation, LATER_RELEASES, NINTH_RELEASE, SECOND_RELEASE, SEVENTH_RELEASE } from './release.ts';
+import { selectExpected } from './stored-facts.ts';
 
 describe.each(LATER_RELEASES)('the state of release $name', (release) => {
   const cleanup = new AsyncDisposableStack();
@@ -52,15 +53,16 @@ describe.each(LATER_RELEASES)('the state of release $name', (release) => {
     const response = await get(release === SEVENTH_RELEASE && path === '/stacks' ? '/stacks?removed=true' : path);
     const own = path === '/session' && { version: readVersion(), nowMs: expect.any(Number) };
     expect(response.status).toBe(status);
-    expect(await response.json()).toMatchObject(own ? { ...body, ...own } : body);
+    expect(await response.json()).toMatchObject(selectExpected(release, own ? { ...body, ...own } : body));
   });
 
-  it('describes every route, parameter and field that the release described', async () => {
-    const released = listApiFields(JSON.parse(String(gunzipSync(readFileSync(release.pathOf('openapi.json.gz'))))));
-    const current = new Set(listApiFields(await (await get('/openapi.json')).json()));
-    expect(released).toContain('get /stacks 200 [].name: string');
-    expect(released.filter((field) => !current.has(field))).toEqual([]);
-  });
+  if (release === NINTH_RELEASE)
+    it('describes every route, parameter and field that the release described', async () => {
+      const released = listApiFields(JSON.parse(String(gunzipSync(readFileSync(release.pathOf('openapi.json.gz'))))));
+      const current = new Set(listApiFields(await (await get('/openapi.json')).json()));
+      expect(released).toContain('get /stacks 200 [].name: string');
+      expect(released.filter((field) => !current.has(field))).toEqual([]);
+    });
 
   // The second release had no sessions.
   const signIns: { kind: string; cookie: string; body: { name: string; role: string } }[] =

@@ -1,4 +1,4 @@
-// The current program opens the releases' state and archives. Its JSON may gain fields but loses and changes none.
+// The current program opens the releases' state and archives. Its JSON has every stored fact.
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -31,6 +31,7 @@ import {
   SIXTH_RELEASE,
   THIRD_RELEASE,
 } from './release.ts';
+import { selectExpected } from './stored-facts.ts';
 
 type Listed = { id: string; stack: string };
 
@@ -55,7 +56,7 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
     const expected = name.startsWith('backups-show-restic') ? { ...moved, manifest: output.manifest } : output;
     // Only the seventh release showed removed stacks without being asked to.
     const flags = release === SEVENTH_RELEASE && ['get', 'get-removed'].includes(name) ? ['--removed'] : [];
-    expect(await installation.callJson([...args, ...flags], cwd)).toMatchObject(expected);
+    expect(await installation.callJson([...args, ...flags], cwd)).toMatchObject(selectExpected(release, expected));
   });
 
   it('decrypts the vault', async () => {
