@@ -42,10 +42,11 @@ export async function openApp(
   if (warning !== undefined) warn(`warning: ${warning}`);
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
-  const [{ openDependencies }, { App }, { watchChanges }] = await Promise.all([
+  const [{ openDependencies }, { App }, { watchChanges }, { migrateRows }] = await Promise.all([
     import('./dependencies.ts'),
     import('../app/app.ts'),
     import('../app/self-backup/after-command.ts'),
+    import('./migrate-rows.ts'),
   ]);
   // Use a temporary state directory unless --state is given, so that a local controller's state never sees another
   // repository.
@@ -75,6 +76,12 @@ export async function openApp(
   }
   if (detached && options.settingsFile === undefined)
     deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
+  try {
+    if (!isScratch) migrateRows(deps);
+  } catch (error) {
+    await deps.close();
+    throw error;
+  }
   if (!isScratch && !deps.state.controller.scrub.get()?.isDone)
     await (await import('./scrub-state.ts')).scrubState(deps, warn);
   if (checksPaths) await checkNodes(deps, warn);

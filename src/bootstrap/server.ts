@@ -21,11 +21,8 @@ export async function checkConfiguredServer(deps: Dependencies, { api, listen }:
   const settings = parseApi(api, listen);
   if (settings === null) return;
   const controller = findController({ deps });
-  const record = tryReadRecord(deps.settings.stateDir);
-  // `held` is the address on which the running controller listens. A controller of an earlier version has not recorded
-  // its address, and probably listens on the configured one.
-  const held =
-    controller && (record?.owner === controller.owner ? parseListenAddress(record.listen ?? '') : settings.listen);
+  // The running controller still listens on the address with which it started.
+  const held = controller && parseListenAddress(tryReadRecord(deps.settings.stateDir)?.listen ?? '');
   // systemd creates this folder only while the service runs.
   if (!controller && 'path' in settings.listen && settings.listen.path.startsWith('/run/windlass/')) return;
   const { probeServer } = await import('../server/probe.ts');

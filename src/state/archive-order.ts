@@ -1,9 +1,7 @@
 // Remembers how far the order of archives has come, so that a new archive follows all others whatever the clock says.
 import { getOrderMs, placeAfter } from '../core/archive/order.ts';
-import { isInFuture } from '../core/status/stored-times.ts';
 import type { ArchiveStoreEntry } from '../ports/archive-store.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { StateStore } from '../ports/store.ts';
 import { formatBackupRunMessage } from './codecs/backup-run-message.ts';
 import type { State } from './state.ts';
 
@@ -18,6 +16,8 @@ function raiseOrder({ archive: { highestOrderMs } }: State, id: string, orderMs:
   if (orderMs > (highestOrderMs.get(id) ?? -1)) highestOrderMs.put(id, orderMs);
 }
 
+export const raiseOwnOrder = (state: State, orderMs: number): void => raiseOrder(state, OWN, orderMs);
+
 /** Returns the date and the order of an archive that is made now, or of a restore that ends now. */
 export function takeNextOrder({
   state,
@@ -27,7 +27,7 @@ export function takeNextOrder({
   readonly clock: Clock;
 }): ReturnType<typeof placeAfter> {
   const next = placeAfter(getHighestOrderMs(state), clock.nowMs());
-  raiseOrder(state, OWN, getOrderMs(next));
+  raiseOwnOrder(state, getOrderMs(next));
   return next;
 }
 
@@ -45,31 +45,7 @@ export function recordListedOrder(
   raiseOrder(state, toStoreId(replica), highestMs);
 }
 
-/**
- * Finds the backups that an earlier release made after the clock was set back. Their manifests record no order, but the
- * history of runs does. It searches only once.
- */
-export function recordFormerOrder({
-  state,
-  store,
-}: {
-  readonly state: State;
-  readonly store: Pick<StateStore, 'runs'>;
-}): void {
-  if (state.archive.formerOrderMs.get() !== null) return;
-  const found: Record<string, number> = {};
-  let latestStartMs = 0;
-  let highestMs = 0;
-  for (const run of store.runs({ outcome: 'succeeded', operations: ['backup'] }).toReversed()) {
-    if (isInFuture(latestStartMs, run.endedAtMs)) found[run.message] = ++highestMs;
-    latestStartMs = Math.max(latestStartMs, run.startedAtMs);
-    highestMs = Math.max(highestMs, run.endedAtMs);
-  }
-  raiseOrder(state, OWN, highestMs);
-  state.archive.formerOrderMs.put(found);
-}
-
-/** Adds to a listing the order that `recordFormerOrder` has found. */
+/** Adds to a listing the order of the backups that an earlier release dated wrongly. */
 export function addFormerOrder(state: State, listed: readonly ArchiveStoreEntry[]): readonly ArchiveStoreEntry[] {
   const former = state.archive.formerOrderMs.get() ?? {};
   return listed.map((entry) => {

@@ -57,11 +57,11 @@ describe.each(LATER_RELEASES)('the state of release $name', (release) => {
   });
 
   if (release === NINTH_RELEASE)
-    it('describes every route, parameter and field that the release described', async () => {
+    it('describes every route, parameter and field that the release described, except the internal ones', async () => {
       const released = listApiFields(JSON.parse(String(gunzipSync(readFileSync(release.pathOf('openapi.json.gz'))))));
       const current = new Set(listApiFields(await (await get('/openapi.json')).json()));
       expect(released).toContain('get /stacks 200 [].name: string');
-      expect(released.filter((field) => !current.has(field))).toEqual([]);
+      expect(released.filter((field) => !current.has(field) && !field.includes(' /cli/'))).toEqual([]);
     });
 
   // The second release had no sessions.

@@ -65,7 +65,7 @@ it('goes on until the controller of the earlier release has ended', async () => 
   const { run, open } = unpackClearSecrets();
   using database = open();
   const runBeside = async (owner: string): Promise<boolean> => {
-    const heartbeat = JSON.stringify({ owner, sinceMs: Date.now() });
+    const heartbeat = JSON.stringify({ owner, sinceMs: Date.now(), version: '0.8.0' });
     database.prepare("REPLACE INTO named_values VALUES ('controller', ?)").run(heartbeat);
     await run('history', 'pin-clear');
     const row = database.prepare("SELECT body FROM named_values WHERE key = 'scrub'").get();

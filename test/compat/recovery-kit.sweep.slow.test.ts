@@ -31,6 +31,7 @@ it.each(
   // It exits with 1, because no node answers.
   const { code, stdout, stderr } = await installation.run(args).catch((error) => error);
   expect(code, stderr).toBe(1);
+  expect(stdout, stderr).not.toBe('');
   expect(JSON.parse(stdout).stacks, stdout).toContainEqual(
     expect.objectContaining({ stack: 'pin-shop', state: 'unchecked' }),
   );

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { withMemory } from '../../src/adapters/archive/with-memory.ts';
 import { getStack } from '../../src/app/stacks/details.ts';
 import { listStacks } from '../../src/app/stacks/status.ts';
+import { migrateRows } from '../../src/bootstrap/migrate-rows.ts';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -12,7 +13,6 @@ import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { getProtection } from '../../src/operations/protection/protection.ts';
-import { recordFormerOrder } from '../../src/state/archive-order.ts';
 import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
 import { openStoreMemory } from '../../src/state/store-memory.ts';
@@ -358,8 +358,7 @@ describe('a wrong clock', () => {
     await backUpOn(2);
     expect(await listIds()).toEqual(made.toReversed());
 
-    state.archive.formerOrderMs.delete();
-    recordFormerOrder(sim.deps);
+    migrateRows(sim.deps);
     forgetOrder();
     expect(await listIds()).toEqual(made);
     await backUpOn(3);

@@ -1,5 +1,6 @@
 // What an operator can rely on in an incident: where a rollback goes, what it gets past, and how its failure is told.
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { migrateRows } from '../../src/bootstrap/migrate-rows.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { named, sweep } from '../sweep.ts';
@@ -91,7 +92,14 @@ describe('the target of a rollback', () => {
     const incident = Incident.open();
     const commits = await incident.release(3, 1, 2, 3);
     for (const expected of [commits[2], commits[1]]) {
-      if (isOlderState) incident.sim.deps.state.stack.deployedVersions.delete('shop');
+      if (isOlderState) {
+        const { deps } = incident.sim;
+        deps.state.stack.deployedVersions.delete('shop');
+        // The migration refuses to run beside the simulator's version 0.0.0.
+        const { heartbeat } = deps.state.controller;
+        heartbeat.put({ ...heartbeat.get()!, version: '0.8.0' });
+        migrateRows(deps);
+      }
       expect(await incident.rollBack()).toMatchObject({ code: 0 });
       expect(incident.readApplied()).toBe(expected);
     }

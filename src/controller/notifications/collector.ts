@@ -10,7 +10,6 @@ import { createNotification } from '../../operations/notify/create-notification.
 import { MAX_AGE_MS, MAX_QUEUED, type Outbox } from '../../operations/notify/outbox.ts';
 import { getProtection, type Protection } from '../../operations/protection/protection.ts';
 import { recordBackupNeeds } from '../../operations/protection/record-needs.ts';
-import type { State } from '../../state/state.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import type { Nodes } from '../nodes.ts';
 import type { ControllerScope } from '../scope.ts';
@@ -64,7 +63,6 @@ export class Collector {
     this.#scope = scope;
     this.#channels = channels;
     this.#options = options;
-    moveHealthProblems(state);
     this.#problems = new Map(state.notify.problems.entries());
     this.#cursor = state.notify.cursor.get()?.seq ?? 0;
     this.#hasSummarized = state.notify.cursor.get()?.hasSummarized === true;
@@ -196,19 +194,5 @@ export class Collector {
     const named = events.filter(({ reason }) => BACKUP_EVENTS.has(reason)).map(({ stack }) => stack);
     // Only deployed stacks are selected, because the records of backups outlive their stack.
     return new Set([...turns, ...named].filter((stack) => !isPseudoStack(stack) && store.applied(stack) !== null));
-  }
-}
-
-/**
- * Moves stored health problems from a stack's `stack` key, where the state of an earlier release has them, to its
- * `services` key. Under the old key, an outage would be sent again.
- */
-function moveHealthProblems(state: State): void {
-  for (const [key, problem] of state.notify.problems.entries()) {
-    if (problem.topic !== 'health' || key !== toProblemKey('stack', problem.stack ?? '')) continue;
-    state.updateNotify(({ problems }) => {
-      problems.put(toProblemKey('services', problem.stack ?? ''), problem);
-      problems.delete(key);
-    });
   }
 }

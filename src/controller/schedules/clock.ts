@@ -1,5 +1,4 @@
 // Notes the time regularly, so that a jump of the clock is noticed and reported.
-import { recordFormerOrder } from '../../state/archive-order.ts';
 import { recordClock } from '../../state/watched-clock.ts';
 import type { ControllerScope } from '../scope.ts';
 import type { DueWork } from './due-loop.ts';
@@ -16,7 +15,6 @@ export function scheduleClockChecks(scope: ControllerScope): DueWork {
 export function checkClock({ deps, reporter }: ControllerScope, isWatching: boolean): void {
   if (!deps.archives) return;
   try {
-    recordFormerOrder(deps);
     const event = recordClock(deps, isWatching);
     if (event) reporter.logEvent(event);
   } catch (error) {

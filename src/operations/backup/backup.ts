@@ -7,7 +7,7 @@ import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
-import { isMainOrderKnown, recordFormerOrder, takeNextOrder } from '../../state/archive-order.ts';
+import { isMainOrderKnown, takeNextOrder } from '../../state/archive-order.ts';
 import { attempts } from '../../state/attempts.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
@@ -110,7 +110,6 @@ async function runBackup(
   // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
   const waits = new StoreWaits(clock, signal);
   await waits.waitFor(probeMainStore(ctx.deps));
-  recordFormerOrder(ctx.deps);
   // A listing records the order of the store's archives, which the new one must follow.
   if (ctx.deps.archives && !isMainOrderKnown(state)) await waits.waitFor(getMainStore(ctx.deps.archives).list());
   if (!options.isNested)

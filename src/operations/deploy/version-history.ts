@@ -12,7 +12,7 @@ import {
 } from '../../core/state/deployed-versions.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listDeployedVersions, listDeploys, rebuildVersions, toDeployedVersion } from '../reconcile/list-versions.ts';
+import { listDeployedVersions, listDeploys, toDeployedVersion } from '../reconcile/list-versions.ts';
 import { deleteRollback, readRollback } from '../reconcile/wanted-version.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
@@ -25,16 +25,6 @@ export function findDeployedVersion(
   const previous = deps.state.stack.previous.get(stack);
   const known = [...listDeployedVersions(deps, stack), ...(previous ? [previous] : []), ...listDeploys(deps, stack)];
   return known[findVersionIndex(known, wanted)];
-}
-
-/**
- * Stores the list of versions if the stack has none yet. Call this before the record of the previous version is
- * overwritten, because a missing list is rebuilt from that record.
- */
-export function keepDeployedVersions(deps: Dependencies, stack: string): void {
-  const { deployedVersions } = deps.state.stack;
-  const applied = deployedVersions.get(stack) ? null : deps.store.applied(stack);
-  if (applied) deployedVersions.put(stack, rebuildVersions(deps, applied));
 }
 
 /** Whether a deploy from git that leaves the services as they are changes the jobs that run outside a deploy. */

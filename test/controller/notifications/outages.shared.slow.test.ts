@@ -2,6 +2,7 @@
 // `outages.sweep.slow.test.ts` has the table of states.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { App } from '../../../src/app/app.ts';
+import { migrateRows } from '../../../src/bootstrap/migrate-rows.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
@@ -81,6 +82,7 @@ describe('the message', () => {
     const { problems } = fleet.sim.deps.state.notify;
     problems.put('stack/shop', problems.get('services/shop')!);
     problems.delete('services/shop');
+    migrateRows(fleet.sim.deps);
     await fleet.restart();
     await fleet.pass(20_000);
     fleet.sim.world.setHealth('shop-web-1', 'healthy');

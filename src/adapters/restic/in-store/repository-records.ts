@@ -3,7 +3,6 @@
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asRecordFault } from '../../archive/archive-fault.ts';
-import { tryLock } from '../../archive/store-lock.ts';
 import { nullIfMissing } from '../../files/errno.ts';
 
 /**
@@ -54,22 +53,13 @@ export class RepositoryRecords {
 
   /** Takes over the records that earlier releases kept in `directory`, for `archives.restic` and its copies. */
   async adopt(directory: string): Promise<void> {
-    const names = (await readdir(directory).catch(nullIfMissing)) ?? [];
-    const found = names
-      .map((name) => /^(begun|unneeded)-([0-9a-f]{32,64})$/.exec(name))
-      .filter((match) => match !== null);
-    // An earlier release may still be running. It holds this lock until the manifest of its backup or copy is stored.
-    const lock = found.length > 0 ? await tryLock(join(directory, 'lock')) : null;
-    if (lock === null) return;
-    try {
+    for (const name of (await readdir(directory).catch(nullIfMissing)) ?? []) {
+      const [, kind, id] = /^(begun|unneeded)-([0-9a-f]{32,64})$/.exec(name) ?? [];
+      if (id === undefined) continue;
       // Those releases kept a record until the prune had ended, so its snapshot may be gone while its data is not.
       await this.put('flag', 'unpruned');
-      for (const [name, kind, id = ''] of found) {
-        await this.put(kind === 'begun' ? 'running' : 'unneeded', id);
-        await rm(join(directory, name), { force: true });
-      }
-    } finally {
-      lock.release();
+      await this.put(kind === 'begun' ? 'running' : 'unneeded', id);
+      await rm(join(directory, name), { force: true });
     }
   }
 

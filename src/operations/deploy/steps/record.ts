@@ -29,7 +29,7 @@ import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.
 import { dropRetriedFailure } from '../report-waiting.ts';
 import { finishImageRollback } from '../rollback.ts';
 import { endRollback } from '../rollback-end.ts';
-import { changesJobs, keepDeployedVersions, recordDeployedVersion } from '../version-history.ts';
+import { changesJobs, recordDeployedVersion } from '../version-history.ts';
 import { removeRetainedFiles } from './materialize.ts';
 import { settledKey } from './settle.ts';
 
@@ -99,7 +99,6 @@ async function keepPreviousVersion(
 ): Promise<void> {
   const { name, index } = evaluated;
   recordUnpinnedImages(deps, evaluated, isNewVersion(evaluated, before));
-  keepDeployedVersions(deps, name);
   if (!before || !isNewVersion(evaluated, before)) return;
   await deps.source.pin(`stack-${name}-previous`, before.revision);
   deps.state.stack.previous.put(name, {
