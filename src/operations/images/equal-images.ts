@@ -24,11 +24,12 @@ export async function findSameContent(
   return undefined;
 }
 
-/** Keeps the deployed image of each service whose tag was pulled again without a change for the service's platform. */
+/** Keeps the deployed image of each service whose tag was pulled again, and equals it or one that was rolled back. */
 export async function dropEqualUpdates(
   deps: Dependencies,
   desired: Desired,
   deployed: ImagePins,
+  rejected: readonly string[],
   selection: ImageSelection,
 ): Promise<ImageSelection> {
   const pins = { ...selection.pins };
@@ -36,7 +37,7 @@ export async function dropEqualUpdates(
   for (const service of desired.services) {
     const [current, update] = [deployed[service.name], updates[service.name]];
     if (!current || !update?.digest) continue;
-    if (!(await findSameContent(deps, update.id, [current.id], readPlatform(service)))) continue;
+    if (!(await findSameContent(deps, update.id, [current.id, ...rejected], readPlatform(service)))) continue;
     pins[service.name] = current;
     delete updates[service.name];
   }

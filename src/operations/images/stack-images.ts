@@ -58,7 +58,8 @@ export async function selectChangedImages(
   const applied = deps.store.applied(stack.name);
   const followsTags = options.updates === 'manual' && !options.rollback && !options.archived && !desired.swarm;
   if (!applied || !followsTags) return selection;
-  return dropEqualUpdates(deps, desired, readAppliedImages(applied, index), selection);
+  const rejected = deps.state.stack.rejectedImages.get(stack.name) ?? [];
+  return dropEqualUpdates(deps, desired, readAppliedImages(applied, index), rejected, selection);
 }
 
 /** A deploy keeps the images that it was planned with, but they stop being updates once it has recorded them. */

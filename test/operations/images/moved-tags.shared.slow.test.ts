@@ -373,6 +373,11 @@ describe('a rebuild for another platform on the containerd image store', () => {
     await pass(12 * MINUTE);
     expect(listImages()).toEqual([version('1')]);
     expect(listEvents('ImageFound')).toHaveLength(1);
+    const runs = listRuns().length;
+    await sim.run(sim.deps.engine.pull(IMAGE, new AbortController().signal));
+    await apply();
+    expect(listImages()).toEqual([version('1')]);
+    expect(listRuns()).toHaveLength(runs);
   });
 });
 
