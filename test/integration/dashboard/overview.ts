@@ -32,7 +32,7 @@ export function describeOverview(ui: Dashboard): void {
       expect(await findRow(page, wiki).textContent()).toContain(MARKUP);
       const names = await listNames(page);
       expect(names.filter((name) => [db, wiki, billing].includes(name))).toEqual([billing, wiki, db]);
-      expect(await findRow(page, billing).locator('.stack-backup').textContent()).toBe('never');
+      expect(await findRow(page, billing).locator('.stack-backup').textContent()).toBe('failing');
       expect(await findRow(page, proxy).locator('.stack-backup').textContent()).toBe('no data');
       await page.getByRole('region', { name: 'Recent events' }).waitFor();
       await ui.checkLayout(page, 'overview');
