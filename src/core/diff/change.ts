@@ -14,8 +14,8 @@ export const CAUSES = {
   'scaled-up': 'the replica count increased',
   'scaled-down': 'the replica count decreased',
   'service-removed': 'the service is no longer declared',
-  'not-by-compose':
-    'the container has the label of this project but was not created by Compose (only in runs of version 0.1.0)',
+  // Only the stored runs of version 0.1.0 have this reason.
+  'not-by-compose': 'the container has the label of this project but was not created by Compose',
   leftover: 'left over from a recreate that has not finished',
   'definition-changed': 'its definition changed',
   'definition-foreign': 'it was created from a different definition',
