@@ -1,4 +1,4 @@
-// The server's limits. docs/reference/api.md lists them.
+// The server's limits. docs/reference/api.md names those that a client meets first.
 
 export interface Rate {
   readonly perSecond: number;
