@@ -106,3 +106,17 @@ export interface Source {
   exportTo(folder: string, commit: string): Promise<void>;
   close(): Promise<void>;
 }
+
+const refuseChange = (): Promise<never> => Promise.reject(new Error('the source of a pull request is read-only'));
+
+/** The methods of a source that only serves commits and files, and has no mirror of its own to change. */
+export const READ_ONLY_METHODS = {
+  fetch: refuseChange,
+  pin: refuseChange,
+  dropDeletedTags: refuseChange,
+  exportTo: refuseChange,
+  streamBlobs: () => null,
+  variant: () => null,
+  listUncommitted: async () => [],
+  close: async () => {},
+} satisfies Partial<Source>;

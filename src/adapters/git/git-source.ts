@@ -219,11 +219,7 @@ class GitSource implements Source {
   }
 
   async object(oid: string): Promise<SignedObject> {
-    const { reader } = await this.#open();
-    const { type, bytes } = await reader.read(requireOid(oid), MAX_COMMIT_BYTES);
-    if (type !== 'commit' && type !== 'tag')
-      throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a commit or tag`, { data: { oid } });
-    return { oid, type, bytes };
+    return (await this.#open()).history.object(requireOid(oid));
   }
 
   async commitsSince(tip: string, since: string | null, maxCommits: number): Promise<readonly string[]> {

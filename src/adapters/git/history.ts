@@ -3,7 +3,7 @@
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { hasWording } from '../../core/wording.ts';
 import type { FileChange } from '../../ports/clone.ts';
-import type { CommitFacts, ListedTag, MirroredTag } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, MirroredTag, SignedObject } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from './folder-history.ts';
 import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
@@ -51,6 +51,13 @@ export class MirrorHistory {
     if (this.#commits.size > 1_000) this.#commits.clear();
     this.#commits.set(id, facts);
     return facts;
+  }
+
+  async object(oid: string): Promise<SignedObject> {
+    const { type, bytes } = await this.#options.reader.read(oid, MAX_COMMIT_BYTES);
+    if (type !== 'commit' && type !== 'tag')
+      throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a commit or tag`, { data: { oid } });
+    return { oid, type, bytes };
   }
 
   async descends(descendant: string, ancestor: string): Promise<boolean> {

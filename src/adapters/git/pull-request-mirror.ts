@@ -7,7 +7,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
-import type { Source } from '../../ports/source.ts';
+import { READ_ONLY_METHODS, type Source } from '../../ports/source.ts';
 import type { Programs } from '../process/run.ts';
 import { ClientFetcher } from './fetch/client-fetch.ts';
 import { Remote } from './fetch/remote.ts';
@@ -20,7 +20,7 @@ import {
 } from './git-command.ts';
 import { toFetchFault, toGitProcessFault } from './git-fault.ts';
 import { DEFAULT_SOURCE_LIMITS } from './git-source.ts';
-import { MAX_COMMIT_BYTES, MirrorHistory } from './history.ts';
+import { MirrorHistory } from './history.ts';
 import { Mirror } from './mirror.ts';
 import { CatFileReader } from './objects/cat-file-reader.ts';
 import { isOid, requireOid } from './objects/object-reader.ts';
@@ -77,13 +77,11 @@ export class GitPullRequestMirror implements PullRequestMirror {
   constructor(options: PullRequestMirrorOptions) {
     this.#options = options;
     const { upstream } = options;
-    const refuse = () => Promise.reject(new Error('the source of a pull request is read-only'));
     this.source = {
+      ...READ_ONLY_METHODS,
       get spec() {
         return upstream.spec;
       },
-      fetch: refuse,
-      pin: refuse,
       tip: () => upstream.tip(),
       tags: () => upstream.tags(),
       commit: async (id) => (await this.#open()).history.commit(id),
@@ -101,18 +99,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
         };
         return submodules?.blob(oid, maxBytes, readOwn) ?? readOwn();
       },
-      object: async (oid) => {
-        const { type, bytes } = await (await this.#open()).reader.read(oid, MAX_COMMIT_BYTES);
-        if (type !== 'commit' && type !== 'tag')
-          throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a commit or tag`, { data: { oid } });
-        return { oid, type, bytes };
-      },
-      streamBlobs: () => null,
-      variant: () => null,
-      listUncommitted: async () => [],
-      dropDeletedTags: refuse,
-      exportTo: refuse,
-      close: async () => {},
+      object: async (oid) => (await this.#open()).history.object(oid),
     };
   }
 

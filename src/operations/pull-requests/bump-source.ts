@@ -4,7 +4,7 @@ import { ignoreCodes } from '../../core/fault.ts';
 import { isEnvFile } from '../../core/preview/env-bump.ts';
 import { type ChangedFile, isImageBump } from '../../core/preview/image-bump.ts';
 import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
-import type { Source } from '../../ports/source.ts';
+import { READ_ONLY_METHODS, type Source } from '../../ports/source.ts';
 import { mergeInMemory } from '../preview/merged-source.ts';
 import { confirmEnvBump } from './confirm-env-bump.ts';
 import type { SectionInput } from './section.ts';
@@ -52,11 +52,9 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
   if (!isImageBump(files.filter((file) => !envFiles.includes(file)))) return null;
   const facts = { ...(await merged.commit(commit)), parents: [accepted.commit] };
   const toTracked = (id: string): string => (id === commit ? accepted.commit : id);
-  const refuse = () => Promise.reject(new Error('the source of a pull request is read-only'));
   const source: Source = {
+    ...READ_ONLY_METHODS,
     spec: tracked.spec,
-    fetch: refuse,
-    pin: refuse,
     tip: () => tracked.tip(),
     tags: () => tracked.tags(),
     object: (oid) => tracked.object(oid),
@@ -67,12 +65,6 @@ async function readMerge(input: SectionInput): Promise<Bump | null> {
     descends: async (id, ancestor) => (ancestor === commit ? id === commit : tracked.descends(toTracked(id), ancestor)),
     commitsSince: (tip, without, limit) => tracked.commitsSince(toTracked(tip), without, limit),
     history: (id, folder) => tracked.history(toTracked(id), folder),
-    streamBlobs: () => null,
-    variant: () => null,
-    listUncommitted: async () => [],
-    dropDeletedTags: refuse,
-    exportTo: refuse,
-    close: async () => {},
   };
   if (envFiles.length > 0 && !(await confirmEnvBump(input, envFiles, { commit, source }))) return null;
   return { commit, source, paths: files.map(({ path }) => path) };

@@ -1,6 +1,6 @@
 // The Source that is used when no repository is configured. Its errors explain how to configure one.
 import { Fault } from '../../core/fault.ts';
-import type { Source } from '../../ports/source.ts';
+import { READ_ONLY_METHODS, type Source } from '../../ports/source.ts';
 
 export const NO_SOURCE = 'no repository is configured';
 export const NO_SOURCE_HELP =
@@ -9,6 +9,7 @@ export const NO_SOURCE_HELP =
 export function createUnconfiguredSource(name: string): Source {
   const refuse = (): Promise<never> => Promise.reject(new Fault('USAGE', `${NO_SOURCE}: ${NO_SOURCE_HELP}`));
   return {
+    ...READ_ONLY_METHODS,
     spec: { name, url: '', ref: '' },
     fetch: refuse,
     tip: async () => null,
@@ -23,10 +24,6 @@ export function createUnconfiguredSource(name: string): Source {
     dropDeletedTags: refuse,
     pin: refuse,
     submodule: async () => null,
-    streamBlobs: () => null,
-    variant: () => null,
-    listUncommitted: async () => [],
     exportTo: () => Promise.reject(new Fault('USAGE', 'this source is not a git repository that can be copied')),
-    close: async () => {},
   };
 }
