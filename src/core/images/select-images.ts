@@ -78,25 +78,33 @@ const isObtainable = ({ index, desired }: ImageInput, pin: ImagePin): boolean =>
  * to run whatever its tag points to.
  */
 function selectSuccessor(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {
-  const { updates, attempt, rejected } = input;
+  const { updates } = input;
   if (!updates || input.rollback) return current;
-  const finding = input.registry[service.name];
-  const found =
-    finding?.replaces === current.id && !rejected.includes(finding.pin.id)
-      ? keepIfApplicable(input, service, finding.pin)
-      : undefined;
+  const { found, begun } = findUpdates(input, service, current, (pin) => keepIfApplicable(input, service, pin));
+  if (begun) return begun;
   const moved = findMovedTag(input, service, current);
-  if (updates === 'automatic' && attempt && attempt.operation !== 'rollback') {
-    // The hooks of the unfinished update may have migrated data for its image. That image therefore stays the target,
-    // unless it was rolled back or a later registry check has found another.
-    const begun = keepIfApplicable(input, service, attempt.imageUpdates?.[service.name]);
-    const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
-    if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;
-  }
   if (updates === 'manual' && moved && moved.id !== found?.id && moved.id !== found?.staleTagId) return moved;
   if (found) return found;
   if (isPulledAgain(input, service) || (moved && isRedefined(input, service))) return undefined;
   return updates === 'manual' && !isObtainable(input, current) ? undefined : current;
+}
+
+/** `found` is what a registry check has found, and `begun` the image of an unfinished update, which takes precedence. */
+export function findUpdates(
+  { updates, attempt, rejected, registry }: ImageInput,
+  service: DesiredService,
+  current: ImagePin,
+  keepApplicable: (pin: ImagePin | undefined) => ImagePin | undefined,
+): { readonly found: ImagePin | undefined; readonly begun?: ImagePin } {
+  const finding = registry[service.name];
+  const isUsable = finding?.replaces === current.id && !rejected.includes(finding.pin.id);
+  const found = isUsable ? keepApplicable(finding.pin) : undefined;
+  if (updates !== 'automatic' || !attempt || attempt.operation === 'rollback') return { found };
+  // The hooks of the unfinished update may have migrated data for its image. That image therefore stays the target,
+  // unless it was rolled back or a later registry check has found another.
+  const begun = keepApplicable(attempt.imageUpdates?.[service.name]);
+  const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
+  return begun && !isReplaced && !rejected.includes(begun.id) ? { found, begun } : { found };
 }
 
 function findMovedTag(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {

@@ -2,7 +2,7 @@
 // by its registry digest, which is also the pin's `id`. A service whose image is in no registry is not pinned, and each
 // node runs what its own tag points to.
 import { getRepository, isSameReference } from '../images/pins.ts';
-import type { ImageInput } from '../images/select-images.ts';
+import { findUpdates, type ImageInput } from '../images/select-images.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ImagePin, ImagePins, ImageSelection } from '../state/image-pin.ts';
 import type { ObservedSwarm } from './objects.ts';
@@ -78,19 +78,9 @@ function findArchivedPin({ archived }: ImageInput, service: DesiredService): Ima
 }
 
 function selectSuccessor(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {
-  const { updates, attempt, rejected } = input;
-  if (!updates || input.rollback) return current;
-  const finding = input.registry[service.name];
-  const isUsable = finding?.replaces === current.id && !rejected.includes(finding.pin.id);
-  const found = isUsable ? keepIfApplicable(service, finding.pin) : undefined;
-  if (updates === 'automatic' && attempt && attempt.operation !== 'rollback') {
-    // An unfinished update keeps its image, because its hooks may have migrated data. Only an image that was found
-    // later in the registry, or a rollback, replaces it.
-    const begun = keepIfApplicable(service, attempt.imageUpdates?.[service.name]);
-    const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
-    if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;
-  }
-  return found ?? current;
+  if (!input.updates || input.rollback) return current;
+  const { found, begun } = findUpdates(input, service, current, (pin) => keepIfApplicable(service, pin));
+  return begun ?? found ?? current;
 }
 
 /** Returns the images that the services of a converged stack are pinned to. */
