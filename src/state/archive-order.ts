@@ -4,11 +4,10 @@ import type { ArchiveStoreEntry } from '../ports/archive-store.ts';
 import type { Clock } from '../ports/clock.ts';
 import { formatBackupRunMessage } from './codecs/backup-run-message.ts';
 import type { State } from './state.ts';
+import { toStoreId } from './store-places.ts';
 
 /** The ID in `highestOrderMs` for what this controller has made itself. The other IDs name stores. */
 const OWN = 'own';
-
-const toStoreId = (replica: string | undefined): string => (replica === undefined ? 'main' : `replica:${replica}`);
 
 export const getHighestOrderMs = (state: State): number => Math.max(0, ...state.archive.highestOrderMs.list());
 

@@ -4,16 +4,17 @@ import type { StorePlace } from '../ports/archive-store.ts';
 import type { Repository, ValueStore } from './repository.ts';
 import type { State } from './state.ts';
 
-/** Here and below, `replica` is undefined for the main store. */
-const toName = (replica: string | undefined): string => (replica === undefined ? 'main' : `replica:${replica}`);
+/** Returns the ID of the store's records in the state. Here and below, `replica` is undefined for the main store. */
+export const toStoreId = (replica: string | undefined): string =>
+  replica === undefined ? 'main' : `replica:${replica}`;
 
-export const toStorePrefix = (replica: string | undefined): string => `${toName(replica)} `;
+export const toStorePrefix = (replica: string | undefined): string => `${toStoreId(replica)} `;
 
 export const toPlaceId = (replica: string | undefined, { location, disk }: StorePlace): string =>
   toStorePrefix(replica) + location + (disk && `#${disk}`);
 
 export const getStorePlace = (state: State, replica: string | undefined): StorePlace | null =>
-  state.archive.storePlaces.get(toName(replica));
+  state.archive.storePlaces.get(toStoreId(replica));
 
 /** Whether `backups accept` has added a disk to the replica, so that another disk may answer at any time. */
 export function hasSeveralDisks(state: State, replica: string): boolean {
@@ -34,7 +35,7 @@ export function enterPlace(
   const toShelf = (owner: StorePlace, { prefix }: Repository<unknown>): string =>
     `${toPlaceId(replica, owner)}\n${prefix}`;
   state.updateValues((transaction) => {
-    storePlaces.within(transaction).put(toName(replica), place);
+    storePlaces.within(transaction).put(toStoreId(replica), place);
     if (former === null) return;
     const shelves = setAsideRecords.within(transaction);
     // A last backup that a replica has can still be restored.
@@ -100,8 +101,8 @@ function selectRecords(
   present: ReadonlySet<string>,
 ): readonly Selection[] {
   const common = [
-    selectOne(archive.storeChecks, toName(replica)),
-    selectOne(archive.storeSamples, toName(replica)),
+    selectOne(archive.storeChecks, toStoreId(replica)),
+    selectOne(archive.storeSamples, toStoreId(replica)),
     selectOne(archive.unfreedSpace, `${replica ?? ''}/`),
   ];
   if (replica === undefined) {
@@ -115,7 +116,7 @@ function selectRecords(
   const nested = [archive.replicaCopies, archive.replicaEntries, archive.copyDamagedAtMs, archive.replicaRetention];
   return [
     ...common,
-    selectOne(archive.storeDamage, toName(replica)),
+    selectOne(archive.storeDamage, toStoreId(replica)),
     ...single.map((records) => selectOne(records, replica)),
     ...nested.map((records) => ({ records, ids: [...records.entries(`${replica}/`).keys()] })),
   ];

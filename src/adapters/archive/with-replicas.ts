@@ -11,6 +11,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
   const trees = combineTreeReaders([store.trees, ...replicas.map((replica) => replica.store.trees)]);
 
   async function tryReplicas<T>(primaryError: unknown, query: (store: ArchiveStore) => Promise<T>): Promise<T> {
+    if (!isAbsent(primaryError)) throw primaryError;
     let firstError: unknown = null;
     for (const replica of replicas)
       try {
@@ -21,11 +22,16 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     throw firstError ?? primaryError;
   }
 
+  async function readWithFallback<T>(query: (store: ArchiveStore) => Promise<T>): Promise<T> {
+    try {
+      return await query(store);
+    } catch (primaryError) {
+      return await tryReplicas(primaryError, query);
+    }
+  }
+
   async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    let { read, step } = await openBlob(store, digest, signal).catch((primaryError: unknown) => {
-      if (!isAbsent(primaryError)) throw primaryError;
-      return tryReplicas(primaryError, (replica) => openBlob(replica, digest, signal));
-    });
+    let { read, step } = await readWithFallback((one) => openBlob(one, digest, signal));
     try {
       for (; !step.done; step = await read.next()) yield step.value;
     } finally {
@@ -41,7 +47,6 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     try {
       primary = await store.verify(id, signal, depth, onBytes);
     } catch (primaryError) {
-      if (!isAbsent(primaryError)) throw primaryError;
       return await tryReplicas(primaryError, (replica) => replica.verify(id, signal, depth, onBytes));
     }
     const problems: ArchiveIntegrity['wrong'][number][] = [];
@@ -84,14 +89,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     repositories: store.repositories,
     release: (digests) => store.release(digests),
     putManifest: (bytes, signature) => store.putManifest(bytes, signature),
-    async manifest(id, freshness) {
-      try {
-        return await store.manifest(id, freshness);
-      } catch (primaryError) {
-        if (!isAbsent(primaryError)) throw primaryError;
-        return await tryReplicas(primaryError, (replica) => replica.manifest(id, freshness));
-      }
-    },
+    manifest: (id, freshness) => readWithFallback((one) => one.manifest(id, freshness)),
     list: () => store.list(),
     remove: (id) => store.remove(id),
     removeMany: (ids, observer) => store.removeMany(ids, observer),

@@ -9,7 +9,7 @@ import type { Scope, Vault } from '../../ports/vault.ts';
 import { type Database, type Migration, openDatabase, type Query } from '../sqlite/database.ts';
 import { generateSecret } from './generate.ts';
 import type { AgeIdentitySource } from './identity.ts';
-import { checkKey, checkScope } from './names.ts';
+import { checkKey, checkScope, checkValue } from './names.ts';
 
 export interface EmbeddedVaultInput {
   /** The state directory. `vault.db` is created in it on the first write. */
@@ -37,8 +37,6 @@ export const VAULT_SCHEMA: readonly Migration[] = [
     `,
   },
 ];
-
-const MAX_VALUE_BYTES = 64 * 1024;
 
 /** Decrypted values are cached, so that rendering the fleet again does not decrypt every secret again. */
 const MAX_CACHED_VALUES = 10_000;
@@ -146,9 +144,7 @@ export function openVault(input: EmbeddedVaultInput): EmbeddedVault {
     async put(key, scope, value) {
       checkKey(key);
       checkScope(scope);
-      if (value === '') throw new Fault('USAGE', `the value of secret ${key} must not be empty`);
-      if (Buffer.byteLength(value) > MAX_VALUE_BYTES)
-        throw new Fault('USAGE', `the secret ${key} is larger than ${MAX_VALUE_BYTES} bytes`);
+      checkValue(key, value);
       const ciphertext = await (await unlock()).seal(registerSecret(value));
       getQueries().database.write('disk', () => getQueries().insert.run(scope, key, ciphertext, input.clock.nowMs()));
     },

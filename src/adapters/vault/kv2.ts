@@ -6,7 +6,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 import { generateSecret } from './generate.ts';
 import { formatServerErrors, openVaultClient, type VaultConnection, type VaultResponse } from './http-client.ts';
-import { checkKey, checkScope } from './names.ts';
+import { checkKey, checkScope, checkValue } from './names.ts';
 
 export interface Kv2Input extends VaultConnection {
   readonly mount: string;
@@ -15,7 +15,6 @@ export interface Kv2Input extends VaultConnection {
   readonly clock: Clock;
 }
 
-const MAX_VALUE_BYTES = 64 * 1024;
 const MAX_SECRETS = 10_000;
 /** Secret versions are cached for this long, because every evaluation of a stack asks for them. */
 const VERSION_CACHE_MS = 5_000;
@@ -224,9 +223,7 @@ export function openKv2(input: Kv2Input): Vault {
 
     async put(key, scope, value) {
       const path = secretPath(key, scope);
-      if (value === '') throw new Fault('USAGE', `the value of secret ${key} must not be empty`);
-      if (Buffer.byteLength(value) > MAX_VALUE_BYTES)
-        throw new Fault('USAGE', `the secret ${key} is larger than ${MAX_VALUE_BYTES} bytes`);
+      checkValue(key, value);
       redactor.add(value);
       // This overwrites any value, but still sends the current version because the mount may set `cas_required`.
       for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++)

@@ -92,12 +92,8 @@ async function releaseImage(
 }
 
 /** Lists the images that Windlass brought to the context's node or keeps there, and that at most an archive needs. */
-export async function listOldImages(
-  ctx: OperationContext,
-  includesPulled: boolean,
-  signal: AbortSignal,
-): Promise<readonly OldImage[]> {
-  const survey = await surveyImages(ctx, includesPulled);
+export async function listOldImages(ctx: OperationContext, signal: AbortSignal): Promise<readonly OldImage[]> {
+  const survey = await surveyImages(ctx, true);
   const old = survey ? await selectOldImages(ctx, survey, signal) : [];
   return old.filter(({ record, isArchived }) => record || isArchived);
 }

@@ -1,7 +1,7 @@
 // Finds the encrypted files that a mount source exposes, in git or on the host.
-import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
+import { computeBlobOid } from '../../core/blob-oid.ts';
 import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
 import { isInNodeOverlay } from '../overlay/paths.ts';
@@ -80,7 +80,7 @@ async function findOnHost(resolution: Resolution, source: string, isData: boolea
       if (encryption === null) return;
       resolution.fingerprints.set(name, stat.fingerprint);
       // The overlay also holds copies of tracked files, so recognize those by their git blob ID.
-      const blobId = createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
+      const blobId = computeBlobOid(bytes);
       const oid = resolution.stack.files.some((file) => file.oid === blobId) ? blobId : null;
       found.push({ name, bytes, encryption, subpath, oid, executable });
     } catch (error) {

@@ -4,6 +4,7 @@ import { StringDecoder } from 'node:string_decoder';
 import { fromByteString, toByteString } from '../../../core/archive/archive-tree.ts';
 import { normalizeArchivePath } from '../../../core/archive/safe-path.ts';
 import { type TarEntry, type TarEntryType, TarListing } from '../../../core/archive/tar-listing.ts';
+import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { Fault, ignoreFault } from '../../../core/fault.ts';
 import { asList, asMap, parseJson, parseJsonMap } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
@@ -83,19 +84,16 @@ async function lookUpFile(session: Reader, snapshot: string, path: string): Prom
   // find`.
   if (path === '' || path.includes('\\')) return null;
   const fullPath = toSnapshotPath(path);
-  const chunks: Buffer[] = [];
-  let sizeBytes = 0;
+  let list: Buffer | null;
   try {
-    for await (const chunk of session.restic.catTree(snapshot, posix.dirname(fullPath), session.signal)) {
-      sizeBytes += chunk.length;
-      if (sizeBytes > MAX_FOLDER_LIST_BYTES) return null;
-      chunks.push(chunk);
-    }
+    const chunks = session.restic.catTree(snapshot, posix.dirname(fullPath), session.signal);
+    list = await readAtMost(chunks, MAX_FOLDER_LIST_BYTES);
   } catch (error) {
     if (session.signal.aborted) throw error;
     return ignoreFault(error);
   }
-  const nodes = asList(parseJsonMap(Buffer.concat(chunks).toString())?.['nodes']).map(asMap);
+  if (list === null) return null;
+  const nodes = asList(parseJsonMap(list.toString())?.['nodes']).map(asMap);
   const node = nodes.find(({ name, type }) => name === posix.basename(path) && type === 'file');
   return node ? toTreeEntries({ ...node, path: fullPath })[0]! : null;
 }

@@ -113,7 +113,7 @@ async function checkEngine(
   // `listOldImages` writes what it learns to the state, which would fail on a full disk. It therefore gets a temporary
   // copy of the state.
   const scratchCtx = new OperationContext({ ...deps, ...deps.state.openScratchCopy() });
-  const old = hasStore ? await listOldImages(scratchCtx, true, signal) : [];
+  const old = hasStore ? await listOldImages(scratchCtx, signal) : [];
   const describe = (part: typeof images, what: string, cure: string): readonly CheckResult[] => {
     const bytes = sum(part.map(({ ownBytes }) => ownBytes));
     const says = `${formatSize(bytes)} in ${plural(part.length, 'image')} ${what}`;

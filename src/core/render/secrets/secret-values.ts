@@ -16,10 +16,10 @@ export function isSecretValue(name: string, value: string, names = STORED_AS_DIG
 }
 
 /** Collects the secret values in environments and build arguments. */
-export const findSecretValues = ({ services }: ComposeProject, names?: RegExp): readonly string[] =>
+export const findSecretValues = ({ services }: ComposeProject): readonly string[] =>
   Object.values(services)
     .flatMap(({ environment = {}, build }) => [...Object.entries(environment), ...Object.entries(build?.args ?? {})])
-    .flatMap(([name, value]) => (value && isSecretValue(name, value, names) ? value : []));
+    .flatMap(([name, value]) => (value && isSecretValue(name, value) ? value : []));
 
 /** Returns what is stored in place of a secret. */
 export const maskValue = (salt: string, text: string): string => `~${digestParts(salt, text).slice(0, 12)}`;

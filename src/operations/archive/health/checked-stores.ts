@@ -4,6 +4,7 @@ import type { ArchiveStore } from '../../../ports/archive-store.ts';
 import type { StoreHealth } from '../../../ports/store-health.ts';
 import type { StoreDamage } from '../../../state/records/store-check.ts';
 import type { State } from '../../../state/state.ts';
+import { toStoreId } from '../../../state/store-places.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getMainStore } from '../store-presence.ts';
 
@@ -24,9 +25,7 @@ export function listCheckedStores({ archives }: Pick<Dependencies, 'archives'>):
   );
 }
 
-/** Returns the ID of the store's records in the state. */
-export const toStoreId = (replica: string | undefined): string =>
-  replica === undefined ? 'main' : `replica:${replica}`;
+export { toStoreId };
 
 export const NOTHING_UNANNOUNCED: StoreDamage['unannounced'] = { files: [], archives: [] };
 

@@ -1,7 +1,7 @@
 // The private, short-lived copy of a stack's files in which Compose resolves the project.
-import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { checkArchivePath } from '../../../core/archive/safe-path.ts';
+import { computeBlobOid } from '../../../core/blob-oid.ts';
 import type { FileToWrite } from '../../../ports/files.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
 import { filesToWrite, getProjectPath } from '../../stack-paths.ts';
@@ -39,7 +39,7 @@ export async function fillScratch(resolution: Resolution, root: string): Promise
   );
   const contents = new Map<string, Uint8Array>();
   for (const [path, bytes] of staged) {
-    const oid = createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
+    const oid = computeBlobOid(bytes);
     contents.set(oid, bytes);
     files.push({ path, mode: '100644', oid });
   }
