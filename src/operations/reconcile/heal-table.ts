@@ -109,13 +109,13 @@ function selectAll(evaluated: EvaluatedStack, { attempt }: HealFacts): readonly 
   return [{ revision: { ...evaluated, attempt }, excluded: [], mayCreate: () => true }];
 }
 
-/** Selects the servers that `evaluated` leaves as they were applied, and that nobody has stopped on purpose. */
+/** Selects the servers that `evaluated` leaves as they were applied, and that no hook has stopped. */
 function selectUnchanged(
   evaluated: EvaluatedStack,
   { hooks }: HealFacts,
   remounted: readonly string[] = [],
 ): readonly HealScope[] {
-  const { stack, applied, images, index, diff } = evaluated;
+  const { applied, images, index, diff } = evaluated;
   const { desired } = evaluated.resolved;
   if (!applied) return [];
   const changed = desired.services.filter(
@@ -124,9 +124,9 @@ function selectUnchanged(
       !isSameSwarmSpec(applied.desired, desired, service.name) ||
       images.updates[service.name],
   );
-  // A backup tool or a hook's job may have stopped a service in order to work on its data.
-  const keepsStops = stack.healStoppedAfterMs || hooks.some(isHookWorking);
-  const stopped = keepsStops ? listProjectContainers(index, desired.project).filter(isStoppedDeliberately) : [];
+  // A hook's job may have stopped a service in order to work on its data.
+  const containers = listProjectContainers(index, desired.project);
+  const stopped = hooks.some(isHookWorking) ? containers.filter(isStoppedDeliberately) : [];
   const excluded = [
     ...remounted,
     ...changed.map(({ name }) => name),
