@@ -170,6 +170,15 @@ const isInHook = ({ fleet }: Shop): boolean =>
 const holdAsRestored = ({ fleet: { sim } }: Shop): void =>
   sim.deps.store.putHold(stack, createRestoredHold('0123456789ab', sim.clock.nowMs()));
 
+/** Returns at the start of a long backoff. */
+async function failHeals(shop: Shop): Promise<void> {
+  const { fleet } = shop;
+  await shop.start();
+  fleet.sim.world.setBehaviour('shop/web', { kind: 'refuse', message: 'cannot start' });
+  fleet.sim.world.crash('shop-web-1');
+  await fleet.until(() => fleet.listRuns('heal').filter(({ outcome }) => outcome === 'failed').length === 5);
+}
+
 /** Each row has the stack's settings, and the story that leads to the heal. */
 const KINDS: readonly (readonly [string, string, (shop: Shop) => Promise<void>])[] = [
   [
@@ -253,12 +262,16 @@ const KINDS: readonly (readonly [string, string, (shop: Shop) => Promise<void>])
     'after-failed-heal',
     '',
     async (shop) => {
-      const { fleet } = shop;
-      await shop.start();
-      fleet.sim.world.setBehaviour('shop/web', { kind: 'refuse', message: 'cannot start' });
-      fleet.sim.world.crash('shop-web-1');
-      await fleet.until(() => fleet.listRuns('heal').filter(({ outcome }) => outcome === 'failed').length === 5);
+      await failHeals(shop);
       await shop.disturb('crash db', 4);
+    },
+  ],
+  [
+    'after-failed-heal-and-stop',
+    'healStoppedAfter: 3s',
+    async (shop) => {
+      await failHeals(shop);
+      await shop.disturb('stop db', 6);
     },
   ],
   [

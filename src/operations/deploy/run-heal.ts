@@ -75,7 +75,7 @@ export async function runHeal(
 /** Each result is an evaluation whose diff has only the changes to apply. */
 export async function planHeals(
   ctx: OperationContext,
-  { revision, isDue = () => true, applies = () => true, select, wakesAfterGrace }: HealRow,
+  { revision, isDue = () => true, applies = () => true, select }: HealRow,
   target: HealTarget,
   caller: HealCaller,
 ): Promise<readonly EvaluatedStack[]> {
@@ -86,7 +86,7 @@ export async function planHeals(
   const evaluated = revision === 'applied' ? deployed : (wanted ?? deployed);
   if (!evaluated || !applies(evaluated, before)) return [];
   const grace = await caller.reconcile?.trackStops(evaluated.stack);
-  if (grace && wakesAfterGrace) caller.reconcile?.wakeAfter(grace.untilMs - ctx.deps.clock.nowMs());
+  if (grace) caller.reconcile?.wakeAfter(grace.untilMs - ctx.deps.clock.nowMs());
   const facts = { ...readFacts(ctx, target), deployed };
   const excluded = [...ownChanges.map(({ service }) => service), ...(grace?.services ?? [])];
   const heals: EvaluatedStack[] = [];

@@ -54,8 +54,6 @@ export interface HealRow {
   readonly applies?: (evaluated: EvaluatedStack, facts: HealFacts) => boolean;
   /** A service that one scope repairs is excluded from the next. */
   readonly select: (evaluated: EvaluatedStack, facts: HealFacts) => readonly HealScope[];
-  /** Whether the stack is queued when the grace period of a deliberate stop ends. */
-  readonly wakesAfterGrace?: true;
 }
 
 const DURING_SAFEGUARD = {
@@ -80,7 +78,6 @@ export const HEALS = {
     revision: 'both',
     isDue: ({ attempt }) => Boolean(attempt?.lastFault),
     select: (_, facts) => selectAfterFailure(facts),
-    wakesAfterGrace: true,
   },
   /** The applied revision now resolves to another secret or host file, whose deploy has to wait. */
   beforeNewValues: {
@@ -89,7 +86,6 @@ export const HEALS = {
       hasServerDown && !applied?.desired.swarm && (!attempt || failedBeforeHooks(attempt)),
     applies: ({ resolved }, { applied }) => resolved.desired.digest !== applied?.desired.digest,
     select: selectBeforeNewValues,
-    wakesAfterGrace: true,
   },
   /** A long step of a deploy runs, or a hook of an interrupted one. */
   duringStep: { revision: 'wanted', select: selectUnchanged },
