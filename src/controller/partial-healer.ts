@@ -55,7 +55,6 @@ export class PartialHealer {
     const { ctx, deps, queue, revision, reporter, stop, abort } = this.#scope;
     const { name, index } = target;
     const reconcile: HealCaller['reconcile'] = {
-      findSettings: () => this.#findSettings(name),
       trackStops: (stack) => this.trackStops({ name, stack, index }),
       wakeAfter: (delay) => queue.hintAfter(name, delay === 'lease' ? getLeaseRetryMs(deps, name) : delay, 'schedule'),
       track: async (heal, repair) => {
@@ -66,7 +65,8 @@ export class PartialHealer {
         queue.hintAfter(name, RETRY_MS, 'schedule');
       },
     };
-    await runHeal(ctx, row, target, { signal: abort, superseded: stop, trigger, reconcile });
+    const findSettings = (): LoadedStack | undefined => this.#findSettings(name);
+    await runHeal(ctx, row, target, { signal: abort, superseded: stop, trigger, findSettings, reconcile });
   }
 
   /** Starts the services that an unfinished deploy has stopped. They are not drift, so only a hold prevents this. */

@@ -148,7 +148,8 @@ export class Recovery {
         signal: this.#scope.abort,
         stop: this.#scope.stop,
         note,
-        around: (resume, signal) => healDuringResume(this.#scope.ctx, stack, { signal, note }, resume),
+        around: (resume, signal) =>
+          healDuringResume(this.#scope.ctx, stack, { signal, note }, () => this.#scope.revision.snapshot, resume),
         // A newer revision can only be known after the first fetch.
         newest: () => this.#firstFetch.promise.then(() => this.#scope.revision.snapshot),
         onResumed: (resumed) => {

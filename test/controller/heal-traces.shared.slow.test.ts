@@ -331,6 +331,28 @@ const KINDS: readonly (readonly [string, string, (shop: Shop) => Promise<void>])
     },
   ],
   [
+    'during-rehearsal-with-holds',
+    GATE,
+    async (shop) => {
+      const { deps, clock } = shop.fleet.sim;
+      await shop.hangIn('write', () => shop.fleet.release(3));
+      const hold = { reason: 'test', sinceMs: clock.nowMs(), service: '' };
+      deps.store.putHold(stack, { ...hold, kind: 'stopped', untilMs: clock.nowMs() + 1_000 });
+      deps.store.putHold(stack, { ...hold, kind: 'held', untilMs: 0 });
+      await shop.disturb('crash web', 6);
+      deps.store.deleteHold(stack, 'held', '');
+      await shop.disturb('do nothing', 6);
+    },
+  ],
+  [
+    'during-rehearsal-with-new-settings',
+    `${GATE}\n${GRACE}\ndrift: warn`,
+    async (shop) => {
+      await shop.hangIn('write', () => shop.push(compose(3), `${GATE}\nhealStoppedAfter: 0s`));
+      await shop.disturb('stop web', 6);
+    },
+  ],
+  [
     'during-update-backup',
     'safeUpdates: when-possible',
     async (shop) => {

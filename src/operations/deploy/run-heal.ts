@@ -13,7 +13,6 @@ import { listBackupStops, listQuiescedStacks } from '../../state/stops.ts';
 import type { OperationContext } from '../context.ts';
 import { isHalfDeployed } from '../guards/unsettled-states.ts';
 import { withStackAccess, withStackRun } from '../guards/with-stack-run.ts';
-import { isHealed } from '../hooks/supersede.ts';
 import { findCurrentHold } from '../reconcile/current-hold.ts';
 import type { HealFacts, HealRow, HealTarget } from '../reconcile/heal-table.ts';
 import { findGrace, type Grace } from '../reconcile/intended-stops.ts';
@@ -44,10 +43,10 @@ interface HealResult {
 
 /** No heal begins once `superseded` is aborted. */
 export interface HealCaller extends RepairOptions {
+  /** Returns the stack as the accepted commit declares it. The revision that is healed may have outdated settings. */
+  findSettings(): LoadedStack | undefined;
   /** Set for a reconcile, which can come back later. Any other caller is a step, to which a failed heal throws. */
   readonly reconcile?: {
-    /** Returns the stack as the accepted commit declares it. */
-    findSettings(): LoadedStack | undefined;
     trackStops(stack: LoadedStack): Promise<Grace | null>;
     /** Queues the stack after that many milliseconds, or when its lease may be free. */
     wakeAfter(delay: number | 'lease'): void;
@@ -131,19 +130,17 @@ export function passesGuards(ctx: OperationContext, [heal]: readonly EvaluatedSt
   const { superseded, reconcile } = caller;
   if (!heal || superseded.aborted) return false;
   const { name } = heal;
-  const stack = reconcile?.findSettings() ?? heal.stack;
-  if (!isHealed(ctx, stack)) return false;
+  const stack = caller.findSettings() ?? heal.stack;
+  // A step ignores an unfinished restore and the lease, because they may be those of its own operation.
+  const hold = findCurrentHold(deps, stack, reconcile ? undefined : []);
+  if (stack.drift !== 'heal' || (hold && !isRestoredHold(hold))) return false;
   const nowMs = deps.clock.nowMs();
   const backoffMs = nextHealMs(readHealTimes(deps, name), nowMs) - nowMs;
-  // A step ignores the lease and a restore's holds, because they may be those of its own operation.
   if (reconcile) {
-    const hold = findCurrentHold(deps, stack);
-    if (hold && !isRestoredHold(hold)) return false;
     const delay = isLockedExclusively(deps, name) ? 'lease' : Math.max(0, backoffMs);
     if (delay !== 0) reconcile.wakeAfter(delay);
     return delay === 0;
   }
-  if (deps.store.holds(name).some(({ kind }) => kind === 'stopped')) return false;
   // A running backup says which services it has stopped, and the plan leaves those alone.
   if (listQuiescedStacks(deps).includes(name) && listBackupStops(deps, name).size === 0) return false;
   // Do not heal between the actions of a pre hook, which may itself be starting the dependencies of a job.
@@ -152,7 +149,8 @@ export function passesGuards(ctx: OperationContext, [heal]: readonly EvaluatedSt
 
 /** A step looks for a grace period only when it has something to repair, because that may take engine calls. */
 function repairInStep(ctx: OperationContext, planned: EvaluatedStack, caller: HealCaller): Promise<void> {
-  const { name, applied, index, stack, diff } = planned;
+  const { name, applied, index, diff } = planned;
+  const stack = caller.findSettings() ?? planned.stack;
   const repair = async (): Promise<void> => {
     const grace = applied && (await findGrace(ctx.deps, applied, index, stack.healStoppedAfterMs));
     const heal = grace ? planPartialHeal(ctx, planned, grace.services) : planned;

@@ -10,6 +10,7 @@ import { isRunOf } from '../hooks/resume-interrupted.ts';
 import { HEALS, type HealRow } from '../reconcile/heal-table.ts';
 import { repeatDuring } from '../repeat-during.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
 import { type HealCaller, passesGuards, planHeals, runHeal } from './run-heal.ts';
 
@@ -41,8 +42,10 @@ export function watchDuring<T>(
   step: string,
   work: () => Promise<T>,
 ): Promise<T> {
-  if (!run.controller || !run.stacks.get(stack)?.applied) return work();
-  return healDuring(run.ctx, stack, ctx, (caller) => checkServices(run, ctx, stack, step, caller), work);
+  const { controller } = run;
+  if (!controller || !run.stacks.get(stack)?.applied) return work();
+  const check = (caller: HealCaller): Promise<void> => checkServices(run, ctx, stack, step, caller);
+  return healDuring(run.ctx, stack, ctx, controller.getNewest, check, work);
 }
 
 /**
@@ -64,7 +67,7 @@ export function healDeployedDuring(
     const row = SAFEGUARD_HEALS[step] ?? HEALS.duringRehearsal;
     await runHeal(ctx.forStack(planned.stack), row, { name: planned.name, index, wanted: planned }, caller);
   };
-  return healDuring(ctx, planned.name, progress, check, work);
+  return healDuring(ctx, planned.name, progress, () => planned.snapshot, check, work);
 }
 
 /** Heals during `work`, which resumes the hooks of an interrupted deploy, as that deploy would have done. */
@@ -72,6 +75,7 @@ export function healDuringResume(
   parent: OperationContext,
   name: string,
   progress: Progress,
+  getNewest: () => FleetSnapshot | null,
   work: () => Promise<void>,
 ): Promise<void> {
   const ctx = parent.forStack(name);
@@ -84,7 +88,7 @@ export function healDuringResume(
     if (current.kind === 'evaluated')
       await runHeal(ctx, HEALS.duringStep, { name, index: current.index, wanted: current }, caller);
   };
-  return healDuring(ctx, name, progress, check, work);
+  return healDuring(ctx, name, progress, getNewest, check, work);
 }
 
 /** Repeats `check` until `work` has ended. A failed check is only reported, as the work does not depend on it. */
@@ -92,13 +96,15 @@ function healDuring<T>(
   { deps: { clock, redact, state } }: OperationContext,
   stack: string,
   progress: Progress,
+  getNewest: () => FleetSnapshot | null,
   check: (caller: HealCaller) => Promise<void>,
   work: () => Promise<T>,
 ): Promise<T> {
+  const findSettings: HealCaller['findSettings'] = () => getNewest()?.fleet.stacks.get(stack);
   const heal = async (ended: AbortSignal): Promise<void> => {
     state.healingStacks.add(stack);
     try {
-      await check({ signal: progress.signal, superseded: ended, note: (line) => progress.note(line) });
+      await check({ signal: progress.signal, superseded: ended, findSettings, note: (line) => progress.note(line) });
     } catch (error) {
       if (!ended.aborted)
         progress.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);

@@ -60,7 +60,6 @@ const DURING_SAFEGUARD = {
   revision: 'applied',
   // Swarm restarts its tasks by itself.
   isDue: ({ applied, hasServerDown, isHalfDeployed }) => hasServerDown && !applied?.desired.swarm && !isHalfDeployed,
-  applies: (_, { wanted }) => wanted?.stack.drift === 'heal',
 } as const satisfies Partial<HealRow>;
 
 export const HEALS = {
