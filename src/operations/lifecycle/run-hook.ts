@@ -42,7 +42,7 @@ export async function runHookManually(
   if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
   const access = { signal: options.signal, fallback: 'HOOK_FAILED' } as const;
   return withStackRun(deps, { operation: 'hooks', stack: name }, access, async (signal, run) => {
-    await finishInterruptedWork(ctx, name, { ...options, signal, leaves: 'stops' });
+    await finishInterruptedWork(ctx, name, { ...options, signal });
     const subject = applied
       ? await loadSubject(ctx, applied, snapshot, signal)
       : await resolveDeclaredSubject(ctx, declared!, snapshot, signal, true);

@@ -49,7 +49,7 @@ export async function scaleStack(
     const revision = evaluated.snapshot.revision.commit;
     const scaled: ScaledService[] = [];
     run.start({ operation: 'scale', trigger: 'cli', revision, digest: desired.digest, hooks: [] });
-    await finishInterruptedWork(ctx, stack, { signal, leaves: 'stops' });
+    await finishInterruptedWork(ctx, stack, { signal });
     const options = { signal, attempt: run.record.startedAtMs, ended: run.addHook };
     await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, async () => {
       expectReplicas(deps, stack, replicas);

@@ -73,7 +73,9 @@ async function runUninstall(
       .map(({ service, name }) => `remove ${service} (${name})`),
     hooks: [],
   });
-  const resumed = await finishInterruptedWork(ctx, applied.stack, { signal, leaves: 'stops' });
+  // Only hooks need the services that an interrupted backup has left stopped.
+  const leaves = applied.hooks ? undefined : 'stops';
+  const resumed = await finishInterruptedWork(ctx, applied.stack, { signal, leaves });
   const interrupted = resumed
     .filter((phase) => phase.state.run.phase !== skipped)
     .map((phase) => getUnreportedFault(phase, applied.desired.digest, 'uninstall'))

@@ -259,7 +259,7 @@ const NEXT_OPERATIONS: Readonly<Record<string, (world: RestoreWorld) => Promise<
   uninstall: ({ sim, ctx }) => sim.run(uninstall(ctx, ctx.deps.store.applied('shop')!, 'test', never)),
 };
 
-it('finishes as much of an interrupted backup as before, in each operation that follows it', async () => {
+it('starts the services of an interrupted backup, in each operation that follows it', async () => {
   const traces: string[] = [];
   for (const [name, next] of Object.entries(NEXT_OPERATIONS)) {
     const world = await deploy(toShop(`${ORDERED}, static: { ${IMAGE} }`, { hooks: { test: [{ sleep: '1s' }] } }));
