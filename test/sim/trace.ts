@@ -59,7 +59,11 @@ export class Trace {
   note(line: string): void {
     for (const { engine, swarm } of this.#worlds.values()) {
       for (const { id, name } of engine.containers.values()) this.#names.set(id, name);
-      for (const { ID, Spec } of swarm.services.values()) this.#names.set(ID, Spec.Name);
+      for (const { ID, Spec } of swarm.services.values()) {
+        this.#names.set(ID, Spec.Name);
+        for (const { Status } of swarm.liveTasks(Spec.Name))
+          if (Status.ContainerStatus?.ContainerID) this.#names.set(Status.ContainerStatus.ContainerID, Spec.Name);
+      }
     }
     this.#lines.push(
       line

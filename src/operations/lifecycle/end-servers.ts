@@ -2,11 +2,16 @@
 // signals only the main process, and kills all others when that has ended. A Redis that a script has started would so
 // lose every write since its last snapshot, in the live stack and in the archive.
 import { posix } from 'node:path';
+import { awaitAll } from '../../core/async/concurrency.ts';
 import { waitAtMost } from '../../core/async/race.ts';
 import { ignoreFault } from '../../core/fault.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { ContainerEngine, RunResult } from '../../ports/container-engine.ts';
+import type { QuiescedContainer } from '../../state/records/quiesce.ts';
+import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { INIT, KNOWN_SERVERS, selectCommandLines } from './known-servers.ts';
+import { listRunningContainers } from './running-containers.ts';
 
 /** Each of these stops all its programs in order, and would restart one that ends. */
 const SUPERVISOR = /(?:^|[ /])(?:supervisord|s6-supervise|runsv|systemd)(?: |$)/;
@@ -72,6 +77,23 @@ export async function endUnreachedServers(
   if (isInTime && exitCode !== EXIT_REFUSED && !EXITS_WITHOUT_SHELL.includes(exitCode)) return;
   const problem = isInTime ? 'could not be signalled' : `has not saved within ${SAVE_SECONDS} s`;
   note?.(`warning: ${subject} ${problem}, so the stop may lose its latest writes; run it as a service of its own`);
+}
+
+/** Call this right before the Swarm services in `stops` are stopped. */
+export async function endServersInTasks(
+  ctx: OperationContext,
+  stack: string,
+  stops: readonly QuiescedContainer[],
+  options: StopOptions,
+): Promise<void> {
+  const project = getProjectName(stack);
+  const containers = (await listRunningContainers(ctx, project, true, options.signal).catch(ignoreFault)) ?? [];
+  await awaitAll(
+    containers.map(async ({ engine, ...container }) => {
+      if (engine && stops.some(({ service }) => service?.name === `${project}_${container.service}`))
+        await endUnreachedServers({ clock: ctx.deps.clock, engine }, container, options);
+    }),
+  );
 }
 
 /** Returns null, or any exit code, if the container has ended together with the server. */

@@ -1,7 +1,6 @@
 // Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
 // crash.
 
-import { awaitAll } from '../../core/async/concurrency.ts';
 import { type Fault, ignoreFault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
@@ -25,10 +24,10 @@ import { isHealed } from '../hooks/supersede.ts';
 import { finishIfCancelled } from '../runtime/compose/stop-service.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { planServiceQuiesce } from '../runtime/swarm/data/quiesce-services.ts';
-import { endUnreachedServers, type StopOptions } from './end-servers.ts';
+import type { StopOptions } from './end-servers.ts';
 import { planTaskPause } from './pause-tasks.ts';
 import { putBackRestartPolicies } from './restart-policies.ts';
-import { listRunningContainers, observeStack } from './running-containers.ts';
+import { observeStack } from './running-containers.ts';
 import { planQuiesce, type RestartOptions, restartListed, stopListed } from './stop-and-restart.ts';
 
 export interface QuiesceOptions extends StopOptions {
@@ -56,7 +55,6 @@ export async function quiesceStack(
       if (mode !== 'none') note?.(`${stops.has(service) ? 'stopping' : 'pausing'} ${service}`);
     if (services.length + tasks.length === 0) return;
     addQuiesced(ctx.deps, stack, [...services, ...tasks.map(({ id }): QuiescedContainer => ({ id, how: 'pause' }))]);
-    if (services.length > 0) await endServersInTasks(ctx, project, stops, options);
     await stopListed(ctx, stack, services, options);
     // The pauses come last, because a service that shuts down may still need the others.
     for (const { id, engine } of tasks) await finishIfCancelled(signal, (signal) => engine.pause(id, signal));
@@ -67,21 +65,6 @@ export async function quiesceStack(
   if (quiesced.length > 0) addQuiesced(ctx.deps, stack, quiesced);
   if (move !== undefined) markMove(ctx.deps, stack, move, containers);
   await stopListed(ctx, stack, quiesced, options);
-}
-
-async function endServersInTasks(
-  ctx: OperationContext,
-  project: string,
-  modes: ReadonlyMap<string, Quiesce>,
-  options: StopOptions,
-): Promise<void> {
-  const containers = (await listRunningContainers(ctx, project, true, options.signal).catch(ignoreFault)) ?? [];
-  await awaitAll(
-    containers.map(async ({ engine, ...container }) => {
-      if (engine && (modes.get(container.service) ?? 'none') !== 'none')
-        await endUnreachedServers({ clock: ctx.deps.clock, engine }, container, options);
-    }),
-  );
 }
 
 /**

@@ -30,7 +30,7 @@ import { finishIfCancelled, stopService } from '../runtime/compose/stop-service.
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { quiesceServices, type RestartControl, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
 import { recordCoveredData } from '../storage/covered-data.ts';
-import { endUnreachedServers, type StopOptions } from './end-servers.ts';
+import { endServersInTasks, endUnreachedServers, type StopOptions } from './end-servers.ts';
 import { unpauseTasks } from './pause-tasks.ts';
 import { turnOffRestartPolicies } from './restart-policies.ts';
 import { RestartWatch } from './restart-watch.ts';
@@ -99,7 +99,10 @@ export async function stopListed(
   options: StopOptions,
 ): Promise<void> {
   if (quiesced.length === 0) return;
-  if (quiesced.some(({ service }) => service)) return quiesceServices(ctx, quiesced, options.signal);
+  if (quiesced.some(({ service }) => service)) {
+    await endServersInTasks(ctx, stack, quiesced, options);
+    return quiesceServices(ctx, quiesced, options.signal);
+  }
   const restarting = quiesced.filter(({ restart }) => restart);
   await turnOffRestartPolicies(ctx, restarting, options.signal);
   const scope = createScope(ctx, stack, options);

@@ -193,17 +193,22 @@ const KINDS: readonly (readonly [string, () => Promise<Scenario>, readonly RegEx
   ],
   [
     'clients-on-swarm',
-    async () =>
-      toRestore(
-        await deployOnSwarm({
-          'shop/stack.yaml': toDocument('Stack', { runtime: 'swarm' }),
-          'shop/compose.yaml': `services:
+    async () => {
+      const world = await deployOnSwarm({
+        'shop/stack.yaml': toDocument('Stack', { runtime: 'swarm' }),
+        'shop/compose.yaml': `services:
   db: { image: "redis:7", volumes: ["db:/data"], deploy: ${pinTo('sim')} }
   web: { ${IMAGE}, environment: { DB_HOST: db } }
 volumes: { db: {} }`,
-          ...toClient({ runtime: 'swarm' }),
-        }),
-      ),
+        ...toClient({ runtime: 'swarm' }),
+      });
+      // A script has started a Redis in two of the clients.
+      const listTasks = () => ['blog_app', 'shop_web'].flatMap((service) => world.swarm.liveTasks(service));
+      const hasRedis = (id: string) => listTasks().some(({ Status }) => Status.ContainerStatus?.ContainerID === id);
+      for (const node of [world.sim.world, ...world.sim.otherWorlds.values()])
+        node.listProcesses = (id) => (hasRedis(id) ? ['sh start.sh', 'redis-server'] : undefined);
+      return toRestore(world);
+    },
     [/swarm.update\w* blog_app/],
   ],
   [

@@ -217,6 +217,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
 
     listProcesses: (id, signal) =>
       call({ method: 'observe', mutating: false, target: `processes of ${id}`, signal }, () => {
+        const scripted = world.listProcesses(id);
+        if (scripted) return scripted;
         const container = engine.containers.get(id);
         if (container?.state === 'running') return [(container.spec.command ?? []).join(' ')];
         throw new Fault('ENGINE_REFUSED', `container ${id} is not running`, {

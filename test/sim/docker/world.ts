@@ -79,6 +79,8 @@ export class SimWorld {
   isOnLoopback: (container: SimContainer) => boolean = () => false;
   /** The pages that containers were asked for. */
   readonly requests: { readonly project: string; readonly port: number; readonly url: string }[] = [];
+  /** Scripts the command lines in the container with that ID, which may be that of a Swarm task. */
+  listProcesses: (id: string) => readonly string[] | undefined = () => undefined;
   /** Scripts the result of `exec`. If it returns undefined, the command is interpreted by `readScript`. */
   execResult: (container: SimContainer, command: readonly string[]) => SimExecResult | undefined = () => undefined;
   readonly #injectedFailures: InjectedFailure[] = [];

@@ -3,6 +3,7 @@
 
 import { keepFault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
+import { endServersInTasks } from '../../lifecycle/end-servers.ts';
 import { quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { planQuiesce, stopListed, toStops } from '../../lifecycle/stop-and-restart.ts';
 import { findOwnDatabaseClients } from '../../links/database-uses.ts';
@@ -36,7 +37,9 @@ export async function stopOwnServices(
   if (services.length === 0) return;
   if (!plan.volumeNodes)
     return stopListed(ctx, plan.target, await planQuiesce(ctx, plan.target, toStops(services)), { signal });
-  const ids = (await planOwnSwarmStops(journal, services, signal)).map(({ id }) => id);
+  const stops = await planOwnSwarmStops(journal, services, signal);
+  if (stops.length > 0) await endServersInTasks(ctx, plan.target, stops, { signal });
+  const ids = stops.map(({ id }) => id);
   const fault = await stopServices(ctx, ids, stopForNewData, signal).then(() => null, keepFault);
   signal.throwIfAborted();
   // A task on a node that is away may never end, and no trouble with a client fails a restore or its rollback.
