@@ -127,7 +127,7 @@ it('covers the data, leaves out the rest, and then changes nothing', async () =>
   expect(new Set(coverage?.mounts.map(({ status }) => status))).toEqual(new Set(['captured', 'excluded']));
   // The controller has been reloaded, and knows the new roots.
   await recordCurrentNeeds(world.ctx.withHostRoots(readRoots()));
-  expect(await checkBackups(world.ctx)).toMatchObject([{ says: expect.stringContaining('first scheduled backup') }]);
+  expect(await checkBackups(world.ctx)).toMatchObject([{ says: expect.stringContaining('until the first backup') }]);
 });
 
 it('allows no system folder and none of its own, even if git asks for them', async () => {

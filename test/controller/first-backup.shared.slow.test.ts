@@ -4,6 +4,7 @@ import { skipFirstBackups } from '../../src/app/protect/first-backups.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
+import { getBackupStatus } from '../../src/operations/backup/backup-schedule.ts';
 import { recordCurrentNeeds } from '../../src/operations/protection/record-needs.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
@@ -54,6 +55,21 @@ it('is taken once, five minutes after the deploy, also across restarts of the co
   expect(listBackups()).toMatchObject([{ outcome: 'succeeded' }]);
   await run(8);
   expect(listBackups()).toHaveLength(1);
+});
+
+it.each([
+  ['by default', '', 5],
+  ['with more time', 'firstBackupAfter: 20m', 20],
+  ['behind a closed window', 'windows: [{ allow: "30 0 * * *", duration: 10m }]', 30],
+])('is the next backup in the status, %s', async (_, settings, minutes) => {
+  const { sim, run, listBackups } = await deploy();
+  sim.source.push({ 'shop/stack.yaml': STACK + settings });
+  await run(1);
+  const { nextMs, isAheadOfSchedule } = getBackupStatus(sim.ctx, 'shop')!;
+  expect(isAheadOfSchedule).toBe(true);
+  await sim.clock.advance((minutes + 1) * MINUTE);
+  expect(Math.abs(listBackups()[0]!.startedAtMs - nextMs!)).toBeLessThan(MINUTE);
+  expect(new Date(getBackupStatus(sim.ctx, 'shop')!.nextMs!).getUTCHours()).toBe(23);
 });
 
 it('follows a schedule that is added later', async () => {

@@ -26,7 +26,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { listReplacements } from '../lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findBackupSubject } from './backup-subject.ts';
-import { skipFirstBackup } from './first-backup.ts';
+import { findFirstBackupMs, skipFirstBackup } from './first-backup.ts';
 
 export interface BackupStatus extends ScheduleStatus {
   /**
@@ -35,6 +35,8 @@ export interface BackupStatus extends ScheduleStatus {
   readonly state: 'failing' | 'overdue' | 'pending' | 'partial' | 'ok';
   /** The scheduled time that was missed, or null if no backup is overdue. */
   readonly overdueSinceMs: number | null;
+  /** Set if `nextMs` is the time of the first backup, which does not wait for the schedule. */
+  readonly isAheadOfSchedule?: true;
   readonly last: (LastBackup & { readonly readAtMs: number | null; readonly verifiedAtMs: number | null }) | null;
   readonly failing: FailingBackup | null;
 }
@@ -98,6 +100,15 @@ export function recordBackupSchedule({ state, clock }: Dependencies, name: strin
   backupFailures.delete(name);
 }
 
+export function recordFirstBackupTime(deps: Dependencies, name: string, declared: LoadedStack | undefined): void {
+  const { backupSchedules } = deps.state.stack;
+  const stored = backupSchedules.get(name);
+  if (!stored) return;
+  const { firstAtMs: recordedMs = null, ...rest } = stored;
+  const firstAtMs = declared ? findFirstBackupMs(deps, declared) : null;
+  if (firstAtMs !== recordedMs) backupSchedules.put(name, firstAtMs === null ? rest : { ...rest, firstAtMs });
+}
+
 /** Without an archive, the times count from when the schedule was recorded. first-backup.ts may back up sooner. */
 function judgeBackups(deps: Dependencies, name: string, stored: StoredBackupSchedule): ScheduleVerdict {
   const { state, clock } = deps;
@@ -119,6 +130,7 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   const declared = snapshot.fleet.stacks.get(name);
   if (declared && schedule !== null) recordRetention(deps, name, getBackupSettings(declared), snapshot.revision.commit);
   recordBackupSchedule(deps, name, schedule);
+  recordFirstBackupTime(deps, name, declared);
   const stored = deps.state.stack.backupSchedules.get(name);
   if (stored === null) return false;
   const { undeclaredSinceMs, ...rest } = stored;
@@ -182,10 +194,15 @@ export function getBackupStatus(
   if (last === null && failing === null && !stored) return null;
   const overdueSinceMs = stored ? judgeBackups(deps, name, stored).overdueSinceMs : null;
   const lastState = last === null ? 'pending' : last.partial ? 'partial' : 'ok';
+  const nowMs = deps.clock.nowMs();
+  const timing = describeSchedule(stored?.schedule, nowMs);
+  const isFirstWanted = last === null && deps.state.stack.firstBackups.get(name) === 'wanted';
+  const firstMs = Math.max((isFirstWanted ? stored?.firstAtMs : undefined) ?? Infinity, nowMs);
   return {
     state: failing ? 'failing' : overdueSinceMs === null ? lastState : 'overdue',
     overdueSinceMs,
-    ...describeSchedule(stored?.schedule, deps.clock.nowMs()),
+    ...timing,
+    ...(firstMs < (timing.nextMs ?? Infinity) && { nextMs: firstMs, isAheadOfSchedule: true }),
     last: last && {
       ...last,
       readAtMs: deps.state.archive.verifiedAtMs.get(last.archive),

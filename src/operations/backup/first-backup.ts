@@ -20,23 +20,29 @@ const SETTLE_MS = 5 * 60_000;
 const MAX_ATTEMPTS = 3;
 
 /** Reads only the stored state. Ask `findReasonToSkip` before the backup starts. */
-export function isFirstBackupDue(deps: Dependencies, stack: LoadedStack): boolean {
+export const isFirstBackupDue = (deps: Dependencies, stack: LoadedStack): boolean =>
+  (findFirstBackupMs(deps, stack) ?? Infinity) <= deps.clock.nowMs();
+
+/** Returns from when the first backup is due, or null if it is left to the schedule as things stand. */
+export function findFirstBackupMs(deps: Dependencies, stack: LoadedStack): number | null {
   const { state, store, clock, settings } = deps;
   const { name } = stack;
-  if (state.stack.firstBackups.get(name) !== 'wanted' || state.stack.lastBackups.get(name) !== null) return false;
+  if (state.stack.firstBackups.get(name) !== 'wanted' || state.stack.lastBackups.get(name) !== null) return null;
   const schedule = state.stack.backupSchedules.get(name);
   const applied = store.applied(name);
-  if (!schedule || !applied || !state.stack.backupNeeds.get(name)?.hasData) return false;
+  if (!schedule || !applied || !state.stack.backupNeeds.get(name)?.hasData) return null;
   const nowMs = clock.nowMs();
   const deployedAtMs = isInFuture(applied.atMs, nowMs) ? 0 : applied.atMs;
-  if (nowMs < Math.max(schedule.sinceMs, deployedAtMs) + (stack.firstBackupAfterMs ?? SETTLE_MS)) return false;
+  const settledMs = Math.max(schedule.sinceMs, deployedAtMs) + (stack.firstBackupAfterMs ?? SETTLE_MS);
   const failing = state.stack.backupFailures.get(name);
-  if (failing && (failing.failures >= MAX_ATTEMPTS || isBackingOff(failing.nextMs, nowMs, DISRUPTIVE_BACKOFF)))
-    return false;
+  if (failing && failing.failures >= MAX_ATTEMPTS) return null;
+  const retryMs = failing && isBackingOff(failing.nextMs, nowMs, DISRUPTIVE_BACKOFF) ? failing.nextMs : 0;
   // The data that a restore is about to replace must not become the stack's latest archive.
-  if (state.request.awaitedStacks.list().some((targets) => targets.includes(name))) return false;
-  if (selectActiveHold(stack, store.holds(name), nowMs)?.kind === 'suspended') return false;
-  return checkDeployWindows(selectWindows(stack.windows, settings.windows), nowMs).open;
+  if (state.request.awaitedStacks.list().some((targets) => targets.includes(name))) return null;
+  if (selectActiveHold(stack, store.holds(name), nowMs)?.kind === 'suspended') return null;
+  const dueMs = Math.max(settledMs, retryMs);
+  const window = checkDeployWindows(selectWindows(stack.windows, settings.windows), Math.max(dueMs, nowMs));
+  return window.open ? dueMs : window.nextOpenMs;
 }
 
 export const skipFirstBackup = ({ state }: Dependencies, stack: string): void =>

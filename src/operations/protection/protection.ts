@@ -209,7 +209,7 @@ function* listArchiveWarnings(
       help: `run \`windlass protect ${stack}\` in a checkout on the controller's host, or see \`windlass backups coverage ${stack}\``,
     };
   if (backup?.state === 'pending')
-    yield { kind: 'pending', message: 'the data has no archive until the first scheduled backup', help: backUp };
+    yield { kind: 'pending', message: 'the data has no archive until the first backup', help: backUp };
   if (!last) return;
   const unsavedKey = describeUnsavedKey(deps);
   if (unsavedKey) yield { kind: 'key-unsaved', ...unsavedKey };

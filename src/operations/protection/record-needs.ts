@@ -4,7 +4,7 @@ import { canonicalText } from '../../core/archive/canonical-json.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import { findBackupNeeds } from '../backup/backup-needs.ts';
-import { getDeclaredSchedule, recordBackupSchedule } from '../backup/backup-schedule.ts';
+import { getDeclaredSchedule, recordBackupSchedule, recordFirstBackupTime } from '../backup/backup-schedule.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { recordDrillSchedule } from '../restore/drill/drill-schedule.ts';
@@ -19,6 +19,7 @@ export function recordBackupNeeds(deps: Dependencies, stack: LoadedStack): void 
   if (canonicalText(needs) !== canonicalText(backupNeeds.get(stack.name))) backupNeeds.put(stack.name, needs);
   // A stack whose first deploy failed gets no schedule here, because only its node can tell whether it has any data.
   if (deps.store.applied(stack.name)) recordBackupSchedule(deps, stack.name, getDeclaredSchedule(deps, stack));
+  recordFirstBackupTime(deps, stack.name, stack);
   recordDrillSchedule(deps, stack);
 }
 

@@ -67,6 +67,8 @@ export interface StoredBackupSchedule {
   readonly sinceMs: number;
   /** When the schedule was last replaced by another. None of its runs can have been missed before then. */
   readonly changedAtMs?: number;
+  /** When the first backup is due ahead of the schedule. Only the status reads this, because it cannot ask git. */
+  readonly firstAtMs?: number;
   /** When an operator cancelled a backup. Scheduled backups that were due before this time are skipped. */
   readonly skipsUntilMs?: number;
   /**
