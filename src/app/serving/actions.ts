@@ -4,6 +4,7 @@ import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { BLOCKING_STATES } from '../../operations/guards/blocking-states.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { isMovedHold } from '../../operations/reconcile/request-holds.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -75,11 +76,15 @@ export async function fetchIfUnknown(
 export function assertNoDataHold(ctx: OperationContext, stack: string, verb: string, command: string): void {
   const hold = listVisibleHolds(ctx.deps, stack).find(({ kind }) => kind === 'held');
   const move = getActiveMove(ctx.deps, stack);
+  // The host refuses the command too while a restore is unfinished.
+  const cure =
+    BLOCKING_STATES.restore(ctx.deps, { stack })?.data['cure'] ??
+    `run \`${command}\` on the controller's host, without --server`;
   if (hold || move !== null)
     throw new Fault(
       'LOCK_HELD',
       `cannot ${verb} stack ${stack} through the API, because its hold protects data: ${hold?.reason ?? `request ${move} stopped it for a move`}`,
-      { data: { stack, cure: `run \`${command}\` on the controller's host, without --server` } },
+      { data: { stack, cure } },
     );
 }
 

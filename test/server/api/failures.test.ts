@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { findCure } from '../../../src/core/fault.ts';
 import { createUnrestoredHold } from '../../../src/operations/reconcile/request-holds.ts';
+import type { RestoreRecord } from '../../../src/state/records/restore.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { compose, serveFleet } from './served-fleet.ts';
 
@@ -100,6 +101,16 @@ it('foretells the refusals of the actions, with their cures', async () => {
   expect(held.resume).toEqual({ code: error.code, message: error.message, help: error.data.cure });
   expect(findCure(error)).toBe(error.data.cure);
   expect(held.rollbackTo.code).toBe('LOCK_HELD');
+});
+
+it('advises no command on the host that an unfinished restore would refuse too', async () => {
+  const { sim, get } = await serveFleet();
+  const restore = { id: 'r1', startedAtMs: 1, endedAtMs: 0, plan: { target: 'shop' } } as RestoreRecord;
+  sim.deps.state.request.restores.put('r1', restore);
+  sim.deps.store.putHold('shop', createUnrestoredHold('restore-shop', 'shop', sim.clock.nowMs()));
+  const { body } = await get(REFUSALS);
+  for (const action of ['resume', 'rollback', 'rollbackTo'])
+    expect(body[action].help, action).toContain('keep the controller running');
 });
 
 it('rules out what needs containers for a stack that was never deployed', async () => {
