@@ -237,6 +237,7 @@ it('says that a stalled hook has given up, or that it is tried again, but never 
   await incident.settle();
   const stalled = (await incident.readSummary()).problem;
   expect(stalled).toMatchObject({ reason: 'HookFailed', isRetrying: false });
+  expect((await incident.readSummary()).nextStep?.help).not.toContain('manual');
   resetOneShotAttempts(incident.sim.deps, 'shop');
   incident.push({ 'README.md': 'The fleet' });
   const seen = new Set<boolean | undefined>();
@@ -270,6 +271,63 @@ it('ends the banner of a rollback once a fix is deployed', async () => {
   incident.pushRelease();
   await incident.until({ shop: READY });
   expect(await listRollbacks()).toEqual([]);
+});
+
+it.each(['healthy', 'failed'] as const)('does not call a waiting rollback of a %s stack done', async (past) => {
+  const incident = await Incident.create();
+  await enter(incident, past);
+  await HOLDS.suspended!(incident);
+  await windlass(incident.sim, ['rollback', 'shop', '--yes']);
+  await incident.settle();
+  const { failed, nextStep } = await incident.readSummary();
+  expect(failed?.state).toBe(past === 'failed' ? 'undeployed' : 'rollback-due');
+  expect(nextStep?.help).toBe('run `windlass resume shop`; the rollback then runs');
+  expect(await incident.run('get', 'shop')).toMatch(past === 'failed' ? /^failed /m : /^rejected .*, to be rolled back/m);
+  const listReasons = () => incident.sim.deps.store.events({ limit: 200 }).map(({ reason }) => reason);
+  expect(listReasons()).not.toContain('RolledBack');
+  await incident.run('resume', 'shop');
+  for (let step = 0; step < 80; step++) {
+    expect((await incident.readSummary()).nextStep?.help ?? '').not.toContain('windlass rollback');
+    await incident.wait(250);
+  }
+  await incident.until({ shop: 'False RolledBack' });
+  expect((await incident.readSummary()).failed?.state).toBe('rolled-back');
+  expect(listReasons()).toContain('RolledBack');
+});
+
+it.each([
+  { past: 'rolled back', defect: undefined, isDeployed: true },
+  { past: 'rolled back', defect: 'invalid', isDeployed: false },
+  { past: 'rolled back with a hold', defect: undefined, isDeployed: false },
+] as const)(
+  'says whether a resume deploys the waiting change: $past, $defect',
+  async ({ past, defect, isDeployed }) => {
+    const incident = await Incident.create();
+    const { sim } = incident;
+    await enter(incident, past);
+    await HOLDS.suspended!(incident);
+    const commit = incident.pushRelease({ defect });
+    await incident.settle();
+    const { resume, summary } = await sim.run(getStack(sim.ctx, { stack: 'shop' }));
+    expect(resume?.deploys?.id).toBe(isDeployed ? commit : undefined);
+    expect(summary.nextStep?.help.includes('is then deployed')).toBe(isDeployed);
+    const { err } = await windlass(sim, ['resume', 'shop']);
+    expect(err).toContain(isDeployed ? `${commit.slice(0, 7)} will be deployed` : 'stays rolled back');
+    await incident.settle();
+    expect(incident.readLiveCommit() === commit).toBe(isDeployed);
+  },
+);
+
+it('blames no commit and offers no restore for a killed container of a suspended stack without an archive', async () => {
+  const incident = await Incident.create();
+  await HOLDS.suspended!(incident);
+  incident.sim.world.kill('shop-web-1');
+  await incident.settle();
+  const { problem, nextStep } = await incident.readSummary();
+  expect(problem?.condition).toBe('Healthy');
+  expect(nextStep?.help).toBe('run `windlass resume shop`; if the stack still fails, push a fix');
+  expect(await incident.run('get', 'shop')).not.toMatch(/^ *failed /m);
+  await incident.followToReady();
 });
 
 it('shows a commit outside its deploy window as waiting', async () => {

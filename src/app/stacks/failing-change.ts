@@ -87,7 +87,7 @@ export async function findFailingChange(ctx: OperationContext, { stack }: StackI
   const { failed, waiting } = await readSummary(ctx, stack);
   // An update that was held before its deploy has not failed.
   if (!failed) return compareVersions(ctx, stack, ['waiting', selected[1], selected[2]], waiting?.commit ?? null);
-  return compareVersions(ctx, stack, selected, failed.commit);
+  return compareVersions(ctx, stack, [failed.state, selected[1], selected[2]], failed.commit);
 }
 
 /** Compares the change that waits in git with the deployed version. Returns null if the stack lacks either. */

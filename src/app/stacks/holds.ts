@@ -4,6 +4,7 @@ import { ignoreFault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { isWaitingChangeNext } from '../../core/status/stack-holds.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isUnexpired } from '../../operations/guards/active-holds.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
@@ -14,6 +15,7 @@ import { isRolledBack, readRollback } from '../../operations/reconcile/wanted-ve
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { allowEmptyInstall } from '../../operations/start-check/archived-stack.ts';
+import { readSummary } from '../../operations/status/read-summary.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import { releaseFromMove } from '../../state/stops.ts';
@@ -49,7 +51,10 @@ export async function planResume(ctx: OperationContext, { stack, keepRollback }:
   const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const declared = fleet?.stacks.get(stack)?.suspend;
   const isDeclared = declared ? isUnexpired(declared, ctx.deps.clock.nowMs()) : fleet?.suspensions?.has(stack);
-  return selectResumed(ctx, stack, isDeclared, keepRollback);
+  const effect = selectResumed(ctx, stack, isDeclared, keepRollback);
+  if (effect.remains !== 'rollback') return effect;
+  const { waiting, holds } = await readSummary(ctx, stack);
+  return waiting && isWaitingChangeNext(waiting, holds) ? { ...effect, deploys: waiting.commit } : effect;
 }
 
 /**

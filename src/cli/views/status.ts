@@ -226,8 +226,17 @@ function formatVersion({ restoredVersions }: StackStatus, revision: string): str
 const formatChange = ({ id, subject, restored }: CommitSummary): string =>
   restored ? formatRestored(restored) : oneLine(`${id.slice(0, 12)} (${subject})`);
 
+/** A manual rollback may leave a version that has never failed, and a service may fail through no fault of its version. */
+const VERDICTS = {
+  undeployed: 'failed',
+  'rollback-due': 'rejected',
+  'rolled-back': 'rejected',
+  deployed: 'change',
+} as const;
+
 const CHANGE_NOTES = {
   undeployed: '',
+  'rollback-due': ', to be rolled back',
   'rolled-back': ', by the rollback',
   deployed: ', deployed before the failure',
   valid: '',
@@ -243,9 +252,7 @@ function formatStory(
 ): Row[] {
   const { failed, waiting, problem, holds } = summary;
   const rows: Row[] = [];
-  // A manual rollback may also leave a version that has never failed.
-  const verdict = failed?.state === 'rolled-back' ? 'rejected' : 'failed';
-  if (failed?.commit) rows.push([verdict, formatChange(failed.commit) + CHANGE_NOTES[failed.state]]);
+  if (failed?.commit) rows.push([VERDICTS[failed.state], formatChange(failed.commit) + CHANGE_NOTES[failed.state]]);
   if (problem?.isRetrying && !attempt?.lastFault) rows.push(['retrying', oneLine(problem.message)]);
   if (waiting) rows.push(['waiting', formatChange(waiting.commit) + CHANGE_NOTES[waiting.state]]);
   for (const { kind, service, message, untilMs, end } of holds) {
@@ -332,8 +339,13 @@ function formatSwarm(io: Painter, { services, error }: SwarmStatus): Row[] {
 
 export const formatElapsed = (ms: number): string => (ms < 10_000 ? `${(ms / 1000).toFixed(1)}s` : formatAge(ms));
 
-const formatTiming = ({ schedule, timezone = 'UTC', nextMs }: ScheduleStatus): string =>
-  `${schedule} ${timezone}${nextMs === null ? '' : `, next ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`;
+const formatTiming = ({
+  schedule,
+  timezone = 'UTC',
+  nextMs,
+  isAheadOfSchedule,
+}: ScheduleStatus & { readonly isAheadOfSchedule?: true }): string =>
+  `${schedule} ${timezone}${nextMs === null ? '' : `, ${isAheadOfSchedule ? 'first backup' : 'next'} ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`;
 
 type JobStatus = NonNullable<StackSummary['jobs']>[number];
 

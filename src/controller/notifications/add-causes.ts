@@ -97,7 +97,8 @@ async function findOrigin(
   if (summary.problem?.reason !== reason) return;
   const { failed, waiting } = summary;
   // The revision of the message is git's newest, which may be a fix that waits behind a rollback.
-  const isPassed = topic === 'deploy' && waiting?.state === 'valid' && failed?.state === 'rolled-back';
+  const isRejected = failed?.state === 'rolled-back' || failed?.state === 'rollback-due';
+  const isPassed = topic === 'deploy' && waiting?.state === 'valid' && isRejected;
   keep({ ...origin, ...(isPassed && { commit: failed.commit, isCause: true }), summary });
 }
 

@@ -1,6 +1,8 @@
 // Says what a resume has ended and what it has left in place, for the CLI and the dashboard.
 
 import type { Hold } from '../state/applied.ts';
+import type { CommitSummary } from '../state/revision.ts';
+import { shortenRevision } from './format-condition.ts';
 
 /** What one `resume` does. */
 export interface ResumeEffect {
@@ -8,6 +10,8 @@ export interface ResumeEffect {
   readonly endsRollback: boolean;
   /** What then still keeps the stack from following git. `declared` is a suspension in its stack.yaml. */
   readonly remains?: keyof typeof REMAINING;
+  /** The change that waits, if its deploy is next and will end the rollback that remains. */
+  readonly deploys?: CommitSummary;
 }
 
 export const REMAINING = {
@@ -16,8 +20,12 @@ export const REMAINING = {
   rollback: 'stays rolled back; another resume ends the rollback',
 } as const;
 
-export function describeResume(stack: string, { lifted, endsRollback, remains }: ResumeEffect): string {
+export const describeNextDeploy = ({ id }: CommitSummary): string =>
+  `the waiting commit ${shortenRevision(id)} will be deployed, which ends the rollback`;
+
+export function describeResume(stack: string, { lifted, endsRollback, remains, deploys }: ResumeEffect): string {
   const ended = lifted.map(({ kind }) => kind).join(', ');
+  if (deploys) return `${stack} ${ended ? `is no longer ${ended}` : 'follows git'}; ${describeNextDeploy(deploys)}`;
   if (remains)
     return `${stack} ${ended && remains !== 'declared' ? `is no longer ${ended}, but ` : ''}${REMAINING[remains]}`;
   if (ended) return `${stack} is no longer ${ended}`;

@@ -10,6 +10,7 @@ import type { RunCause } from './run-cause.ts';
 export type EventReason =
   | Reason
   | 'ActionFailed'
+  | 'RollbackRequested'
   | 'ActionRequested'
   | 'ArchiveRemoved'
   | 'BackedUp'

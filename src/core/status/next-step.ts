@@ -79,6 +79,7 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   WaitingForBackup: 'wait for the backup, or end it with `windlass stack cancel STACK`',
   OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
   PruneGuarded: 'review and confirm the removals with `windlass prune`',
+  HookFailed: 'read the log of the failed action, and fix the action or the service that it needs',
   UninstallFailed: 'fix the cause and run `windlass prune STACK`, or declare the stack in git again',
   RollbackFailed:
     'push a fix, go further back with `windlass rollback STACK`, or return to git with `windlass resume STACK`',
@@ -89,13 +90,16 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
 
 export interface ProblemFacts {
   readonly attempt?: Attempt | null;
+  /** False if the stack is known to have no archive. */
+  readonly hasArchive?: boolean | undefined;
   /** What started the deploy of the version that fails. */
   readonly causes?: readonly RunCause[] | undefined;
 }
 
 /** The status shows what a failing service has printed, so this says what to do after reading that. */
-function findServiceHelp({ attempt, causes }: ProblemFacts): string | null {
+function findServiceHelp({ attempt, causes, hasArchive = true }: ProblemFacts): string | null {
   const operation = attempt?.operation ?? 'heal';
+  if (operation === 'heal' && !hasArchive) return 'push a fix';
   if (operation === 'heal')
     return 'push a fix, or if the data is damaged, restore it from `windlass backups list STACK`';
   if (operation === 'restore' || attempt?.lastFault?.code === 'ANSWER_FAILED') return null;
@@ -111,7 +115,8 @@ function findHelp(reason: Reason, facts: ProblemFacts): string {
   if (serviceHelp) return serviceHelp;
   const codes = (Object.keys(FAULT_REASONS) as FaultCode[]).filter((code) => FAULT_REASONS[code] === reason);
   const lastFault = codes.find((code) => code === facts.attempt?.lastFault?.code);
-  if (lastFault) return FAULTS[lastFault].help;
+  // The help of HOOK_FAILED is also about hooks that are run by hand, but a status is about those of a deploy.
+  if (lastFault && lastFault !== 'HOOK_FAILED') return FAULTS[lastFault].help;
   // The help of one code would mislead if the reason has many causes.
   const [first] = reason === 'Failed' || reason === 'Conflict' ? [] : codes;
   return (

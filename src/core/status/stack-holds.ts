@@ -6,7 +6,7 @@ import { type Condition, findCondition, type Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { findProblem, type NextStep, toNextStep } from './next-step.ts';
 import { describeFix } from './run-cause.ts';
-import type { StandingRollback, SummaryFacts } from './summary-facts.ts';
+import type { StandingRollback, SummaryFacts, WaitingChange } from './summary-facts.ts';
 
 export interface StackHold {
   /** `held` is the hold of a restore or move, and `activity` a running backup or job. */
@@ -115,13 +115,18 @@ function describeConditionHold(facts: SummaryFacts, condition: Condition | undef
   return { ...WHOLE_STACK, kind, reason: condition.reason, message: condition.message, end };
 }
 
+/** Whether the change that waits is deployed as soon as the stack is no longer suspended, stopped or held. */
+export const isWaitingChangeNext = (waiting: WaitingChange | null, holds: readonly StackHold[]): boolean =>
+  waiting?.state === 'valid' && holds.every(({ kind, end }) => kind !== 'rollback' || end.action === 'wait');
+
 function findRollbackEnd(facts: SummaryFacts, { isHeld }: StandingRollback): NextStep {
   const { stack, conditions, failed, waiting, newest } = facts;
   const resume = `run \`windlass resume ${stack}\``;
   if (waiting?.state === 'valid') {
     // A rollback without a hold also keeps out the commits that were pushed before it.
     const ready = findCondition(conditions, 'Ready');
-    const isKeptOut = isHeld || (ready?.reason === 'RolledBack' && ready.revision === newest);
+    const isKeptOut =
+      isHeld || facts.isWaitingRejected || (ready?.reason === 'RolledBack' && ready.revision === newest);
     return isKeptOut
       ? { action: 'resume', help: `${resume} to deploy the change that waits` }
       : { action: 'wait', help: 'the change that waits ends the rollback when it is deployed' };

@@ -20,8 +20,11 @@ export interface RunningVersion {
 }
 
 export interface FailedChange {
-  /** `deployed` means that the deploy succeeded and a service has failed since, perhaps for another reason. */
-  readonly state: 'undeployed' | 'rolled-back' | 'deployed';
+  /**
+   * `deployed` means that the deploy succeeded and a service has failed since, perhaps for another reason.
+   * `rollback-due` means that the rollback of the change waits, runs or has failed.
+   */
+  readonly state: 'undeployed' | 'rollback-due' | 'rolled-back' | 'deployed';
   /** The commit that made the change. Null if the change came from outside git, or if git cannot be read. */
   readonly commit: CommitSummary | null;
   /** The images that the change replaces under the same name, each as `IMAGE: OLD → NEW`. Absent if there are none. */
@@ -65,6 +68,9 @@ export interface SummaryFacts {
   /** The `suspend` of stack.yaml, while it is in effect. */
   readonly declaredSuspension?: Pick<Hold, 'reason' | 'untilMs'> | undefined;
   readonly rollback: StandingRollback | null;
+  /** Set if the rollback has also rejected the change that waits, which was pushed before it. */
+  readonly isWaitingRejected?: boolean;
+  readonly hasArchive?: boolean;
   readonly startHold: HoldFacts | null;
   readonly request?: RequestActivity | undefined;
   /** What an unfinished restore or request needs in order to go on, if it has stalled. */

@@ -5,7 +5,7 @@ import type { FaultCode } from '../fault.ts';
 import { type Condition, findCondition } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { findProblem, isServiceFailure, type NextStep, type StackProblem, toNextStep } from './next-step.ts';
-import { followRequest, listHolds, type StackHold } from './stack-holds.ts';
+import { followRequest, isWaitingChangeNext, listHolds, type StackHold } from './stack-holds.ts';
 import { isFailure } from './status-events.ts';
 import type { FailedChange, RunningVersion, SummaryFacts, WaitingChange } from './summary-facts.ts';
 
@@ -26,7 +26,9 @@ export interface StatusSummary {
 export type BriefSummary = Pick<StatusSummary, 'running' | 'holds' | 'problem'>;
 
 export function summarizeStatus(facts: SummaryFacts): StatusSummary {
-  const { running, failed, waiting } = facts;
+  const { running, waiting, rollback } = facts;
+  const isDue = facts.failed?.state === 'rolled-back' && rollback?.isDone === false;
+  const failed: FailedChange | null = isDue ? { ...facts.failed, state: 'rollback-due' } : facts.failed;
   const holds = listHolds(facts);
   const found = findCurrentProblem(facts);
   const nextStep = findNextStep(facts, holds, found);
@@ -36,10 +38,10 @@ export function summarizeStatus(facts: SummaryFacts): StatusSummary {
 }
 
 function findCurrentProblem(facts: SummaryFacts): StackProblem | null {
-  const { stack, attempt, failed } = facts;
+  const { stack, attempt, failed, hasArchive } = facts;
   const retried = findRetriedFailure(facts);
   const conditions = facts.conditions.map((condition) => (condition.type === 'Ready' && retried) || condition);
-  const problem = findProblem(stack, conditions, { attempt, causes: failed?.causes });
+  const problem = findProblem(stack, conditions, { attempt, hasArchive, causes: failed?.causes });
   return problem && retried ? { ...problem, isRetrying: true } : problem;
 }
 
@@ -64,15 +66,35 @@ function findRetriedFailure({ conditions, storedReady, attempt, lastFailure }: S
 
 const PAUSES: readonly StackHold['kind'][] = ['suspended', 'suspended-in-git', 'stopped', 'held'];
 
+/** Returns the first hold that pauses the whole stack. Its step also says what follows for a rollback beneath it. */
+function findPause({ rollback, waiting }: SummaryFacts, holds: readonly StackHold[]): StackHold | undefined {
+  const [pause, ...others] = holds.filter(({ kind, service }) => PAUSES.includes(kind) && service === '');
+  if (!pause || !rollback || others.length > 0) return pause;
+  const withSequel = (sequel: string) => ({ ...pause, end: { ...pause.end, help: `${pause.end.help}; ${sequel}` } });
+  if (isWaitingChangeNext(waiting, holds))
+    return withSequel('the change that waits is then deployed, which ends the rollback');
+  return rollback.isDone ? pause : withSequel('the rollback then runs');
+}
+
+/** Whether the problem is that of the version which a rollback is about to replace. */
+function awaitsRollback({ rollback, attempt }: SummaryFacts, { reason }: StackProblem): boolean {
+  const hasFailed = attempt?.operation === 'rollback' && (attempt.lastFault !== null || attempt.count > 1);
+  return rollback?.isDone === false && !hasFailed && (isServiceFailure(reason) || reason === 'HookFailed');
+}
+
 function findNextStep(facts: SummaryFacts, holds: readonly StackHold[], problem: StackProblem | null): NextStep | null {
   const { stack, stalledWork, request, startHold } = facts;
-  const pause = holds.find(({ kind, service }) => PAUSES.includes(kind) && service === '');
+  const pause = findPause(facts, holds);
   if (!problem) return pause?.end ?? null;
   if (startHold && problem.reason === FAULT_REASONS[startHold.code]) return { action: 'accept', help: startHold.cure };
   if (stalledWork) return { action: 'fix', help: stalledWork };
   // A request that works on the stack may be what has stopped its services.
   if (request?.isRunning && problem.condition === 'Healthy') return followRequest(request);
   if (pause && (problem.level === 'info' || problem.reason === 'RolledBack')) return pause.end;
+  if (awaitsRollback(facts, problem)) {
+    const obstacle = pause ?? holds.find(({ kind }) => kind !== 'rollback');
+    return obstacle?.end ?? { action: 'wait', help: 'wait for the rollback' };
+  }
   // A fix ends the hold of a restore, but it does not get past a suspension or a stop.
   if (pause && pause.kind !== 'held' && isServiceFailure(problem.reason))
     return { ...pause.end, help: `${pause.end.help}; if the stack still fails, ${problem.help}` };

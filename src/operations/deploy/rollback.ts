@@ -195,8 +195,8 @@ export async function recordManualRollback(
   publishEvent(ctx.deps, {
     stack,
     level: 'warning',
-    reason: 'RolledBack',
-    message: `manually rolled back to ${commit.slice(0, 7)}${trigger ? ` by ${user ?? trigger}` : ''}`,
+    reason: 'RollbackRequested',
+    message: `rollback to ${commit.slice(0, 7)} requested${trigger ? ` by ${user ?? trigger}` : ''}`,
     revision: snapshot.revision.commit,
   });
   return { from, to: commit };

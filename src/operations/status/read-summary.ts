@@ -20,7 +20,7 @@ import { isUnexpired } from '../guards/active-holds.ts';
 import { describeStackWait } from '../guards/blocking-states.ts';
 import { listVisibleHolds } from '../reconcile/current-hold.ts';
 import { withNodeTimeout } from '../reconcile/node-data.ts';
-import { readRollback } from '../reconcile/wanted-version.ts';
+import { findWantedVersion, readRollback } from '../reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findLastChange, formatImageChanges } from '../source/last-change.ts';
@@ -75,7 +75,10 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
     ? await judgeChange(ctx, facts, snapshot, change, failing?.revision ?? applied?.revision)
     : null;
   const newest = snapshot?.revision.commit;
-  return summarizeStatus({ ...facts, running, failed, waiting, declaredSuspension, stalledWork, newest });
+  const wanted = facts.rollback && waiting && newest ? await limit(findWantedVersion(ctx, stack, newest)) : null;
+  const isWaitingRejected = wanted?.decidedBy === 'rollback';
+  const read = { running, failed, waiting, declaredSuspension, stalledWork, newest, isWaitingRejected };
+  return summarizeStatus({ ...facts, ...read });
 }
 
 function selectFailure(deps: Dependencies, { stack, attempt, running, lastFailure, startHold }: SummaryFacts) {
@@ -129,6 +132,7 @@ function readStoredFacts(deps: Dependencies, stack: string, shown: ShownStatus |
     request,
     rollback: readStandingRollback(deps, stack),
     startHold: readStartHold(deps, stack),
+    hasArchive: deps.state.stack.lastBackups.get(stack) !== null,
     running: readRunningVersion(deps, stack, conditions),
     failed: null,
     waiting: null,
