@@ -1,16 +1,19 @@
 // Tells the operator how an action on a stack is going, and how it ended.
 
 import { Button, CloseButton } from '@mantine/core';
+import { useEffect, useRef } from 'react';
 import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { nameActivity } from '../../../../src/core/status/activity.ts';
+import { describeNextDeploy } from '../../../../src/core/status/describe-resume.ts';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { ApiError, OutcomeUnknown } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState } from '../../components/states.tsx';
+import { describeReconcile, identifyFailure } from '../../status/action-results.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import type { Actions } from './use-actions.ts';
 
@@ -23,7 +26,8 @@ function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
 }
 
-function nameResume({ lifted, endsRollback, remains }: ResumeResult): string {
+function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult): string {
+  if (deploys) return `Resumed; ${describeNextDeploy(deploys)}`;
   if (lifted.length === 0 && !endsRollback) return 'There was nothing to resume';
   return remains ? `No longer ${lifted.map(({ kind }) => kind).join(' or ')}; nothing else was ended` : 'Resumed';
 }
@@ -49,7 +53,7 @@ interface Props {
 export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
   const { reconcile, suspend, resume, backup, rollback, restart, cancel, acknowledge } = calls;
   const outcomes = [
-    { goal: 'reconcile the stack', call: reconcile, done: succeed('Reconcile triggered') },
+    { goal: 'reconcile the stack', call: reconcile, done: describeReconcile(status?.summary) },
     { goal: 'skip the rehearsal', call: calls.skipRehearsal, done: succeed('Deploy without a rehearsal requested') },
     { goal: 'accept the loss', call: calls.accept, done: succeed('Accepted; the change goes ahead') },
     { goal: 'suspend the stack', call: suspend, done: succeed('Suspension recorded') },
@@ -91,7 +95,12 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
       {backup.isPending && <Banner tone="busy" title="Backing up" />}
       {restart.isPending && <Banner tone="busy" title="Restarting" />}
       {outcomes.map((outcome) => (
-        <Outcome key={outcome.goal} {...outcome} onPlanAgain={outcome.call === rollback ? planAgain : undefined} />
+        <Outcome
+          key={outcome.goal}
+          {...outcome}
+          failure={identifyFailure(status?.summary)}
+          onPlanAgain={outcome.call === rollback ? planAgain : undefined}
+        />
       ))}
     </>
   );
@@ -101,10 +110,23 @@ interface OutcomeProps {
   readonly goal: string;
   readonly call: Actions['calls'][keyof Actions['calls']];
   readonly done: Appearance | undefined;
+  /** Identifies what is wrong with the stack now. */
+  readonly failure: string | null;
   readonly onPlanAgain: (() => void) | undefined;
 }
 
-function Outcome({ goal, call: { error, isSuccess, reset }, done, onPlanAgain }: OutcomeProps) {
+/** An action may itself cause a short failure, and its result must stay long enough to be read. */
+const OUTDATED_RESULT_MS = 3_000;
+
+function Outcome({ goal, call: { error, isSuccess, reset }, done, failure, onPlanAgain }: OutcomeProps) {
+  const knownFailure = useRef(failure);
+  const isOver = isSuccess && done?.tone !== 'busy' && done?.tone !== 'bad';
+  useEffect(() => {
+    if (!isOver || failure === null) knownFailure.current = failure;
+    if (failure === knownFailure.current) return undefined;
+    const timer = setTimeout(reset, OUTDATED_RESULT_MS);
+    return () => clearTimeout(timer);
+  }, [isOver, failure, reset]);
   const dismiss = <CloseButton size="sm" aria-label="Dismiss" onClick={reset} />;
   if (error instanceof OutcomeUnknown)
     return (

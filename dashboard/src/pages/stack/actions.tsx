@@ -39,8 +39,10 @@ export function ActionButtons({ status, actions }: Props) {
   const isSuspended = holds.some(({ kind }) => kind === 'suspended');
   const isSuspendedInGit = summary.holds.some(({ kind }) => kind === 'suspended-in-git');
   const isRolledBack = summary.holds.some(({ kind }) => kind === 'rollback');
-  // Resuming may also end a rollback or start a stopped stack.
-  const needsConfirmation = resume?.endsRollback || (resume?.lifted ?? holds).some(({ kind }) => kind !== 'suspended');
+  // Resuming may also end a rollback, deploy a change that waits or start a stopped stack.
+  const deploysChange = isSuspended && summary.waiting !== null && (!resume?.remains || resume.deploys !== undefined);
+  const needsConfirmation =
+    resume?.endsRollback || deploysChange || (resume?.lifted ?? holds).some(({ kind }) => kind !== 'suspended');
   // Resuming a stack that waits for its restore would deploy it empty.
   const awaitsData = applied === null && status.request !== undefined;
   const commit = findGatedCommit(status);

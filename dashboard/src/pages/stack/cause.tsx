@@ -79,6 +79,7 @@ function listSymptoms({ state, health, exitCode, error }: ServiceInstance): read
 
 const FAILED_LABELS: Readonly<Record<FailedChange['state'], string>> = {
   undeployed: 'Failed change',
+  'rollback-due': 'To be rolled back',
   'rolled-back': 'Rolled back',
   deployed: 'Deployed change',
 };

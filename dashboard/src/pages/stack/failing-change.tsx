@@ -11,6 +11,7 @@ import { CommitId, Version } from './parts.tsx';
 
 const TITLES: Readonly<Record<FailingChange['state'], string>> = {
   undeployed: 'The change that failed',
+  'rollback-due': 'The change that is to be rolled back',
   'rolled-back': 'The change that was rolled back',
   waiting: 'The change that waits',
   deployed: 'The last change before the failure',

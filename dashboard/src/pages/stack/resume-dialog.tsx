@@ -18,6 +18,7 @@ export function ResumeDialog({ status, actions: { propose, run } }: Props) {
   // A suspension that ends while the dialog is open must not turn the confirmation into that of a rollback's end.
   const [{ lifted, endsRollback, remains }] = useState(status.resume ?? { lifted: [], endsRollback: false });
   const { name, summary } = status;
+  const deploys = status.resume?.deploys;
   const ended = summary.holds.filter(({ kind }) =>
     kind === 'rollback' ? endsRollback : lifted.some((hold) => hold.kind === kind),
   );
@@ -34,11 +35,12 @@ export function ResumeDialog({ status, actions: { propose, run } }: Props) {
           <li key={`${kind}/${service}`}>{[service, message].filter(Boolean).join(': ')}</li>
         ))}
       </ul>
-      {remains ? (
+      {remains && !deploys ? (
         <Text size="sm">The stack {REMAINING[remains].replaceAll('`', '')}.</Text>
       ) : (
         <NextDeploy {...summary} />
       )}
+      {deploys && <Text size="sm">Its deploy ends the rollback.</Text>}
     </Dialog>
   );
 }
@@ -53,9 +55,17 @@ function NextDeploy({ waiting, failed }: StatusSummary) {
         <Commit commit={waiting.commit} />
       </Text>
     );
-  if (failed?.state !== 'rolled-back') return <Text size="sm">The stack is then deployed as git declares it.</Text>;
+  if (failed?.state !== 'rolled-back' && failed?.state !== 'rollback-due')
+    return <Text size="sm">The stack is then deployed as git declares it.</Text>;
   return (
-    <Banner tone="warn" title="The change that was rolled back is deployed again">
+    <Banner
+      tone="warn"
+      title={
+        failed.state === 'rolled-back'
+          ? 'The change that was rolled back is deployed again'
+          : 'The change that was to be rolled back goes ahead'
+      }
+    >
       {failed.commit && <Commit commit={failed.commit} />}
     </Banner>
   );

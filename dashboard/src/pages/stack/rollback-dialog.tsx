@@ -62,6 +62,7 @@ function Plan({
   staysHeld,
 }: RollbackPlan) {
   const warning = describeUndeployedPush({ from, isUndeployed, waiting, leavesHealthy });
+  const resumed = hold ? 'resumed again after the rollback has run' : 'resumed';
   return (
     <>
       {waiting && warning && (
@@ -87,7 +88,7 @@ function Plan({
       </dl>
       {hold && (
         <Banner tone="paused" title={`The stack is ${hold.kind}`}>
-          It rolls back once it is resumed.
+          The rollback waits until the stack is no longer {hold.kind}.
         </Banner>
       )}
       {closedWindow && (
@@ -99,12 +100,12 @@ function Plan({
       <DueHooks hooks={hooks} />
       <Text size="sm">
         <b>A rollback does not bring back data.</b> It lasts until the stack{' '}
-        {staysHeld ? 'is resumed, like the rollback before it' : 'changes in git or is resumed'}.
+        {staysHeld ? `is ${resumed}, like the rollback before it` : `changes in git or is ${resumed}`}.
         {keptValues && ` It does not undo the change of the ${keptValues}.`}
         {replacesImages && ' The images that it leaves are skipped until that resume.'}
       </Text>
       {!staysHeld && (
-        <Checkbox name="hold" label="Hold this version until the stack is resumed, even if it changes in git" />
+        <Checkbox name="hold" label={`Hold this version until the stack is ${resumed}, even if it changes in git`} />
       )}
     </>
   );
