@@ -282,7 +282,9 @@ it.each(['healthy', 'failed'] as const)('does not call a waiting rollback of a %
   const { failed, nextStep } = await incident.readSummary();
   expect(failed?.state).toBe(past === 'failed' ? 'undeployed' : 'rollback-due');
   expect(nextStep?.help).toBe('run `windlass resume shop`; the rollback then runs');
-  expect(await incident.run('get', 'shop')).toMatch(past === 'failed' ? /^failed /m : /^rejected .*, to be rolled back/m);
+  expect(await incident.run('get', 'shop')).toMatch(
+    past === 'failed' ? /^failed /m : /^rejected .*, to be rolled back/m,
+  );
   const listReasons = () => incident.sim.deps.store.events({ limit: 200 }).map(({ reason }) => reason);
   expect(listReasons()).not.toContain('RolledBack');
   await incident.run('resume', 'shop');

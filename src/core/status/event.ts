@@ -10,7 +10,6 @@ import type { RunCause } from './run-cause.ts';
 export type EventReason =
   | Reason
   | 'ActionFailed'
-  | 'RollbackRequested'
   | 'ActionRequested'
   | 'ArchiveRemoved'
   | 'BackedUp'
@@ -59,6 +58,7 @@ export type EventReason =
   | 'FileIgnored'
   | 'Recovered'
   | 'Rehearsed'
+  | 'RollbackRequested'
   | 'TablesShrank'
   | 'UpdateUnrehearsed'
   | 'RehearsalSkipped'
