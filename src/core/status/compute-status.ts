@@ -40,7 +40,7 @@ export function computeStatus(input: StatusInput): ComputedStatus {
   const result = withFailedRollback(facts, ruled);
   const driftFacts = { ...facts, outcome: input.heal ?? outcome };
   const conditions = [
-    buildCondition(facts, 'Ready', result.ready, input.revision),
+    withSubject(facts, buildCondition(facts, 'Ready', result.ready, input.revision)),
     buildCondition(facts, 'Reconciling', computeReconciling(facts, result), input.revision),
     buildCondition(facts, 'Stalled', computeStalled(facts, result), input.revision),
     buildCondition(facts, 'Healthy', computeHealthy(facts, ruled), input.appliedRevision),
@@ -98,6 +98,17 @@ function withFailedRollback(facts: StatusFacts, result: RuleResult): RuleResult 
   const cause = isManualRollback || !rolledBack ? '' : `; the deploy before it had failed: ${rolledBack}`;
   const text = `the rollback to ${shortenRevision(rollbackTarget)} failed: ${message}${cause}`;
   return { ...result, ready: { status, reason: 'RollbackFailed', message: text } };
+}
+
+/** The failure of another hook action or service is a new one, with its own age, even if its reason is the same. */
+function withSubject({ outcome, ready: before, nowMs }: StatusFacts, ready: Condition): Condition {
+  if (!isFailure(ready)) return ready;
+  const { phase, action, service } = (outcome.kind === 'failed' && outcome.fault.data) || {};
+  const named = (phase ? [phase, action] : [service]).filter((part) => typeof part === 'string').join(' ');
+  const earlier = before?.reason === ready.reason ? before.subject : undefined;
+  const subject = named || earlier;
+  if (!subject) return ready;
+  return { ...ready, subject, sinceMs: earlier && earlier !== subject ? nowMs : ready.sinceMs };
 }
 
 function getFetchedRevision({ verified, revision }: StatusInput): string {

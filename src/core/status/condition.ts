@@ -70,7 +70,9 @@ export interface Condition {
   readonly message: string;
   /** The commit that the condition describes, or '' if none is known. */
   readonly revision: string;
-  /** When status or reason last changed. */
+  /** The hook action or the service that has failed. It tells two failures with the same reason apart. */
+  readonly subject?: string;
+  /** When status, reason or subject last changed. */
   readonly sinceMs: number;
 }
 

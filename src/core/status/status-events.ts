@@ -67,11 +67,12 @@ function findReadyEvent(facts: StatusFacts, current: Condition, stalled: Conditi
     const wasStalled = facts.previous.find((entry) => entry.type === 'Stalled')?.status === 'True';
     if (stalled.status === 'True' && !wasStalled) return event;
     const hasNewReason = before?.status === 'False' && before.reason !== current.reason;
+    const hasNewSubject = before?.subject !== undefined && before.subject !== current.subject;
     // Report that a newer revision fails too. A revision that did not change this stack fails with the same message,
     // and needs no event.
     const isNewer = before?.revision !== current.revision && before?.message !== current.message;
     const wasTried = before?.reason === 'Progressing';
-    return hasNewReason || isNewer || wasTried ? { ...event, level: 'info' } : null;
+    return hasNewReason || hasNewSubject || isNewer || wasTried ? { ...event, level: 'info' } : null;
   }
   // The controller reports an engine or source outage once for the whole fleet.
   if (outcome.kind === 'unknown') {
