@@ -1,6 +1,6 @@
 // The rows of a stack's history, and the dashboard's words.
 import { expect, it } from 'vitest';
-import { foldRuns } from '../../dashboard/src/pages/stack/fold-runs.ts';
+import { foldRuns, mergeAttempts } from '../../dashboard/src/pages/stack/fold-runs.ts';
 import { formatReason, formatTrigger, formatVersion, shortenIds } from '../../dashboard/src/status/labels.ts';
 import type { RunSummary } from '../../src/app/stacks/history.ts';
 import { REASONS } from '../../src/core/status/condition.ts';
@@ -17,6 +17,14 @@ it.each([
     return { operation, outcome, digest } as RunSummary;
   });
   expect(foldRuns(runs).map(({ length }) => length)).toEqual(sizes);
+});
+
+it('gives a row the trigger and the time of its newest attempt, and the changes of its first', () => {
+  const first = { trigger: 'poll', startedAtMs: 1, changes: ['recreate web'] } as unknown as RunSummary;
+  const row = mergeAttempts([{ ...first, trigger: 'retry', startedAtMs: 2, changes: [] }, first]);
+  expect(row.trigger).toBe('retry');
+  expect(row.startedAtMs).toBe(2);
+  expect(row.changes).toEqual(['recreate web']);
 });
 
 it('has plain words for every reason, and names the most telling trigger', () => {

@@ -5,6 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { FLEET, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { findCondition } from '../../core/status/condition.ts';
 import type { ResumeEffect } from '../../core/status/describe-resume.ts';
 import type { KeptLog, RunRecord } from '../../core/status/event.ts';
 import type { StackProblem } from '../../core/status/next-step.ts';
@@ -33,6 +34,7 @@ import { listUndoneWrites } from '../../state/undone-writes.ts';
 import type { StackInput } from '../call.ts';
 import { planResume } from './holds.ts';
 import { requireStack } from './lookup.ts';
+import { listStackServices, type ServiceStatus } from './services.ts';
 import {
   identifyStack,
   listStackIds,
@@ -85,6 +87,8 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly keptLog?: KeptLog;
   /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
   readonly swarm?: SwarmStatus;
+  /** The containers of a Compose stack, while an unfinished deploy or drift may make them differ from `applied`. */
+  readonly liveServices?: readonly ServiceStatus[];
 }
 
 export type SwarmStatus =
@@ -174,7 +178,19 @@ export async function getStack(
     ...(startHold && { startHold }),
     ...(await describeBlindSpot(ctx, name)),
     ...live,
+    ...(applied && !live.swarm && (await readLiveServices(ctx, listed, attempt))),
   };
+}
+
+async function readLiveServices(
+  ctx: OperationContext,
+  { name: stack, conditions }: StackSummary,
+  attempt: Attempt | null,
+): Promise<Pick<StackStatus, 'liveServices'>> {
+  const mayDiffer = attempt?.touched || attempt?.changedBy || findCondition(conditions, 'Drifted')?.status === 'True';
+  if (!mayDiffer || findCondition(conditions, 'Ready')?.reason === 'EngineUnreachable') return {};
+  const { services, error } = await listStackServices(ctx, { stack });
+  return error ? {} : { liveServices: services };
 }
 
 function describeRehearsal(

@@ -1,10 +1,12 @@
 // Formats stack status: a table of all stacks, or the details of one.
 
 import type { StackStatus, SwarmStatus } from '../../app/stacks/details.ts';
+import type { ServiceStatus } from '../../app/stacks/services.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatRequestActivity } from '../../core/request/activity.ts';
 import { formatSize } from '../../core/size.ts';
+import { getDeployTime } from '../../core/state/applied.ts';
 import { formatUnsetNames } from '../../core/state/desired.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { type CommitSummary, formatRestored } from '../../core/state/revision.ts';
@@ -35,8 +37,8 @@ function formatMessage({ conditions, summary: { problem } }: StackSummary): stri
 
 function formatRunning(running: RunningVersion | null): string {
   if (!running) return '-';
-  const { revision, restored, upToDateWith } = running;
-  if (upToDateWith || !restored) return shortenRevision(upToDateWith ?? revision);
+  const { revision, commitId, restored, upToDateWith } = running;
+  if (upToDateWith || !restored) return shortenRevision(upToDateWith ?? commitId ?? revision);
   return restored.commit ? shortenRevision(restored.commit) : `archive:${restored.archive.slice(0, 12)}`;
 }
 
@@ -268,7 +270,7 @@ function formatStory(
 }
 
 function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] {
-  const { node, swarm, applied, lastRun } = status;
+  const { node, swarm, applied, lastRun, liveServices } = status;
   const rows: Row[] = [];
   if (node !== LOCAL_NODE) rows.push(['node', node]);
   if (swarm) rows.push(['runtime', 'swarm']);
@@ -276,16 +278,22 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
     const { commit, restored, isPartlyReplaced } = status.summary.running ?? {};
     const version = restored ? formatRestored(restored) : commit ? formatChange(commit) : applied.revision.slice(0, 12);
     const note = isPartlyReplaced ? '; partly replaced since' : '';
-    rows.push(['deployed', `${version}, ${formatAge(nowMs - applied.atMs)} ago${note}`]);
-    // These rows show the deployed spec. The conditions show the live state.
-    for (const { name, image, replicas } of swarm?.services?.length ? [] : applied.desired.services)
+    rows.push(['deployed', `${version}, ${formatAge(nowMs - getDeployTime(applied))} ago${note}`]);
+    for (const { name, image, replicas } of liveServices || swarm?.services?.length ? [] : applied.desired.services)
       rows.push([
         'service',
-        `${name}  ${image}  ×${replicas}${applied.roles[name] === 'completed' ? '  one-shot' : ''}`,
+        `${name}  ${image}  ×${replicas}${applied.roles[name] === 'completed' ? '  one-shot' : ''}${isPartlyReplaced ? '  before the unfinished deploy' : ''}`,
       ]);
   } else rows.push(['deployed', lastRun?.operation === 'uninstall' ? 'no longer' : 'never']);
+  rows.push(...toRows('service', liveServices?.map(formatLiveService) ?? []));
   if (swarm) rows.push(...formatSwarm(io, swarm));
   return rows;
+}
+
+function formatLiveService({ name, instances, running, replicas, isOneShot }: ServiceStatus): string {
+  if (instances.length === 0) return `${name}  no container`;
+  const images = [...new Set(instances.map(({ image }) => image))].join(', ');
+  return oneLine(`${name}  ${images}  ${isOneShot ? 'one-shot' : `${running}/${replicas} running`}`);
 }
 
 const toRows = (key: string, lines: readonly string[]): Row[] => lines.map((line) => [key, line]);

@@ -28,7 +28,12 @@ export interface Applied extends Placement {
   readonly revision: string;
   /** The revision that first had this desired state, if a heal or an image update has recorded a later one since. */
   readonly firstRevision?: string;
+  /** The commit that made this version, if it is older than `revision`. People know the version by it. */
+  readonly commitId?: string;
+  /** When this record was made, which a heal does too. */
   readonly atMs: number;
+  /** When the version was deployed, if a heal has renewed the record since. */
+  readonly deployedAtMs?: number;
   /** By service, the ID of its image. An older record has the ID that the image's tag pointed to at deploy time. */
   readonly imageIds: Readonly<Record<string, string>>;
   /** The images that the containers got. Absent in older records. */
@@ -50,6 +55,8 @@ export interface Applied extends Placement {
   /** Where the containers have anonymous volumes. Stored only for a remote node, which may be unreachable when it matters. */
   readonly anonymousVolumes?: readonly string[];
 }
+
+export const getDeployTime = ({ deployedAtMs, atMs }: Applied): number => deployedAtMs ?? atMs;
 
 /** A Swarm service just before a deploy updated it. Only a later update status belongs to that deploy. */
 export interface SentUpdate {

@@ -4,6 +4,8 @@ import { haveSameImages, type ImagePins } from './image-pin.ts';
 
 export interface DeployedVersion {
   readonly revision: string;
+  /** The commit that made this version, if it is older than `revision`. */
+  readonly commitId?: string;
   /** The digest of the desired state. */
   readonly digest: string;
   /** Absent if only the run history knows the version. */

@@ -103,6 +103,8 @@ export interface StatusInput {
   readonly revision: string;
   /** The last deployed revision, or '' if the stack was never deployed. */
   readonly appliedRevision: string;
+  /** The commit that made the applied version, which may be older than `appliedRevision`. */
+  readonly appliedCommit?: string | undefined;
   /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
   readonly isManualRollback?: boolean | undefined;

@@ -220,8 +220,8 @@ export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(CONVERGED, {
     description: 'a rolled back stack stalls, because it does not run the declared revision',
     when: (_, { rolledBack }) => rolledBack !== null,
-    result: (_, { appliedRevision, rolledBack }) =>
-      stall('RolledBack', `rolled back to ${shortenRevision(appliedRevision)}: ${rolledBack}`, 'interval'),
+    result: (_, { appliedRevision, appliedCommit = appliedRevision, rolledBack }) =>
+      stall('RolledBack', `rolled back to ${shortenRevision(appliedCommit)}: ${rolledBack}`, 'interval'),
   }),
   ruleFor(['drift-found'], {
     description: 'recurring drift is healed after a backoff, and a deliberate stop after its grace period',

@@ -11,6 +11,8 @@ export interface RunningVersion {
   /** The commit at which the version was deployed. It is no commit of the repository if `restored` is set. */
   readonly revision: string;
   readonly restored?: RestoredVersion;
+  /** The ID of the commit that made this version, if the deploy found an older one than `revision`. */
+  readonly commitId?: string;
   /** The commit that made this version, which may be older than `revision`. Absent if git was not read. */
   readonly commit?: CommitSummary;
   /** The newest commit that is known to declare this version. Absent unless the stack is Ready. */
@@ -44,6 +46,8 @@ export interface WaitingChange {
 export interface StandingRollback {
   /** The revision that runs instead of git's. */
   readonly to: string;
+  /** The commit that made the version at `to`, if it is older. */
+  readonly commitId?: string;
   /** Whether the rollback lasts until the stack is resumed, whatever is committed. */
   readonly isHeld: boolean;
   /** Whether the rollback has been deployed. */

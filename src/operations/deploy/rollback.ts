@@ -21,6 +21,7 @@ import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
 import { digestDeployedJobs } from '../jobs/deployed-jobs.ts';
 import { findLastDeploy } from '../reconcile/deploy-causes.ts';
+import { findVersionCommit } from '../reconcile/list-versions.ts';
 import { isRestoredHold } from '../reconcile/request-holds.ts';
 import { resetOneShotAttempts } from '../reconcile/reset-one-shot-attempts.ts';
 import { concernsCommit } from '../reconcile/stack-versions.ts';
@@ -28,6 +29,7 @@ import { deleteRollback, findRestoredHold, isRejectedBy, readRollback } from '..
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findLastChange } from '../source/last-change.ts';
 import { findRollbackObstacle } from './rollback-hazards.ts';
 import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
 
@@ -91,7 +93,7 @@ export async function recordAutomaticRollback(
     reason: 'RolledBack',
     message: isImageOnly
       ? `the new image of ${references.join(', ')} failed; rolling back to the deployed one: ${redact(fault.message)}`
-      : `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
+      : `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${findVersionCommit(ctx.deps, evaluated.name, applied.revision).slice(0, 7)}`,
     revision: evaluated.snapshot.revision.commit,
   });
   return true;
@@ -165,6 +167,9 @@ export async function recordManualRollback(
   await assertAcceptedTarget(ctx, snapshot, commit);
   await loadStackAtRevision(ctx, commit, stack);
   const rejected = await describeRejected(ctx, stack, snapshot, commit);
+  // The search for a stack's last change passes over the commits that change only jobs.
+  const change = rejected.jobs === undefined ? await findLastChange(ctx, snapshot.fleet, stack, commit) : null;
+  const commitId = change?.id ?? commit;
   await pinRejected(ctx, stack, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
   assertNotRestoring(ctx.deps, stack);
@@ -182,6 +187,7 @@ export async function recordManualRollback(
     revision: snapshot.revision.commit,
     from,
     instead: commit,
+    ...(commitId !== commit && { commitId }),
     reason: 'manual rollback',
     ...(trigger ? { request: { trigger, atMs: clock.nowMs(), ...(user && { user }) } } : {}),
     ...((options.hold || readRollback(ctx.deps, stack)?.isHeld) && { isHeld: true }),
@@ -196,7 +202,7 @@ export async function recordManualRollback(
     stack,
     level: 'warning',
     reason: 'RollbackRequested',
-    message: `rollback to ${commit.slice(0, 7)} requested${trigger ? ` by ${user ?? trigger}` : ''}`,
+    message: `rollback to ${commitId.slice(0, 7)} requested${trigger ? ` by ${user ?? trigger}` : ''}`,
     revision: snapshot.revision.commit,
   });
   return { from, to: commit };

@@ -24,6 +24,7 @@ import { listDataNotices, storeWatchUpdate } from '../storage/vanished-data.ts';
 import { trackAddressedPorts } from './addressed-ports.ts';
 import { findLastDeploy, recordAppliedInputs } from './deploy-causes.ts';
 import { readHealthRecord, updateHealthRecord } from './health-record.ts';
+import { findVersionCommit } from './list-versions.ts';
 import { withoutStall } from './reset-one-shot-attempts.ts';
 import { trackUnsetVariables } from './unset-variables.ts';
 import { assessRunningStack } from './update-health.ts';
@@ -87,10 +88,14 @@ export function updateStackStatus(
     defersRecovery,
     revision,
     appliedRevision: applied?.revision ?? '',
+    appliedCommit: applied && evaluated?.rolledBackFrom ? findVersionCommit(deps, stack, applied.revision) : undefined,
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
     isManualRollback: evaluated?.rolledBackFrom?.isManual,
     causes: outcome.kind === 'failed' && outcome.gaveUpAfter ? findLastDeploy(deps, stack)?.causes : undefined,
-    rollbackTarget: evaluated && isRollback(evaluated) ? evaluated.snapshot.revision.commit : undefined,
+    rollbackTarget:
+      evaluated && isRollback(evaluated)
+        ? findVersionCommit(deps, stack, evaluated.snapshot.revision.commit)
+        : undefined,
     lostData: covered ?? describeUnplanned(stack, listDataNotices(deps, stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.

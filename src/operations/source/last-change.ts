@@ -48,8 +48,27 @@ export async function findLastChange(
   const start = findSearchStart(deps, stack, revision);
   const paths = fleet && revision !== '' ? listPaths(fleet, stack) : [];
   const found =
-    paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start, onCandidate).catch(ignoreFault);
+    paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start, { onCandidate }).catch(ignoreFault);
   return summarizeCommit(deps, found ?? start);
+}
+
+/**
+ * Like `findLastChange`, for a deploy of `revision` that a commit has caused. The deploy knows that the stack differs
+ * from the applied one, so that Compose is asked only if several commits have touched its files since.
+ */
+export async function findDeployedChange(
+  ctx: OperationContext,
+  fleet: LoadedFleet,
+  stack: string,
+  revision: string,
+): Promise<string> {
+  const { store, state } = ctx.deps;
+  const applied = store.applied(stack)?.revision;
+  const isComparable = applied !== undefined && !findRestoredVersion(state, applied);
+  const paths = listPaths(fleet, stack);
+  const declaration = fleet.stacks.get(stack)?.place.file;
+  const known = isComparable ? { differsFrom: applied } : { declaration };
+  return (await searchHistory(ctx, stack, paths, revision, known).catch(ignoreFault)) ?? revision;
 }
 
 /** Skips the commits since the deployed version first ran, unless a revert in git has brought that version back. */
@@ -68,10 +87,13 @@ export function listImageChanges({ store, state }: Dependencies, stack: string):
   return formatImageChanges(previous.images ?? {}, applied.images ?? {});
 }
 
+/** Describes the images that were replaced under the same name. A service that got another tag has no such change. */
 export function formatImageChanges(before: ImagePins, after: ImagePins): readonly string[] {
   const changes = Object.entries(after).flatMap(([service, pin]) => {
     const old = before[service];
-    return old && old.id !== pin.id ? [`${pin.reference}: ${formatImage(old)} → ${formatImage(pin)}`] : [];
+    return old?.reference === pin.reference && old.id !== pin.id
+      ? [`${pin.reference}: ${formatImage(old)} → ${formatImage(pin)}`]
+      : [];
   });
   return [...new Set(changes)];
 }
@@ -91,6 +113,14 @@ function listPaths({ stacks, broken }: LoadedFleet, name: string): readonly stri
   return paths.length === 0 ? [] : [...paths, ...providers, FLEET_FILE];
 }
 
+interface SearchOptions {
+  readonly onCandidate?: ((commit: CommitSummary | null) => void) | undefined;
+  /** A revision at which the stack is known to differ from that at the start of the search. */
+  readonly differsFrom?: string;
+  /** The search ends at the commit that added this file. */
+  readonly declaration?: string | undefined;
+}
+
 /**
  * Walks back from `start` to the commit that last changed the stack. Like `git log -- PATHS`, it follows a merge into
  * the parent that brought the change.
@@ -100,7 +130,7 @@ async function searchHistory(
   stack: string,
   paths: readonly string[],
   start: string,
-  onCandidate: ((commit: CommitSummary | null) => void) | undefined,
+  { onCandidate, differsFrom, declaration }: SearchOptions,
 ): Promise<string> {
   const { source } = ctx.deps;
   const known = remembered.get(source) ?? new Map<string, string>();
@@ -125,6 +155,8 @@ async function searchHistory(
       break;
     }
     for (const [parent, parentContent] of unchanged === undefined ? parents : []) {
+      if (differsFrom && (await readContent(differsFrom).catch(ignoreFault)) === parentContent) return commit;
+      if (declaration && !(await source.list(parent)).entries.some(({ path }) => path === declaration)) return commit;
       // Usually only one commit has touched the files between two deploys, and then Compose need not be asked.
       const replaced = findReplacedRevision(ctx.deps, stack, start);
       if (replaced && (await readContent(replaced).catch(ignoreFault)) === parentContent) continue;

@@ -19,6 +19,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired } from '../guards/active-holds.ts';
 import { describeStackWait } from '../guards/blocking-states.ts';
 import { listVisibleHolds } from '../reconcile/current-hold.ts';
+import { findVersionCommit } from '../reconcile/list-versions.ts';
 import { withNodeTimeout } from '../reconcile/node-data.ts';
 import { findWantedVersion, readRollback } from '../reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
@@ -144,7 +145,7 @@ function readRunningVersion(
   stack: string,
   conditions: SummaryFacts['conditions'],
 ): RunningVersion | null {
-  const revision = store.applied(stack)?.revision;
+  const { revision, commitId } = store.applied(stack) ?? {};
   if (revision === undefined) return null;
   const restored = findRestoredVersion(state, revision);
   const ready = findCondition(conditions, 'Ready');
@@ -152,6 +153,7 @@ function readRunningVersion(
   const isUpToDate = ready?.status === 'True' && ready.revision !== '' && !findRestoredVersion(state, ready.revision);
   return {
     revision,
+    ...(commitId && { commitId }),
     ...(restored && { restored }),
     ...(isUpToDate && { upToDateWith: ready.revision }),
     ...((changedBy === 'update' || changedBy === 'rollback') && { isPartlyReplaced: true }),
@@ -168,10 +170,12 @@ function readStandingRollback(deps: Dependencies, stack: string): StandingRollba
   const isUnfinished = attempt !== null && attempt.operation !== 'heal' && attempt.revision !== to;
   const isDone = deps.store.applied(stack)?.revision === to && attempt?.operation !== 'rollback' && !isUnfinished;
   const requester = getRequester(rollback);
-  const text = `${isDone ? 'rolled' : 'to be rolled'} back to ${shortenRevision(to)}: ${reason}`;
+  const commitId = findVersionCommit(deps, stack, to);
+  const text = `${isDone ? 'rolled' : 'to be rolled'} back to ${shortenRevision(commitId)}: ${reason}`;
   const hold = isHeld ? '; no commit ends this rollback' : '';
   return {
     to,
+    ...(commitId !== to && { commitId }),
     isHeld,
     isDone,
     message: nameRestoredVersions(deps.state, `${text}${requester ? ` by ${requester}` : ''}${hold}`),

@@ -21,6 +21,8 @@ export interface RollbackRecord {
   readonly from?: string;
   /** The revision that runs instead. */
   readonly instead: string;
+  /** The commit that made the version at `instead`, if it is older. Only a manual rollback records it. */
+  readonly commitId?: string;
   readonly reason: string;
   /** The images to return to. They are dropped once they are deployed, so that later updates apply again. */
   readonly images?: ImagePins;

@@ -65,7 +65,7 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
 }
 
 function Version({ stack: { summary, images = [] } }: Pick<StackRow, 'stack'>) {
-  const { revision, restored, isPartlyReplaced } = summary.running ?? {};
+  const { revision, commitId = revision, restored, isPartlyReplaced } = summary.running ?? {};
   return (
     <td className="stack-version" title={images.map(({ image }) => image).join('\n')}>
       {images.slice(0, SHOWN_IMAGES).map((image) => (
@@ -76,7 +76,7 @@ function Version({ stack: { summary, images = [] } }: Pick<StackRow, 'stack'>) {
       {images.length > SHOWN_IMAGES && <span className="dimmed">+{images.length - SHOWN_IMAGES}</span>}
       <span className="stack-commit">
         {restored ? 'archive ' : revision && 'commit '}
-        <span className="mono">{restored?.archive.slice(0, 12) ?? revision?.slice(0, 7) ?? '–'}</span>
+        <span className="mono">{restored?.archive.slice(0, 12) ?? commitId?.slice(0, 7) ?? '–'}</span>
       </span>
       {isPartlyReplaced && <span className="dimmed">partly replaced</span>}
     </td>

@@ -36,7 +36,7 @@ function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult): s
 function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance | undefined {
   const rollback = status?.summary.holds.find((hold) => hold.rollback?.to === to)?.rollback;
   if (!status || !rollback) return undefined;
-  const commit = `commit ${to.slice(0, 7)}`;
+  const commit = `commit ${(rollback.commitId ?? to).slice(0, 7)}`;
   if (rollback.isDone) return succeed(`Rolled back to ${commit}`);
   if (status.summary.problem?.reason === 'RollbackFailed')
     return { label: `The rollback to ${commit} failed`, tone: 'bad' };

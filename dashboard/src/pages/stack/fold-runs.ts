@@ -11,6 +11,16 @@ export type Attempts = [RunSummary, ...RunSummary[]];
 const isSameChange = (a: RunSummary, b: RunSummary): boolean =>
   a.digest === b.digest && (a.commit?.id ?? a.revision) === (b.commit?.id ?? b.revision);
 
+/**
+ * Returns the run that a row shows, which is the newest attempt. Only the changes and their causes come from the first
+ * one, because a retry lists only the changes that were still left to make.
+ */
+export function mergeAttempts(attempts: Attempts): RunSummary {
+  const [newest] = attempts;
+  const { changes, causes } = attempts.at(-1) ?? newest;
+  return { ...newest, changes, ...(causes && { causes }) };
+}
+
 /** Takes the newest run first. A backup or heal between two attempts does not separate them, but a rollback does. */
 export function foldRuns(runs: readonly RunSummary[]): readonly Attempts[] {
   const rows: Attempts[] = [];

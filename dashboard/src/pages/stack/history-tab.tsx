@@ -18,7 +18,7 @@ import { stackHref } from '../../frame/location.ts';
 import { formatTrigger, shortenIds } from '../../status/labels.ts';
 import { ActionButton } from './action-button.tsx';
 import { Commit, HealthCheckOutput, KeptLog } from './cause.tsx';
-import { type Attempts, foldRuns } from './fold-runs.ts';
+import { type Attempts, foldRuns, mergeAttempts } from './fold-runs.ts';
 import { cleanLogLine } from './log-text.ts';
 import { describeOutcome, formatDuration, OutcomeBadge, Version } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
@@ -95,10 +95,9 @@ interface RunProps {
 }
 
 function Run({ attempts, isCutOff, onRollBack }: RunProps) {
-  const [run] = attempts;
-  const { stack, revision, startedAtMs, endedAtMs, outcome, message, hooks = [] } = run;
-  // The changes come from the first attempt, because a retry lists only those that were still left to make.
-  const { trigger, changes, causes } = attempts.at(-1) ?? run;
+  const run = mergeAttempts(attempts);
+  const { stack, revision, startedAtMs, endedAtMs, outcome, message, trigger, changes, causes, hooks = [] } = run;
+  const versionId = run.commit?.id ?? revision;
   const commit = mayBeByCommit(causes) ? run.commit : undefined;
   const otherCauses = formatCauses(causes?.filter(({ kind }) => kind !== 'commit') ?? []);
   const log = attempts.find((attempt) => attempt.log)?.log;
@@ -112,7 +111,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
           <b>{run.job === undefined ? nameOperation(run) : `job ${run.job}`}</b>
           {revision && revision !== commit?.id && (
             <span>
-              at <Version id={revision} restored={run.restored} />
+              at <Version id={commit || run.restored ? revision : versionId} restored={run.restored} />
             </span>
           )}
           <span className="dimmed grow" title={trigger}>
@@ -187,7 +186,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
               leftSection={<Undo2 size={13} />}
               onClick={onRollBack}
             >
-              Return to commit {revision.slice(0, 7)}
+              Return to commit {versionId.slice(0, 7)}
             </ActionButton>
           </div>
         )}

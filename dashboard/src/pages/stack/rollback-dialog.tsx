@@ -10,7 +10,6 @@ import { ErrorState, LoadingState } from '../../components/states.tsx';
 import { Commit } from './cause.tsx';
 import { Changes, DueHooks } from './changes.tsx';
 import { Dialog } from './dialog.tsx';
-import { Version } from './parts.tsx';
 import type { Actions } from './use-actions.ts';
 
 interface Props {
@@ -48,7 +47,6 @@ export function RollbackDialog({ stack, to, actions: { propose, run } }: Props) 
 
 function Plan({
   from,
-  to,
   toChange,
   isUndeployed,
   replacesImages,
@@ -78,12 +76,7 @@ function Plan({
         </dd>
         <dt>Back to</dt>
         <dd>
-          <Commit commit={toChange} />{' '}
-          {toChange.id !== to.id && (
-            <span className="dimmed">
-              · as of <Version id={to.id} restored={to.restored} />
-            </span>
-          )}
+          <Commit commit={toChange} />
         </dd>
       </dl>
       {hold && (

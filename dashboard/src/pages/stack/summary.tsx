@@ -5,6 +5,7 @@ import type { ReactNode } from 'react';
 import type { Refusals } from '../../../../src/app/serving/refusals.ts';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { nameChecks } from '../../../../src/core/ask/summary.ts';
+import { getDeployTime } from '../../../../src/core/state/applied.ts';
 import { formatUnsetNames } from '../../../../src/core/state/desired.ts';
 import { formatRestored } from '../../../../src/core/state/revision.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
@@ -199,7 +200,7 @@ function DisabledActions({ status: { name, applied, jobs, holds, summary } }: Pi
 function DeployedVersion({ running }: { readonly running: RunningVersion | null }) {
   if (running?.restored) return `The version in ${formatRestored(running.restored)}`;
   if (running?.commit) return <CommitTitle commit={running.commit} />;
-  return running ? <CommitId id={running.revision} isBare /> : 'Never deployed';
+  return running ? <CommitId id={running.commitId ?? running.revision} isBare /> : 'Never deployed';
 }
 
 export function StackSummary({ status, actions }: Props) {
@@ -330,14 +331,8 @@ export function StackSummary({ status, actions }: Props) {
           note={
             applied && (
               <>
-                {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={applied.atMs} />
+                {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={getDeployTime(applied)} />
                 {running?.isPartlyReplaced && ', and partly replaced since'}
-                {commit && !running?.isPartlyReplaced && commit.id !== applied.revision && (
-                  <>
-                    {' '}
-                    with the later <CommitId id={applied.revision} />
-                  </>
-                )}
               </>
             )
           }

@@ -2,11 +2,13 @@
 // succeeded.
 
 import { readAppliedImages } from '../../../core/images/pins.ts';
-import type { Applied } from '../../../core/state/applied.ts';
+import { type Applied, getDeployTime } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
+import { listOutsideCauses } from '../../../core/status/run-cause.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
+import { findRestoredVersion } from '../../../state/restored-revisions.ts';
 import { endAcceptance } from '../../accepted-stakes.ts';
 import { rememberRepairs } from '../../ask/known-answers.ts';
 import type { OperationContext } from '../../context.ts';
@@ -17,13 +19,16 @@ import { hasImageUpdates } from '../../images/stack-images.ts';
 import { describeDeployedJobs } from '../../jobs/deployed-jobs.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { openPageCheck } from '../../reconcile/check-pages.ts';
+import { findLastDeploy } from '../../reconcile/deploy-causes.ts';
 import { recordSettled } from '../../reconcile/health-record.ts';
+import { findVersionCommit } from '../../reconcile/list-versions.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
 import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { pruneKeptSecrets } from '../../resolve/kept-secrets.ts';
 import { recordRunningInputs } from '../../resolve/running-inputs.ts';
+import { findDeployedChange } from '../../source/last-change.ts';
 import { recheckWatchedData } from '../../storage/vanished-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { dropRetriedFailure } from '../report-waiting.ts';
@@ -133,6 +138,23 @@ function warnAboutSecrets(
   }
 }
 
+const getCommitId = ({ commitId, revision }: Applied): string => commitId ?? revision;
+
+/** Finds the commit that made the version which is being deployed. */
+async function findCommitId(
+  { ctx, deps }: DeployRun,
+  evaluated: EvaluatedStack,
+  before: Applied | null,
+): Promise<string> {
+  const { name, snapshot } = evaluated;
+  const { commit } = snapshot.revision;
+  if (findRestoredVersion(deps.state, commit)) return commit;
+  if (before?.revision === commit || evaluated.rolledBackFrom) return findVersionCommit(deps, name, commit);
+  const causes = findLastDeploy(deps, name)?.causes ?? [];
+  if (before && causes.length > 0 && listOutsideCauses(causes).length === causes.length) return getCommitId(before);
+  return findDeployedChange(ctx, snapshot.fleet, name, commit);
+}
+
 /** `hasNewJobs` is set if the deploy has changed the stack's jobs, but none of its services. */
 async function storeApplied(
   run: DeployRun,
@@ -144,10 +166,19 @@ async function storeApplied(
   const { name } = evaluated;
   const nodeDeps = run.ctx.forStack(evaluated.stack).deps;
   const health = ctx.cache.get(settledKey.at(name)) ?? evaluated.health;
-  const after = buildAppliedRecord(run.ctx, evaluated, health.roles);
-  if (before) await warnAboutHiddenFiles(nodeDeps, evaluated, { before, after }, ctx);
+  const built = buildAppliedRecord(run.ctx, evaluated, health.roles);
+  if (before) await warnAboutHiddenFiles(nodeDeps, evaluated, { before, after: built }, ctx);
   const isNew = isNewVersion(evaluated, before);
-  const hasNewJobs = before !== null && !isNew && (await changesJobs(run.ctx, evaluated, before, after));
+  const hasNewJobs = before !== null && !isNew && (await changesJobs(run.ctx, evaluated, before, built));
+  const isHeal = (store.attempt(name)?.operation ?? 'heal') === 'heal';
+  const isSameDeploy = before && isHeal && !isNew && !hasNewJobs && (before.hooks ?? built.hooks) === built.hooks;
+  const commitId =
+    before && (isSameDeploy || hasNewJobs) ? getCommitId(before) : await findCommitId(run, evaluated, before);
+  const after: Applied = {
+    ...built,
+    ...(commitId !== built.revision && { commitId }),
+    ...(isSameDeploy && { deployedAtMs: getDeployTime(before) }),
+  };
   const change = hasNewJobs ? 'jobs' : null;
   await recordDeployedVersion(run.deps, after, isNew ? 'services' : change);
   await recheckWatchedData(nodeDeps, evaluated, 'deployed');

@@ -1,0 +1,112 @@
+// Checks the commits, times and images that a stack's status names against what has happened to the stack.
+import { expect, it, onTestFinished } from 'vitest';
+import { getStack } from '../../src/app/stacks/details.ts';
+import { findFailingChange } from '../../src/app/stacks/failing-change.ts';
+import { listStacks } from '../../src/app/stacks/status.ts';
+import { getDeployTime } from '../../src/core/state/applied.ts';
+import { windlass } from '../cli/fake-terminal.ts';
+import { declare, READY } from './node-fleet.ts';
+import { NotifyFleet } from './notifications/notify-fleet.ts';
+
+const OLD = 'windlass-test/busybox:1';
+const NEW = 'windlass-test/web:1';
+
+const shop = (image: string, script = 'sleep 99999', settings = '') =>
+  declare('shop', settings, JSON.stringify({ services: { web: { image, command: ['sh', '-c', script] } } }));
+
+class Shop extends NotifyFleet {
+  /** The commit that made the first version. It is deployed together with a later one that is about something else. */
+  first = '';
+
+  static async deploy(): Promise<Shop> {
+    const fleet = new Shop();
+    onTestFinished(() => fleet.dispose());
+    fleet.first = fleet.push(shop(OLD));
+    fleet.push({ 'README.md': 'The fleet' });
+    await fleet.start();
+    await fleet.until({ shop: READY });
+    return fleet;
+  }
+
+  read = () => this.sim.run(getStack(this.sim.ctx, { stack: 'shop' }));
+
+  async run(...args: string[]): Promise<string> {
+    const { code, out, err } = await windlass(this.sim, args);
+    expect(code, err).toBe(0);
+    return out;
+  }
+}
+
+it('keeps the commit and the time of a deploy through a heal, and names that commit in a rollback', async () => {
+  const fleet = await Shop.deploy();
+  const { store } = fleet.sim.deps;
+  const deployedAtMs = store.applied('shop')!.atMs;
+  const unrelated = fleet.push({ 'README.md': 'Our fleet' });
+  await fleet.wait(180_000);
+  fleet.sim.world.kill('shop-web-1');
+  await fleet.wait(120_000);
+  expect(store.applied('shop')?.revision).toBe(unrelated);
+  expect(getDeployTime((await fleet.read()).applied!)).toBe(deployedAtMs);
+  expect(await fleet.run('get', 'shop')).toMatch(new RegExp(`^deployed +${fleet.first.slice(0, 12)} .*, 5m ago`, 'm'));
+  expect(listStacks(fleet.sim.ctx).find(({ name }) => name === 'shop')?.summary.running?.commitId).toBe(fleet.first);
+
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  expect(getDeployTime(store.applied('shop')!)).toBeGreaterThan(deployedAtMs);
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  const { summary } = await fleet.read();
+  const target = `back to ${fleet.first.slice(0, 7)}`;
+  expect(summary.running?.commit?.id).toBe(fleet.first);
+  expect(summary.running?.commitId).toBe(fleet.first);
+  expect(summary.problem?.message).toContain(target);
+  expect(summary.holds[0]?.message).toContain(target);
+  expect(summary.holds[0]?.rollback?.commitId).toBe(fleet.first);
+  const events = store.events({ stack: 'shop', limit: 50 }).filter(({ reason }) => reason.startsWith('Roll'));
+  expect(events).not.toHaveLength(0);
+  for (const { message } of events) expect(message).toContain(target);
+});
+
+it('does not show a change of tag as a tag that has moved', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.run('resume', 'shop');
+  await fleet.until({ shop: 'False RolledBack' });
+  const { failed } = (await fleet.read()).summary;
+  expect(failed?.state).toBe('rolled-back');
+  expect(failed?.images).toBeUndefined();
+  expect((await fleet.sim.run(findFailingChange(fleet.sim.ctx, { stack: 'shop' })))?.images).toEqual([]);
+});
+
+it('gives the failure of another hook its own age, and one event', async () => {
+  const fleet = await Shop.deploy();
+  const { world, clock, deps } = fleet.sim;
+  const hook = (phase: string) => `${phase}: [{ exec: { service: web, command: [${phase}] } }]`;
+  let failing = 'pre_update';
+  world.execResult = (_, command) => ({ exitCode: command[0] === failing ? 5 : 0, lines: [] });
+  fleet.push(shop(NEW, undefined, `hooks: { ${hook('pre_update')}, ${hook('post_update')} }`));
+  await fleet.until({ shop: 'False HookFailed' });
+  await fleet.wait(600_000);
+  const fixedAtMs = clock.nowMs();
+  failing = 'post_update';
+  await fleet.run('reconcile', 'shop');
+  await fleet.wait(120_000);
+  const { problem } = (await fleet.read()).summary;
+  expect(problem?.message).toContain('post_update');
+  expect(problem?.sinceMs).toBeGreaterThanOrEqual(fixedAtMs);
+  await fleet.wait(300_000);
+  expect((await fleet.read()).summary.problem?.sinceMs).toBe(problem?.sinceMs);
+  const events = deps.store.events({ stack: 'shop', limit: 50 });
+  expect(events.filter(({ message }) => message.includes('post_update'))).toHaveLength(1);
+});
+
+it('names the image that the containers have while a deploy fails', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  const services = (await fleet.run('get', 'shop')).match(/^service .*/gm);
+  expect(services).toEqual([expect.stringContaining(NEW)]);
+});
