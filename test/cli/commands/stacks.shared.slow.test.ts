@@ -498,9 +498,10 @@ shop  True   Succeeded  ${revision}   True     False    0s   up to date with rev
       revision: '',
       sinceMs: 0,
     } as const;
+    const summary = { running: null, holds: [], problem: null };
     const text = formatStatuses(
       { ...PLAIN, width: 60 },
-      [{ name, node: 'local', project: name, conditions: [ready], revision: null, holds: [] }],
+      [{ name, node: 'local', project: name, conditions: [ready], revision: null, holds: [], summary }],
       5_000,
     );
     expect(text.split('\n')).toHaveLength(2);
