@@ -781,7 +781,7 @@ describe('doctor', () => {
     const bad = await run('doctor');
     expect(bad.code).toBe(1);
     expect(bad.out).toMatch(/FAIL engine .*\n +help: .*socket/);
-    expect(bad.out).toMatch(/FAIL source .*\n +help: check the address/);
+    expect(bad.out).toMatch(/FAIL source .*\n +help: remove the cause that the message gives/);
     expect((await json('doctor')).filter((check: { ok: boolean }) => !check.ok)).not.toEqual([]);
   });
 
