@@ -57,7 +57,7 @@ export const FAULTS = {
   },
   COMPOSE_FAILED: {
     retry: 'retry',
-    help: 'see the Compose output above; Windlass observes the engine again before it retries',
+    help: 'remove the cause that Compose names; Windlass observes the engine again before it retries',
   },
   STILL_DIFFERS: {
     retry: 'retry',
@@ -73,7 +73,7 @@ export const FAULTS = {
     retry: 'manual',
     help: 'push a fixed image, or run `windlass resume STACK` to try this one again',
   },
-  BUILD_FAILED: { retry: 'retry', help: 'see the build output above' },
+  BUILD_FAILED: { retry: 'retry', help: 'remove the cause that the output of the build names' },
   PORT_TAKEN: { retry: 'retry', help: 'free the port or publish another one' },
   NAME_TAKEN: { retry: 'retry', help: 'change or remove `container_name` in one of the services' },
   VOLUME_CHANGED: {

@@ -187,11 +187,9 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   const rows: Row[] = [['stack', io.paint('bold', status.name)], ...formatDeployed(io, status, nowMs)];
   rows.push(...formatStory(io, status, quote));
   if (status.attempt) {
-    const { count, revision, lastFault } = status.attempt;
-    rows.push([
-      'attempt',
-      `${count} at ${formatVersion(status, revision)}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`,
-    ]);
+    // The count runs on across commits that leave the stack alone, so it belongs to no single one.
+    const { count, lastFault } = status.attempt;
+    rows.push(['attempt', `${count}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`]);
   }
   rows.push(...formatOpenMatters(io, status, nowMs), ...formatUpkeep(io, status, nowMs));
   if (lastRun)
@@ -218,11 +216,6 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
 function nameCommit({ restoredVersions }: StackStatus, revision: string): string {
   const restored = restoredVersions?.[revision];
   return restored ? (restored.commit ?? 'archive') : revision;
-}
-
-function formatVersion({ restoredVersions }: StackStatus, revision: string): string {
-  const restored = restoredVersions?.[revision];
-  return restored ? formatRestored(restored) : revision.slice(0, 12);
 }
 
 const formatChange = ({ id, subject, restored }: CommitSummary): string =>

@@ -119,9 +119,11 @@ function findHelp(reason: Reason, facts: ProblemFacts): string {
   if (lastFault && lastFault !== 'HOOK_FAILED') return FAULTS[lastFault].help;
   // The help of one code would mislead if the reason has many causes.
   const [first] = reason === 'Failed' || reason === 'Conflict' ? [] : codes;
-  return (
-    NEXT_STEPS[reason] ?? (first ? FAULTS[first].help : 'run `windlass plan STACK` for the full error and its help')
-  );
+  // A plan meets only the errors that come before a deploy.
+  const unknown = facts.attempt
+    ? 'remove the cause that the error names'
+    : 'run `windlass plan STACK` for the full error and its help';
+  return NEXT_STEPS[reason] ?? (first ? FAULTS[first].help : unknown);
 }
 
 /** Returns null if the stack is ready and in sync, or on its way there. */

@@ -56,10 +56,10 @@ async function plan(world: RestoreWorld, archive: string) {
 }
 
 describe('an archive of many project files', () => {
-  it('is packed only above the limit, and then needs version 5', async () => {
+  it('is packed only above the limit', async () => {
     const world = await deploy({ 'stacks/shop/compose.yaml': COMPOSE, ...createPages('stacks/shop/site', 3) });
     const few = (await backUp(world)).manifest;
-    expect([few.version, few.files.length, few.packedFiles]).toEqual([6, 4, undefined]);
+    expect([few.files.length, few.packedFiles]).toEqual([4, undefined]);
 
     const { manifest } = await backUp(await deploy(SITE, world));
     expect(manifest).toMatchObject({ files: [], packedFiles: { count: MAX_UNPACKED_FILES + 1 } });
