@@ -13,13 +13,10 @@ try {
   await sample.populate();
   const browser = await launchBrowser();
   try {
-    const { page, problems } = await openPage(browser, sample, '/');
-    await page.setViewportSize({ width: 1280, height: 644 });
-    await page
-      .getByRole('table')
-      .getByText(/^Hook failed/)
-      .waitFor();
-    await page.getByRole('region', { name: 'Recent events' }).getByRole('listitem').first().waitFor();
+    const { page, problems } = await openPage(browser, sample, '/stacks/acme-billing');
+    await page.setViewportSize({ width: 1280, height: 720 });
+    await page.getByText('Next step').first().waitFor();
+    await page.getByText('1/1 running').first().waitFor();
     if (problems.length > 0) throw new Error(problems.join('\n'));
     if ((await page.content()).includes(sample.folder)) throw new Error('the page shows a path of this machine');
     mkdirSync(dirname(FILE), { recursive: true });
