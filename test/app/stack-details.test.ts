@@ -3,7 +3,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { drawHookRun } from '../../dashboard/src/pages/stack/hook-graph.ts';
 import { appendLines, cleanLogLine, MAX_LOG_LINES } from '../../dashboard/src/pages/stack/log-text.ts';
 import { App } from '../../src/app/app.ts';
-import { FAULTS } from '../../src/core/fault.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 import { QUIET_CALL } from './quiet-call.ts';
@@ -55,7 +54,11 @@ describe('the overview of a stack', () => {
     const { commit, problem } = await app.stacks.overview({ stack });
     expect([commit, problem]).toMatchObject([
       null,
-      { level: 'error', reason: 'HookFailed', help: FAULTS.HOOK_FAILED.help },
+      {
+        level: 'error',
+        reason: 'HookFailed',
+        help: expect.stringMatching(/^read the log of the failed action, [^;]+$/),
+      },
     ]);
   });
 });

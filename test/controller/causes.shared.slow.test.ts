@@ -3,9 +3,9 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createFileSecretProvider } from '../../src/adapters/secrets/file.ts';
-import { readSummary } from '../../src/operations/status/read-summary.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { OperationContext } from '../../src/operations/context.ts';
+import { readSummary } from '../../src/operations/status/read-summary.ts';
 import { OutageFleet } from './notifications/outage-fleet.ts';
 
 let fleet: OutageFleet;

@@ -11,8 +11,8 @@ import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../
 import type { Call } from '../call.ts';
 import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '../deployments/reconcile.ts';
 import { expose } from '../expose.ts';
-import { findFailingChange, findWaitingChange } from '../stacks/failing-change.ts';
 import { matchEvents, showEvent } from '../stacks/events.ts';
+import { findFailingChange, findWaitingChange } from '../stacks/failing-change.ts';
 import { requireStack, requireStackOrData } from '../stacks/lookup.ts';
 import { runningControllers } from '../system/running-controller.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';

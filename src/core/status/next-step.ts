@@ -79,7 +79,6 @@ const NEXT_STEPS: Partial<Record<Reason, string>> = {
   WaitingForBackup: 'wait for the backup, or end it with `windlass stack cancel STACK`',
   OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
   PruneGuarded: 'review and confirm the removals with `windlass prune`',
-  HookFailed: 'read the log of the failed action, and fix the action or the service that it needs',
   UninstallFailed: 'fix the cause and run `windlass prune STACK`, or declare the stack in git again',
   RollbackFailed:
     'push a fix, go further back with `windlass rollback STACK`, or return to git with `windlass resume STACK`',
@@ -113,10 +112,12 @@ const ROLLBACK_ADVICE = /, [a-z ]+ `windlass rollback STACK`,/;
 function findHelp(reason: Reason, facts: ProblemFacts): string {
   const serviceHelp = isServiceFailure(reason) && findServiceHelp(facts);
   if (serviceHelp) return serviceHelp;
+  // The help of HOOK_FAILED also asks to repeat the hook by hand, which a deploy does by itself.
+  if (reason === 'HookFailed' && facts.attempt)
+    return 'read the log of the failed action, and fix the action or the service that it needs';
   const codes = (Object.keys(FAULT_REASONS) as FaultCode[]).filter((code) => FAULT_REASONS[code] === reason);
   const lastFault = codes.find((code) => code === facts.attempt?.lastFault?.code);
-  // The help of HOOK_FAILED is also about hooks that are run by hand, but a status is about those of a deploy.
-  if (lastFault && lastFault !== 'HOOK_FAILED') return FAULTS[lastFault].help;
+  if (lastFault) return FAULTS[lastFault].help;
   // The help of one code would mislead if the reason has many causes.
   const [first] = reason === 'Failed' || reason === 'Conflict' ? [] : codes;
   // A plan meets only the errors that come before a deploy.
