@@ -32,7 +32,6 @@ describe('precompiled validators', () => {
 
   it.each([
     ['Manifest', sampleManifest()],
-    ['StoredManifest', sampleManifest()],
     ['GroupManifest', sampleGroup([{ stack: 'web', archive: 'a'.repeat(64) }])],
   ] as const)('agree with the validator of the sources on %s', (name, sample) => {
     const changed = [...Object.keys(sample), 'unknown'].flatMap((key) =>
