@@ -8,7 +8,10 @@ it('resolves to the deployed digest', async () => {
   rmSync(RECORDED_FOLDER, { recursive: true, force: true });
   mkdirSync(RECORDED_FOLDER);
   const { run, open } = unpackClearSecrets(RECORDED_FOLDER);
+  // The state was recorded on another engine.
+  await run('nodes', 'accept', 'local', '--yes');
   const { out, err } = await run('plan');
+  expect(out + err).not.toContain('ENGINE_CHANGED');
   expect(out + err).not.toMatch(/Clear\d/);
   using database = open();
   const resolved = readDocument(database, 'resolved');
