@@ -67,11 +67,7 @@ export const isQuiescedByBackup = (deps: Stored, stack: string): boolean =>
 
 // Moves, which keep the quiesced containers down until they end
 
-/** A stored plain string is the move's ID alone. */
-export function getMoveMarker({ state }: Stored, stack: string): MoveMarker | null {
-  const stored = state.stack.moveMarkers.get(stack);
-  return typeof stored === 'string' ? { move: stored, starts: {} } : stored;
-}
+export const getMoveMarker = ({ state }: Stored, stack: string): MoveMarker | null => state.stack.moveMarkers.get(stack);
 
 /** Returns the ID of the move that stopped the stack, or null. */
 export const getActiveMove = (deps: Stored, stack: string): string | null => getMoveMarker(deps, stack)?.move ?? null;

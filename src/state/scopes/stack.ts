@@ -232,8 +232,8 @@ export function defineStackScope(store: StateStore) {
     quiesced: define<readonly QuiescedContainer[]>('quiesced/'),
     /** Deleted when the containers may start again, and pass to `quiesced`, or when a restore has replaced them. */
     clientStops: define<ClientStop>('client-stop/', { clearOn: 'always' }),
-    /** Marks a stack that a move has stopped. An older format stored only the move's ID. */
-    moveMarkers: define<MoveMarker | string>('moving/'),
+    /** Marks a stack that a move has stopped. */
+    moveMarkers: define<MoveMarker>('moving/'),
 
     /** Locates the stack's live data, so it must survive an uninstall. */
     generations: define<Generation>('generation/', { clearOn: ['drill-end'] }),
