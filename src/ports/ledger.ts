@@ -61,8 +61,7 @@ export interface StoredStopStatement {
 
 export interface LedgerOrigin {
   readonly atMs: number;
-  /** Null in ledgers that did not record it. */
-  readonly tip: string | null;
+  readonly tip: string;
 }
 
 export interface Ledger {

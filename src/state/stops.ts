@@ -67,7 +67,8 @@ export const isQuiescedByBackup = (deps: Stored, stack: string): boolean =>
 
 // Moves, which keep the quiesced containers down until they end
 
-export const getMoveMarker = ({ state }: Stored, stack: string): MoveMarker | null => state.stack.moveMarkers.get(stack);
+export const getMoveMarker = ({ state }: Stored, stack: string): MoveMarker | null =>
+  state.stack.moveMarkers.get(stack);
 
 /** Returns the ID of the move that stopped the stack, or null. */
 export const getActiveMove = (deps: Stored, stack: string): string | null => getMoveMarker(deps, stack)?.move ?? null;

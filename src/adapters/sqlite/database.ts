@@ -9,7 +9,8 @@ import { createCorruptFault, createTooNewFault, getSqliteCode, SQLITE, withSqlit
 import { releaseStateReserveIfFull } from './state-reserve.ts';
 
 export interface Migration {
-  readonly what: string;
+  /** The schema version that it leads to. The first one creates the tables as the first release had them. */
+  readonly version: number;
   readonly sql: string;
 }
 
@@ -45,6 +46,8 @@ export interface OpenInput {
 
 const BUSY_TIMEOUT_MS = 5_000;
 
+export const getNewestVersion = ({ schema }: OpenInput): number => schema.at(-1)?.version ?? 0;
+
 export function openDatabase(input: OpenInput): Database {
   const path = join(input.directory, input.name);
   const busyTimeoutMs = input.busyTimeoutMs ?? BUSY_TIMEOUT_MS;
@@ -58,7 +61,7 @@ export function openDatabase(input: OpenInput): Database {
       sqlite.exec('PRAGMA synchronous=NORMAL; PRAGMA temp_store=MEMORY; PRAGMA cell_size_check=ON;');
       sqlite.exec('PRAGMA trusted_schema=OFF; PRAGMA journal_size_limit=16777216;');
       migrate(sqlite, input, path);
-      return connect(sqlite, path, input.schema.length);
+      return connect(sqlite, path, getNewestVersion(input));
     } catch (error) {
       sqlite.close();
       throw error;
@@ -184,9 +187,11 @@ function useWriteAheadLog(sqlite: DatabaseSync, busyTimeoutMs: number): void {
 
 function migrate(sqlite: DatabaseSync, input: OpenInput, path: string): void {
   const readVersion = () => Number(sqlite.prepare('PRAGMA user_version').get()?.['user_version']);
-  const newest = input.schema.length;
+  const newest = getNewestVersion(input);
   for (let version = readVersion(); version !== newest; version = readVersion()) {
     if (version > newest) throw createTooNewFault(path);
+    if (version > 0 && !input.schema.some((step) => step.version === version))
+      throw createCorruptFault(path, `no release has written its schema version ${version}`);
     if (version > 0) backUpDatabase(sqlite, input.directory, `${input.name}.v${version}.bak`);
     // A new file gets all migrations in one transaction, so that no process backs up an empty database.
     const next = version === 0 ? newest : version + 1;
@@ -194,7 +199,7 @@ function migrate(sqlite: DatabaseSync, input: OpenInput, path: string): void {
     try {
       // Another process may have migrated the file before this one got the lock.
       if (readVersion() === version) {
-        for (const { sql } of input.schema.slice(version, next)) sqlite.exec(sql);
+        for (const step of input.schema) if (step.version > version && step.version <= next) sqlite.exec(step.sql);
         sqlite.exec(`PRAGMA user_version=${next}`);
       }
       sqlite.exec('COMMIT');

@@ -1,7 +1,7 @@
 // Copies the rows of a database into JSON, and from there into a new database.
 import { createHash } from 'node:crypto';
 import type { DatabaseDump, DumpedValue } from '../../core/self-backup/contents.ts';
-import { type Database, type OpenInput, openDatabase } from './database.ts';
+import { type Database, getNewestVersion, type OpenInput, openDatabase } from './database.ts';
 import { DOCUMENT_TABLES } from './schema.ts';
 import { createTooNewFault } from './sqlite-fault.ts';
 
@@ -73,8 +73,8 @@ const markTable = (database: Database, table: string): string =>
 
 /** Creates the database in the dump's version, so that opening it runs the later migrations. Throws STATE_TOO_NEW. */
 export function loadDump(input: OpenInput, { version, tables }: DatabaseDump): void {
-  if (version > input.schema.length) throw createTooNewFault(`${input.name} in the controller's backup`);
-  const database = openDatabase({ ...input, schema: input.schema.slice(0, version) });
+  if (version > getNewestVersion(input)) throw createTooNewFault(`${input.name} in the controller's backup`);
+  const database = openDatabase({ ...input, schema: input.schema.filter((step) => step.version <= version) });
   const fromJson = (value: DumpedValue) =>
     typeof value === 'object' && value !== null ? Buffer.from(value.base64, 'base64') : value;
   try {

@@ -27,10 +27,10 @@ export const LEDGER_FILE = 'ledger.db';
  */
 const FIRST_SEEN_RETENTION_MS = 90 * 24 * 3_600_000;
 
-/** Never edit or remove a migration. Append a new one for each change. */
+/** Never edit or remove a migration that a release has shipped. Append a new one for each change. */
 const LEDGER_SCHEMA: readonly Migration[] = [
   {
-    what: 'create the initial schema',
+    version: 5,
     sql: `
       CREATE TABLE claims (
         seq INTEGER PRIMARY KEY AUTOINCREMENT, fleet TEXT NOT NULL, id TEXT NOT NULL, subject TEXT NOT NULL, body TEXT NOT NULL,
@@ -40,8 +40,9 @@ const LEDGER_SCHEMA: readonly Migration[] = [
         fleet TEXT NOT NULL, nonce TEXT NOT NULL, id TEXT NOT NULL, PRIMARY KEY (fleet, nonce)
       ) STRICT, WITHOUT ROWID;
       CREATE TABLE seen (
-        fleet TEXT NOT NULL, statement TEXT NOT NULL, at_ms INTEGER NOT NULL, PRIMARY KEY (fleet, statement)
+        fleet TEXT NOT NULL, statement TEXT NOT NULL, at_ms INTEGER NOT NULL, until_ms INTEGER, PRIMARY KEY (fleet, statement)
       ) STRICT, WITHOUT ROWID;
+      CREATE INDEX seen_until ON seen (until_ms);
       CREATE TABLE tips (fleet TEXT PRIMARY KEY, tip TEXT NOT NULL) STRICT, WITHOUT ROWID;
       CREATE TABLE policies (
         fleet TEXT PRIMARY KEY, anchor TEXT NOT NULL, version INTEGER NOT NULL, sha256 TEXT NOT NULL, bytes BLOB NOT NULL
@@ -53,39 +54,15 @@ const LEDGER_SCHEMA: readonly Migration[] = [
         seq INTEGER PRIMARY KEY AUTOINCREMENT, fleet TEXT NOT NULL, id TEXT NOT NULL, outcome TEXT, body TEXT NOT NULL,
         UNIQUE (fleet, id)
       ) STRICT;
-    `,
-  },
-  {
-    what: 'record when the ledger started; an existing ledger counts as complete',
-    sql: `
-      CREATE TABLE beginnings (fleet TEXT PRIMARY KEY, at_ms INTEGER NOT NULL) STRICT, WITHOUT ROWID;
-      INSERT INTO beginnings SELECT fleet, 0 FROM tips;
-    `,
-  },
-  {
-    what: 'add an expiry to first-seen times; existing rows never expire',
-    sql: `
-      ALTER TABLE seen ADD COLUMN until_ms INTEGER;
-      CREATE INDEX seen_until ON seen (until_ms);
-    `,
-  },
-  {
-    what: 'keep rejections and withdrawals even if they are removed from the repository',
-    sql: `
+      CREATE TABLE beginnings (fleet TEXT PRIMARY KEY, at_ms INTEGER NOT NULL, tip TEXT) STRICT, WITHOUT ROWID;
       CREATE TABLE stops (
         fleet TEXT NOT NULL, statement TEXT NOT NULL, oid TEXT NOT NULL, type TEXT NOT NULL, bytes BLOB NOT NULL,
         PRIMARY KEY (fleet, statement)
       ) STRICT;
     `,
   },
-  {
-    what: 'record the first accepted tip; it is unknown for an existing ledger',
-    sql: 'ALTER TABLE beginnings ADD COLUMN tip TEXT',
-  },
-  {
-    what: 'record the signer of each rejection and withdrawal, and the rules at that time',
-    sql: 'ALTER TABLE stops ADD COLUMN received TEXT',
-  },
+  // Records the signer of each rejection and withdrawal, and the rules at that time.
+  { version: 6, sql: 'ALTER TABLE stops ADD COLUMN received TEXT' },
 ];
 
 /**
@@ -178,7 +155,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
   const readStart = (): LedgerOrigin | null => {
     const row = selectBeginning.get(fleet);
     if (row === undefined) return null;
-    return { atMs: Number(row['at_ms']), tip: row['tip'] === null ? null : String(row['tip']) };
+    return { atMs: Number(row['at_ms']), tip: String(row['tip']) };
   };
 
   return {

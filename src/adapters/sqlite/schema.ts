@@ -1,4 +1,4 @@
-// The migrations of `windlass.db`. The schema version is a position in this list, so only ever append to it.
+// The migrations of `windlass.db`. Never edit or remove one that a release has shipped.
 import type { Migration } from './database.ts';
 
 /** Holds one JSON document per stack. IDs are never reused, so caches can compare IDs instead of bodies. */
@@ -10,7 +10,7 @@ export type DocumentTable = (typeof DOCUMENT_TABLES)[number];
 
 export const STORE_SCHEMA: readonly Migration[] = [
   {
-    what: 'create the initial schema',
+    version: 2,
     sql: `
       ${['applied', 'attempts', 'written', 'resolved', 'holds', 'conditions'].map(documentTable).join('\n')}
       CREATE TABLE events (
@@ -33,29 +33,6 @@ export const STORE_SCHEMA: readonly Migration[] = [
         name TEXT PRIMARY KEY, owner TEXT NOT NULL, acquired_at_ms INTEGER NOT NULL, expires_at_ms INTEGER NOT NULL
       ) STRICT, WITHOUT ROWID;
       CREATE TABLE named_values (key TEXT PRIMARY KEY, body TEXT NOT NULL) STRICT;
-    `,
-  },
-  {
-    what: 'derive the cause of each hold from its reason text',
-    // Rows are replaced instead of updated, so that they get new IDs and caches notice the change.
-    sql: `
-      INSERT OR REPLACE INTO holds (stack, body)
-      SELECT stack, told FROM (
-        SELECT stack, body, (
-          SELECT json_group_array(json(
-            CASE WHEN value ->> 'kind' = 'held' AND value ->> 'because' IS NULL THEN
-              CASE
-                WHEN value ->> 'reason' GLOB 'restored from archive *' THEN json_set(value, '$.because', 'restored')
-                WHEN value ->> 'reason' GLOB '* did not bring it back from its archive; *'
-                  THEN json_set(value, '$.because', 'unrestored')
-                WHEN value ->> 'reason' GLOB 'it is being moved to *' OR value ->> 'reason' GLOB 'it was moved to *'
-                  THEN json_set(value, '$.because', 'moved')
-                ELSE value
-              END
-            ELSE value END
-          ) ORDER BY key) FROM json_each(holds.body)
-        ) AS told FROM holds
-      ) WHERE told <> body;
     `,
   },
 ];

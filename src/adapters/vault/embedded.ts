@@ -27,7 +27,7 @@ export interface EmbeddedVault extends Vault {
 
 export const VAULT_SCHEMA: readonly Migration[] = [
   {
-    what: 'initial schema',
+    version: 1,
     sql: `
       CREATE TABLE secrets (
         id INTEGER PRIMARY KEY AUTOINCREMENT, scope TEXT NOT NULL, key TEXT NOT NULL, sealed BLOB NOT NULL,

@@ -141,7 +141,7 @@ async function isAfterBeginning(
   if (beginning === null) return true;
   const { atMs, tip } = beginning;
   const { datedMs } = signed.statement;
-  if (tip === null || datedMs < atMs || datedMs >= atMs + anchor.clockSkewMs) return false;
+  if (datedMs < atMs || datedMs >= atMs + anchor.clockSkewMs) return false;
   const commit = getStatementCommit(signed.object);
   if (commit !== null && commit !== tip && (await descendsFrom(deps, commit, tip))) return true;
   // A pull request may branch off before that tip. Its request cannot have run if the file had not been merged yet.

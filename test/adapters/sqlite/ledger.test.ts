@@ -288,7 +288,7 @@ describe('the ledger', () => {
     expect(ledger.acceptedTip()).toBe('b'.repeat(40));
   });
 
-  it('starts at the first accepted tip, or at time zero after a migration', () => {
+  it('starts at the first accepted tip', () => {
     const ledger = open();
     ledger.acceptTip('a'.repeat(40), 'f'.repeat(40), 1);
     expect(ledger.spent().sinceMs).toBeNull();
@@ -296,13 +296,6 @@ describe('the ledger', () => {
     ledger.acceptTip('b'.repeat(40), 'a'.repeat(40), 9_000);
     expect(ledger.beginning()).toEqual({ atMs: 7_000, tip: 'a'.repeat(40) });
     expect([ledger.spent().sinceMs, open('fleet-other').spent().sinceMs]).toEqual([7_000, null]);
-    for (const connection of opened) connection.close();
-    const raw = new DatabaseSync(join(directory, LEDGER_FILE));
-    raw.exec(
-      'DROP TABLE beginnings; DROP TABLE stops; DROP INDEX seen_until; ALTER TABLE seen DROP COLUMN until_ms; PRAGMA user_version=1;',
-    );
-    raw.close();
-    expect([open().spent().sinceMs, open().beginning()]).toEqual([0, { atMs: 0, tip: null }]);
   });
 
   it('keeps the exact effective policy and rejects a downgrade under the same anchor', () => {

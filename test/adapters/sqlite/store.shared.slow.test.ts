@@ -426,7 +426,7 @@ describe('database errors', () => {
   it('a file of a newer schema', () => {
     open().close();
     const raw = new DatabaseSync(file());
-    raw.exec(`PRAGMA user_version=${STORE_SCHEMA.length + 1}`);
+    raw.exec(`PRAGMA user_version=${STORE_SCHEMA.at(-1)!.version + 1}`);
     raw.close();
     expect(catchCode(() => open())).toBe('STATE_TOO_NEW');
   });
@@ -434,7 +434,7 @@ describe('database errors', () => {
   it('a write after a newer version migrated the open file', () => {
     const store = open();
     const raw = new DatabaseSync(file());
-    raw.exec(`PRAGMA user_version=${STORE_SCHEMA.length + 1}`);
+    raw.exec(`PRAGMA user_version=${STORE_SCHEMA.at(-1)!.version + 1}`);
     raw.close();
     expect(catchCode(() => store.putValue('a', 1))).toBe('STATE_TOO_NEW');
     expect(store.value('a')).toBeUndefined();
@@ -530,9 +530,9 @@ describe('files', () => {
   });
 
   it('each migration first backs up the file', () => {
-    const first = { what: 'one', sql: 'CREATE TABLE a (x INTEGER) STRICT' };
-    const second = { what: 'two', sql: 'ALTER TABLE a ADD COLUMN y INTEGER' };
-    const third = { what: 'three', sql: 'CREATE TABLE b (x INTEGER) STRICT' };
+    const first = { version: 1, sql: 'CREATE TABLE a (x INTEGER) STRICT' };
+    const second = { version: 2, sql: 'ALTER TABLE a ADD COLUMN y INTEGER' };
+    const third = { version: 3, sql: 'CREATE TABLE b (x INTEGER) STRICT' };
     const old = openDatabase({ directory, name: 'm.db', schema: [first] });
     old.write('disk', () => old.prepare('INSERT INTO a VALUES (7)').run());
     old.close();
@@ -549,43 +549,18 @@ describe('files', () => {
     copy.close();
   });
 
-  it('the hold migration derives known causes and leaves other holds unchanged', () => {
-    const held = (reason: string, more: Partial<Hold> = {}): Hold => ({
-      kind: 'held',
-      reason,
-      sinceMs: 1,
-      untilMs: 0,
-      service: '',
-      ...more,
-    });
-    const unrestored = 'the request q1 did not bring it back from its archive; `windlass resume c` deploys it';
-    const cases: Record<string, readonly (readonly [Hold, Hold['because']])[]> = {
-      a: [
-        [held('restored from archive 4be1c2d0aaaa', { whileDeclared: 'd' }), 'restored'],
-        [held('broken', { kind: 'suspended' }), undefined],
-      ],
-      b: [[held('it was moved to b2: "`git rm b`"'), 'moved']],
-      c: [[held(unrestored), 'unrestored']],
-      d: [[held('it is being moved to d2 by the request q2'), 'moved']],
-      e: [[held('a person says: restored from archive'), undefined]],
-      f: [[held('restored from archive 4be1c2d0aaaa', { kind: 'suspended' }), undefined]],
-      g: [[held('it was moved to g2', { because: 'restored' }), 'restored']],
-    };
-    const old = openDatabase({ directory, name: 'windlass.db', schema: STORE_SCHEMA.slice(0, 1) });
-    const insert = old.prepare('INSERT INTO holds (stack, body) VALUES (?, ?)');
-    for (const [stack, list] of Object.entries(cases)) insert.run(stack, JSON.stringify(list.map(([hold]) => hold)));
-    old.close();
-    const store = open();
-    for (const [stack, list] of Object.entries(cases))
-      expect(store.holds(stack)).toEqual(
-        list.map(([hold, because]) => (because === undefined ? hold : { ...hold, because })),
-      );
+  it('a schema version that no release has written is refused, and the file stays as it is', () => {
+    const unreleased = { version: 1, sql: 'CREATE TABLE a (x INTEGER) STRICT' };
+    openDatabase({ directory, name: 'windlass.db', schema: [unreleased] }).close();
+    expect(() => open()).toThrow(expect.objectContaining({ code: 'STATE_CORRUPT' }));
+    expect(readdirSync(directory).filter((name) => name.endsWith('.bak'))).toEqual([]);
+    openDatabase({ directory, name: 'windlass.db', schema: [unreleased] }).close();
   });
 
   it('a new file starts at the latest version, without backups', () => {
-    const first = { what: 'one', sql: 'CREATE TABLE a (x INTEGER) STRICT' };
-    const second = { what: 'two', sql: 'ALTER TABLE a ADD COLUMN y INTEGER' };
-    const schema = [first, second, second];
+    const first = { version: 1, sql: 'CREATE TABLE a (x INTEGER) STRICT' };
+    const second = { version: 2, sql: 'ALTER TABLE a ADD COLUMN y INTEGER' };
+    const schema = [first, second, { ...second, version: 3 }];
     expect(() => openDatabase({ directory, name: 'm.db', schema })).toThrow(/duplicate column/);
     const now = openDatabase({ directory, name: 'm.db', schema: [first, second] });
     expect(now.prepare('PRAGMA user_version').get()).toEqual({ user_version: 2 });
@@ -596,9 +571,9 @@ describe('files', () => {
   });
 
   it('a migration that fails leaves the file at its old version', () => {
-    const first = { what: 'one', sql: 'CREATE TABLE a (x INTEGER) STRICT' };
+    const first = { version: 1, sql: 'CREATE TABLE a (x INTEGER) STRICT' };
     openDatabase({ directory, name: 'm.db', schema: [first] }).close();
-    const broken = { what: 'two', sql: 'CREATE TABLE b (x INTEGER) STRICT; CREATE TABLE a (x INTEGER) STRICT' };
+    const broken = { version: 2, sql: 'CREATE TABLE b (x INTEGER) STRICT; CREATE TABLE a (x INTEGER) STRICT' };
     expect(() => openDatabase({ directory, name: 'm.db', schema: [first, broken] })).toThrow(/already exists/);
     const now = openDatabase({ directory, name: 'm.db', schema: [first] });
     expect(now.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").all()).toEqual([{ name: 'a' }]);
