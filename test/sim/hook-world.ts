@@ -185,6 +185,7 @@ export interface StartOptions {
 export const RUN: HookRun = {
   stack: 'sso',
   project: 'sso',
+  home: '/state/stacks',
   operation: 'install',
   phase: 'post_install',
   digest: 'd1',

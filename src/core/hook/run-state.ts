@@ -10,11 +10,8 @@ export interface HookRun {
   readonly stack: string;
   /** The Compose project name, which prefixes the names of job containers. */
   readonly project: string;
-  /**
-   * The controller's projects directory. It distinguishes controllers that share an engine and a project name. Records
-   * from older versions lack it.
-   */
-  readonly home?: string;
+  /** The controller's projects directory. It distinguishes controllers that share an engine and a project name. */
+  readonly home: string;
   readonly operation: string;
   readonly phase: HookPhase;
   /** The digest of the desired state. */
@@ -189,7 +186,7 @@ export function actionKey(run: Pick<HookRun, 'stack' | 'phase'>, action: HookAct
 /** Builds a container name that is unique to the controller, run, action and attempt. */
 export function jobContainerName(run: ActionRun, action: HookAction, attempt: number): string {
   const name = action.kind === 'job' ? action.job.name : action.kind;
-  const identity = [runKey(run), action.id, attempt, ...[run.home, run.instance].filter((part) => part !== undefined)];
+  const identity = [runKey(run), action.id, attempt, run.home, ...(run.instance === undefined ? [] : [run.instance])];
   const digest = hashJson(identity).slice(0, 12);
   return `${run.project}-${run.phase}-${name}-${digest}`.replace(/[^A-Za-z0-9_.-]/g, '-').slice(0, 200);
 }

@@ -44,10 +44,7 @@ export interface Applied extends Placement {
   readonly failedOneShots?: readonly string[];
   /** Whether the containers may be removed when the stack is deleted from git. */
   readonly prune: boolean;
-  /**
-   * The digest of the hooks, which an uninstall runs but `desired` does not cover. Empty without hooks; absent in older
-   * records.
-   */
+  /** The digest of the hooks, which an uninstall runs but `desired` does not cover. Empty without hooks. */
   readonly hooks?: string;
   readonly jobs?: readonly AppliedJob[];
   /** The digest of what the jobs outside hooks read, such as their scripts. Absent without such jobs, and in older records. */
@@ -74,8 +71,8 @@ export interface Attempt {
   readonly imageUpdates?: ImagePins;
   readonly count: number;
   readonly startedAtMs: number;
-  /** The operation that selects the hook phases. Absent in older records. */
-  readonly operation?: 'install' | 'update' | 'scale' | 'rollback' | 'restore' | 'heal';
+  /** The operation that selects the hook phases. */
+  readonly operation: 'install' | 'update' | 'scale' | 'rollback' | 'restore' | 'heal';
   readonly completedPhases: readonly string[];
   /** The digest of each completed phase's hooks when it ran. A phase whose hooks have changed since is due again. */
   readonly phaseDigests?: Readonly<Record<string, string>>;

@@ -5,7 +5,7 @@ import { type Attempt, type AttemptTarget, countOneShotFailures, hasPartialDeplo
 
 export interface AttemptStart {
   readonly target: AttemptTarget;
-  readonly operation: NonNullable<Attempt['operation']>;
+  readonly operation: Attempt['operation'];
   /** The hook phases that the earlier attempt has completed, and that need not run again. */
   readonly completedPhases: readonly string[];
   /** Set if an operator has asked to deploy this update without its rehearsal. */

@@ -14,7 +14,7 @@ import { describeSkip } from './skipped-rehearsal.ts';
 import { buildAppliedRecord } from './steps/record.ts';
 
 /** The attempt is written last. The caller then stores the run. Returns the operation that selects the hooks. */
-export function recordStart(run: DeployRun, evaluated: EvaluatedStack): NonNullable<Attempt['operation']> {
+export function recordStart(run: DeployRun, evaluated: EvaluatedStack): Attempt['operation'] {
   const { deps } = run;
   const before = deps.store.attempt(evaluated.name);
   const operation = determineDeployOperation(evaluated, before);

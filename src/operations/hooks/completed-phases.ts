@@ -1,5 +1,4 @@
 // Tracks which hook phases an operation has completed, so that a retry skips them.
-import type { Attempt } from '../../core/state/applied.ts';
 import type { State } from '../../state/state.ts';
 
 /** The phases that an earlier attempt at the same operation completed. */
@@ -7,8 +6,6 @@ export interface CompletedPhases {
   has(phase: string): boolean;
   add(phase: string): void;
 }
-
-export const getAttemptOperation = (attempt: Attempt): string => attempt.operation ?? 'deploy';
 
 /** Tracks the completed phases of an uninstall, so that a retry after a crash does not repeat them. */
 export function trackUninstallPhases(state: State, stack: string): CompletedPhases & { clear(): void } {

@@ -69,10 +69,8 @@ export function listCompletedPhases(evaluated: EvaluatedStack, attempt: Attempt 
   });
 }
 
-export const determineDeployOperation = (
-  evaluated: EvaluatedStack,
-  attempt: Attempt | null,
-): NonNullable<Attempt['operation']> => classifyDeploy(collectDeployFacts(evaluated, attempt));
+export const determineDeployOperation = (evaluated: EvaluatedStack, attempt: Attempt | null): Attempt['operation'] =>
+  classifyDeploy(collectDeployFacts(evaluated, attempt));
 
 export const findDuePhases = (evaluated: EvaluatedStack, attempt: Attempt | null): DuePhases =>
   selectDeployPhases(collectDeployFacts(evaluated, attempt));

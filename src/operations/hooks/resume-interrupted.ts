@@ -16,7 +16,7 @@ import { writeWithheldFiles } from '../mounted-files/write-files.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { getAttemptOperation, trackUninstallPhases } from './completed-phases.ts';
+import { trackUninstallPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';
 import { digestPhase } from './hooks-digest.ts';
@@ -186,7 +186,7 @@ const isTransient = (error: unknown): boolean =>
   error instanceof Fault ? TRANSIENT_CODES.has(error.code) : !(error instanceof InvalidStack);
 
 export const isRunOf = (attempt: Attempt | null, run: HookRun): boolean =>
-  attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation;
+  attempt?.digest === run.digest && attempt.operation === run.operation;
 
 /** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
 function recordResumedRun(ctx: OperationContext, result: HookResult, subject: HookSubject | undefined): void {

@@ -30,7 +30,7 @@ const listWorkingPages = ({ state }: Dependencies, stack: string): readonly Serv
   (state.stack.answers.get(stack) ?? []).filter(({ answer }) => isWorking(answer));
 
 /** Call this before a deploy is recorded. An update renews an open check, because it may be the fix. */
-export function openPageCheck(deps: Dependencies, stack: string, operation: Attempt['operation']): void {
+export function openPageCheck(deps: Dependencies, stack: string, operation: Attempt['operation'] | undefined): void {
   const { pageChecks } = deps.state.stack;
   const isDue =
     operation === 'restore' || operation === 'rollback' || (operation === 'update' && pageChecks.get(stack));

@@ -216,7 +216,7 @@ function mayHaveRunPreHooks(attempt: Attempt, failed: EvaluatedStack | null): bo
   const hasBegun = !attempt.touched && listOwedPhases(attempt).length > 0;
   if (!hasBegun && attempt.completedPhases.length === 0 && attempt.lastFault?.code !== 'HOOK_FAILED') return false;
   if (!failed) return true;
-  const { before } = listOwnPhases(attempt.operation ?? 'update');
+  const { before } = listOwnPhases(attempt.operation);
   return before.some((phase) =>
     renderPhaseActions(failed.stack, failed.snapshot, phase).actions.some(({ kind }) => kind !== 'backup'),
   );

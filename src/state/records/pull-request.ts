@@ -23,8 +23,8 @@ export interface FollowedPullRequest {
   readonly closedAtMs?: number;
   /** Whether Windlass has commented. That comment must be updated even when there is nothing left to report. */
   readonly hasComment: boolean;
-  /** The web page, as the forge reports it. Older records lack this field. */
-  readonly url?: string;
+  /** The web page, as the forge reports it. */
+  readonly url: string;
   /** The requests that the last report found. Absent if there were none. */
   readonly requests?: readonly UnmergedRequest[];
 }

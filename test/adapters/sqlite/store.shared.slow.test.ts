@@ -61,6 +61,7 @@ const attempt: Attempt = {
   revision: 'r',
   count: 1,
   startedAtMs: 1,
+  operation: 'update',
   completedPhases: ['pre_update'],
   converged: false,
   lastFault: null,

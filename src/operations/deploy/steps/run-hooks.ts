@@ -11,7 +11,6 @@ import type { Attempt } from '../../../core/state/applied.ts';
 import type { HookRecord } from '../../../core/status/event.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { attempts } from '../../../state/attempts.ts';
-import { getAttemptOperation } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions, renderRestoreActions } from '../../hooks/due-phases.ts';
 import { endAbandonedPhases } from '../../hooks/end-open-phases.ts';
 import { digestPhase } from '../../hooks/hooks-digest.ts';
@@ -115,7 +114,7 @@ async function runDuePhase(execution: HooksExecution, evaluated: EvaluatedStack,
   const result = await runPhase(
     run.ctx,
     { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
-    { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
+    { operation: attempt.operation, phase, attempt: attempt.count },
     {
       signal: ctx.signal,
       deploy,
@@ -262,8 +261,7 @@ export function createFinishHooksStep(run: DeployRun, recordHook: RecordHook): S
       // A resumed phase that has failed fails this attempt too, since its jobs may not be safe to repeat.
       const attempt = run.deps.store.attempt(payload.stack);
       const crashFault =
-        attempt &&
-        resumed.map((result) => getUnreportedFault(result, attempt.digest, getAttemptOperation(attempt))).find(Boolean);
+        attempt && resumed.map((result) => getUnreportedFault(result, attempt.digest, attempt.operation)).find(Boolean);
       const fault = crashFault ?? run.controller?.interruptedHooks?.get(payload.stack);
       if (fault) throw fault;
     },
