@@ -14,6 +14,15 @@ export function asArchiveFault(error: unknown, summary: string): Fault {
   return new Fault('ARCHIVE_FAILED', `${summary}: ${message}`, { cause: error });
 }
 
+/** Runs `work`, and converts its error with `asArchiveFault`. */
+export async function withArchiveFault<T>(summary: string, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    throw asArchiveFault(error, summary);
+  }
+}
+
 /** For a folder of this host that is no part of a store, although it may share a disk with one. */
 export const localDiskFullFault = (directory: string, message: string, cause?: unknown): Fault =>
   new Fault('FILES_FAILED', `the disk of ${directory} is full: ${message}`, {

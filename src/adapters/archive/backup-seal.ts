@@ -6,7 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import type { BackupSeal } from '../../ports/installation.ts';
 import { decryptWithAge, deriveAgeRecipient, encryptToBytes } from '../vault/age.ts';
 import type { AgeIdentitySource } from '../vault/identity.ts';
-import { type SigningKey, verifyManifestSignature } from './signing.ts';
+import { findSigner, type SigningKey } from './signing.ts';
 
 /**
  * Prefixes the bytes that are signed for a controller backup. The same key signs the archives of stacks, whose content
@@ -18,16 +18,7 @@ const withContext = (bytes: Uint8Array): Uint8Array =>
 export function createBackupSeal(key: () => SigningKey, identity: AgeIdentitySource): BackupSeal {
   return {
     sign: (bytes) => key().sign(withContext(bytes)),
-    isAuthentic(bytes, signature) {
-      const trusted = [key().publicKey];
-      try {
-        verifyManifestSignature(withContext(bytes), signature, trusted);
-        return true;
-      } catch (error) {
-        if (error instanceof Fault) return false;
-        throw error;
-      }
-    },
+    isAuthentic: (bytes, signature) => findSigner(withContext(bytes), signature, [key().publicKey]) !== null,
     seal: async (text) =>
       encryptToBytes([await deriveAgeRecipient(await identity.readOrCreate())], await promisify(gzip)(text)),
     async open(sealed) {

@@ -225,15 +225,11 @@ async function readConfigFile(path: string, description: string, isSecret = fals
   const fileFault = (problem: string): Fault =>
     new Fault('ARCHIVE_DENIED', `${description} ${path} ${problem}`, { data: { path } });
   try {
-    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-    try {
-      const stats = await file.stat();
-      if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw fileFault('is not a regular file of at most 1 MiB');
-      if (isSecret && (stats.mode & 0o077) !== 0) throw fileFault('is accessible to other users; run chmod 600 on it');
-      return (await file.readFile('utf8')).slice(0, MAX_FILE_BYTES);
-    } finally {
-      await file.close();
-    }
+    await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const stats = await file.stat();
+    if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw fileFault('is not a regular file of at most 1 MiB');
+    if (isSecret && (stats.mode & 0o077) !== 0) throw fileFault('is accessible to other users; run chmod 600 on it');
+    return (await file.readFile('utf8')).slice(0, MAX_FILE_BYTES);
   } catch (error) {
     if (error instanceof Fault) throw error;
     throw fileFault(`cannot be read: ${getErrnoCode(error)}`);

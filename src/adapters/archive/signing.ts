@@ -10,7 +10,7 @@ import {
   verify,
 } from 'node:crypto';
 import { join } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { createPrivateFile, type PrivateFileFaultFactory, readPrivateFile } from '../files/private-file.ts';
 
 const SIGNATURE_FORMAT = 'windlass-signature-v1';
@@ -76,6 +76,15 @@ export function verifyManifestSignature(
     // place that still has that key.
     throw signatureFault(`was made by an untrusted key (${computeSigningKeyId(publicKey)}): ${publicKey}`);
   return publicKey;
+}
+
+/** Like `verifyManifestSignature`, but returns null instead of throwing ARCHIVE_UNTRUSTED. */
+export function findSigner(bytes: Uint8Array, signature: string, trusted: readonly string[] | null): string | null {
+  try {
+    return verifyManifestSignature(bytes, signature, trusted);
+  } catch (error) {
+    return ignoreFault(error);
+  }
 }
 
 const exportRawPublicKey = (key: KeyObject): Buffer =>

@@ -138,10 +138,7 @@ function parseHeader(bytes: Uint8Array): {
   return { name, sizeBytes: Number.parseInt(size[1]!, 8), type };
 }
 
-function isZero(bytes: Uint8Array): boolean {
-  for (const byte of bytes) if (byte !== 0) return false;
-  return true;
-}
+const isZero = (bytes: Uint8Array): boolean => bytes.every((byte) => byte === 0);
 
 export const hostileArchiveFault = (problem: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${problem}`);
 

@@ -4,6 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
 import { combineTreeReaders } from './first-tree-reader.ts';
+import { startReading } from './start-reading.ts';
 import { listArchivePayloads } from './store-rules.ts';
 
 export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]): ArchiveStore {
@@ -31,12 +32,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
   }
 
   async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    let { read, step } = await readWithFallback((one) => openBlob(one, digest, signal));
-    try {
-      for (; !step.done; step = await read.next()) yield step.value;
-    } finally {
-      await read.return?.();
-    }
+    yield* await readWithFallback((one) => startReading(one.readBlob(digest, signal)));
   }
 
   /** Verifies on the replicas whatever the primary store reports as missing. */
@@ -104,12 +100,6 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
       }
     },
   };
-}
-
-/** Reads the first chunk, because only that reveals whether the blob exists. */
-async function openBlob(store: ArchiveStore, digest: string, signal: AbortSignal | undefined) {
-  const read = store.readBlob(digest, signal)[Symbol.asyncIterator]();
-  return { read, step: await read.next() };
 }
 
 const isDamaged = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_DAMAGED';

@@ -14,6 +14,7 @@ import type {
   VerificationDepth,
 } from '../../ports/blob-repository.ts';
 import { combineTreeReaders, NO_TREES } from './first-tree-reader.ts';
+import { startReading } from './start-reading.ts';
 import { listArchivePayloads, removeOne } from './store-rules.ts';
 
 const CONCURRENCY = 8;
@@ -75,11 +76,11 @@ export function withRepository(
     return index;
   }
 
-  async function* readFromRepository(
+  async function readFromRepository(
     digest: string,
     missingError: unknown,
     signal?: AbortSignal,
-  ): AsyncGenerator<Uint8Array> {
+  ): Promise<AsyncIterable<Uint8Array>> {
     const blob = (await indexRepositoryBlobs()).get(digest);
     if (blob === undefined) throw missingError;
     if (repository === null)
@@ -91,16 +92,11 @@ export function withRepository(
     const { sizeBytes, places } = blob;
     let error: unknown = missingError;
     for (const location of places) {
-      let hasYielded = false;
       try {
-        for await (const chunk of repository.read(location, { digest, sizeBytes }, signal)) {
-          hasYielded = true;
-          yield chunk;
-        }
-        return;
+        return await startReading(repository.read(location, { digest, sizeBytes }, signal));
       } catch (cause) {
-        // Another snapshot may have the same data, but it can be used only if no chunk has been yielded yet.
-        if (hasYielded || !isMissingOrDamaged(cause)) throw cause;
+        // Another snapshot may have the same data.
+        if (!isMissing(cause) && !isDamaged(cause)) throw cause;
         error = cause;
       }
     }
@@ -108,23 +104,10 @@ export function withRepository(
   }
 
   async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    const chunks = store.readBlob(digest, signal)[Symbol.asyncIterator]();
-    let isFinished = false;
-    try {
-      let step: IteratorResult<Uint8Array>;
-      try {
-        step = await chunks.next();
-      } catch (error) {
-        isFinished = true;
-        if (!isMissing(error)) throw error;
-        yield* readFromRepository(digest, error, signal);
-        return;
-      }
-      for (; !step.done; step = await chunks.next()) yield step.value;
-      isFinished = true;
-    } finally {
-      if (!isFinished) await chunks.return?.();
-    }
+    yield* await startReading(store.readBlob(digest, signal)).catch((error: unknown) => {
+      if (!isMissing(error)) throw error;
+      return readFromRepository(digest, error, signal);
+    });
   }
 
   async function hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
@@ -271,7 +254,6 @@ function addRepositoryBlobs(index: Map<string, RepositoryBlob>, payloads: readon
 
 const isMissing = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_MISSING';
 const isDamaged = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_DAMAGED';
-const isMissingOrDamaged = (error: unknown): boolean => isMissing(error) || isDamaged(error);
 
 /** Rethrows connection and permission errors, because the manifest may be readable on a later attempt. */
 function ignoreUnreadable(error: unknown): null {

@@ -11,7 +11,7 @@ import { syncFolder } from '../../files/fsync-directory.ts';
 import { isNetworkFileSystemType } from '../../files/network-file-system.ts';
 import { WriteBehind } from '../../files/write-behind.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
-import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
+import { asArchiveFault, throwIfCancelled, withArchiveFault } from '../archive-fault.ts';
 import { untilAborted } from '../until-aborted.ts';
 
 const READ_BYTES = 512 * 1024;
@@ -36,14 +36,8 @@ export async function writeBlobFile(
   signal: AbortSignal | undefined,
   maxBytes: number,
 ): Promise<BlobRef> {
-  const mapDiskError = async <T>(work: Promise<T>): Promise<T> => {
-    try {
-      return await work;
-    } catch (error) {
-      throw asArchiveFault(error, 'cannot write a blob to the archive store');
-    }
-  };
-  const file = await mapDiskError(open(tempPath, 'wx', FILE_MODE));
+  const summary = 'cannot write a blob to the archive store';
+  const file = await withArchiveFault(summary, () => open(tempPath, 'wx', FILE_MODE));
   const hash = createHash('sha256');
   const behind = new WriteBehind(file);
   let sizeBytes = 0;
@@ -52,20 +46,15 @@ export async function writeBlobFile(
       sizeBytes += chunk.length;
       if (sizeBytes > maxBytes)
         throw new Fault('ARCHIVE_DAMAGED', `the blob is larger than the expected ${maxBytes} bytes`);
-      const writing = writeAll(file, chunk);
+      const writing = file.writeFile(chunk);
       hash.update(chunk);
-      await mapDiskError(writing.then(() => behind.add(chunk.length)));
+      await withArchiveFault(summary, () => writing.then(() => behind.add(chunk.length)));
     }
-    await mapDiskError(behind.finish().then(() => file.sync()));
+    await withArchiveFault(summary, () => behind.finish().then(() => file.sync()));
     return { digest: hash.digest('hex'), sizeBytes };
   } finally {
     await file.close();
   }
-}
-
-async function writeAll(file: FileHandle, chunk: Uint8Array): Promise<void> {
-  for (let offset = 0; offset < chunk.length; )
-    offset += (await file.write(chunk, offset, chunk.length - offset)).bytesWritten;
 }
 
 export async function renameDurably(tempPath: string, path: string): Promise<void> {
@@ -87,18 +76,16 @@ export async function createFolderDurably(folder: string): Promise<void> {
 
 /** Returns null if the file does not exist. */
 export async function readBoundedFile(path: string, maxBytes: number): Promise<Uint8Array | null> {
-  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(nullIfMissing);
+  await using file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
+    nullIfMissing,
+  );
   if (file === null) return null;
-  try {
-    const stats = await file.stat();
-    if (!stats.isFile() || stats.size > maxBytes)
-      throw new Fault('ARCHIVE_DAMAGED', `${path} is not a regular file of at most ${maxBytes} bytes`, {
-        data: { path },
-      });
-    return await file.readFile();
-  } finally {
-    await file.close();
-  }
+  const stats = await file.stat();
+  if (!stats.isFile() || stats.size > maxBytes)
+    throw new Fault('ARCHIVE_DAMAGED', `${path} is not a regular file of at most ${maxBytes} bytes`, {
+      data: { path },
+    });
+  return await file.readFile();
 }
 
 /** Streams a blob, reading one chunk ahead. The stream ends normally only if the digest matches. */

@@ -2,7 +2,7 @@
 // temporary path, synced and renamed, and a manifest is written after everything it references. A crash or a full disk
 // therefore never leaves a partial archive.
 
-import { open, readdir, rm, stat, statfs, unlink } from 'node:fs/promises';
+import { readdir, rm, stat, statfs, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   type BlobRef,
@@ -25,7 +25,7 @@ import type {
 } from '../../../ports/archive-store.ts';
 import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
 import { syncFolder } from '../../files/fsync-directory.ts';
-import { asArchiveFault, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
+import { isReadOnlyError, throwIfCancelled, withArchiveFault } from '../archive-fault.ts';
 import { NO_TREES } from '../first-tree-reader.ts';
 import { withStoreLock } from '../store-lock.ts';
 import {
@@ -103,7 +103,7 @@ export class DirStore implements ArchiveStore {
   async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
     throwIfCancelled(signal);
     await this.#beforeAdding?.();
-    await this.#mapErrors('cannot create a blob in the archive store', () => this.#writer.enter());
+    await withArchiveFault('cannot create a blob in the archive store', () => this.#writer.enter());
     const tempPath = await this.#writer.createTempPath();
     try {
       const chunks = this.#uploadLimit?.pace(source) ?? source;
@@ -112,7 +112,7 @@ export class DirStore implements ArchiveStore {
         throw new Fault('ARCHIVE_DAMAGED', `blob ${expected.digest} does not match its digest`, {
           data: { expected: expected.digest, found: blob.digest },
         });
-      await this.#mapErrors('cannot move a blob into the archive store', () =>
+      await withArchiveFault('cannot move a blob into the archive store', () =>
         this.#withLock(async () => {
           await this.#writer.retain(blob.digest);
           // Overwrite an existing blob: it is either identical or damaged.
@@ -128,7 +128,7 @@ export class DirStore implements ArchiveStore {
 
   async hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
     const path = this.#blobPath(digest);
-    return await this.#mapErrors(`cannot look up blob ${digest}`, async () => {
+    return await withArchiveFault(`cannot look up blob ${digest}`, async () => {
       if (!(await isFile(path, sizeBytes))) return false;
       try {
         return await this.#asWriter(async () => {
@@ -150,7 +150,7 @@ export class DirStore implements ArchiveStore {
   }
 
   async release(digests: readonly string[]): Promise<void> {
-    await this.#mapErrors('cannot release blobs', () => this.#writer.release(digests.map(requireDigest)));
+    await withArchiveFault('cannot release blobs', () => this.#writer.release(digests.map(requireDigest)));
   }
 
   // --- manifests
@@ -158,7 +158,7 @@ export class DirStore implements ArchiveStore {
   async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
     const parsed = parseSignedManifest(bytes, signature);
     await this.#beforeAdding?.();
-    await this.#mapErrors(`cannot store the manifest of archive ${parsed.id}`, async () => {
+    await withArchiveFault(`cannot store the manifest of archive ${parsed.id}`, async () => {
       await this.#asWriter(async () => {
         await assertReferencesExist(parsed, {
           hasBlob: ({ digest, sizeBytes }) => isFile(this.#blobPath(digest), sizeBytes),
@@ -181,7 +181,7 @@ export class DirStore implements ArchiveStore {
 
   async manifest(id: string): Promise<StoredManifest> {
     const path = this.#manifestPath(id);
-    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
+    return await withArchiveFault(`cannot read the manifest of archive ${id}`, async () => {
       return await loadStoredManifest(id, {
         manifest: () => readBoundedFile(path, MAX_MANIFEST_BYTES),
         signature: () => readBoundedFile(signaturePath(path), MAX_SIGNATURE_BYTES),
@@ -190,7 +190,7 @@ export class DirStore implements ArchiveStore {
   }
 
   async list(): Promise<readonly ArchiveStoreEntry[]> {
-    return await this.#mapErrors('cannot list archives', async () => {
+    return await withArchiveFault('cannot list archives', async () => {
       const archives: ArchiveStoreEntry[] = [];
       for (const id of await this.#listIds()) {
         const listed = await this.#readSummary(id);
@@ -205,7 +205,7 @@ export class DirStore implements ArchiveStore {
   }
 
   async removeMany(ids: readonly string[], observer: RemovalObserver): Promise<void> {
-    await this.#mapErrors(describeRemoval(ids), async () => {
+    await withArchiveFault(describeRemoval(ids), async () => {
       const pending = await skipMissingArchives(ids, (id) => isFile(this.#manifestPath(id)), observer);
       if (pending.length === 0) return;
       await this.#withLock(async () => {
@@ -227,7 +227,7 @@ export class DirStore implements ArchiveStore {
   // --- maintenance
 
   async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
-    return await this.#mapErrors('cannot garbage-collect the archive store', async () => {
+    return await withArchiveFault('cannot garbage-collect the archive store', async () => {
       if (!(await exists(this.#blobs))) return { blobs: 0, sizeBytes: 0 };
       await this.#ensureLayout();
       return await this.#withLock(async () => {
@@ -259,7 +259,7 @@ export class DirStore implements ArchiveStore {
   }
 
   async close(): Promise<void> {
-    await this.#mapErrors('cannot close the archive store', () => this.#writer.close());
+    await withArchiveFault('cannot close the archive store', () => this.#writer.close());
   }
 
   // --- internals
@@ -270,14 +270,6 @@ export class DirStore implements ArchiveStore {
 
   #manifestPath(id: string): string {
     return join(this.#manifests, `${requireDigest(id)}.json`);
-  }
-
-  async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
-    try {
-      return await work();
-    } catch (error) {
-      throw asArchiveFault(error, summary);
-    }
   }
 
   async #ensureLayout(): Promise<void> {
@@ -326,13 +318,7 @@ export class DirStore implements ArchiveStore {
   async #write(path: string, bytes: Uint8Array): Promise<void> {
     const tempPath = await this.#writer.createTempPath();
     try {
-      const file = await open(tempPath, 'wx', FILE_MODE);
-      try {
-        await file.writeFile(bytes);
-        await file.sync();
-      } finally {
-        await file.close();
-      }
+      await writeFile(tempPath, bytes, { flag: 'wx', mode: FILE_MODE, flush: true });
       await renameDurably(tempPath, path);
     } finally {
       await rm(tempPath, { force: true }).catch(() => {});

@@ -1,6 +1,7 @@
 // Loads and extends the keys of an encrypted store. Objects are encrypted to a store key, and key files in the store
 // hold the store keys, encrypted to the recipients. Key files are only ever added, so no writer can lose another's key.
 import { randomBytes } from 'node:crypto';
+import { sharePending } from '../../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import { decryptWithAge, deriveAgeRecipient, encryptWithAge, generateAgeIdentity } from '../../vault/age.ts';
 import type { AgeIdentitySource } from '../../vault/identity.ts';
@@ -51,7 +52,6 @@ export class Keyring {
   /** The same key files as they are stored. */
   readonly #stored = new Map<string, Uint8Array>();
   #cached: StoreKeys | null = null;
-  #preparing: Promise<WriteKeys> | null = null;
 
   constructor(objects: RemoteObjects, options: KeyringOptions) {
     this.#objects = objects;
@@ -80,12 +80,7 @@ export class Keyring {
   }
 
   /** Ensures that the configured recipients can decrypt the whole store, and returns the keys for new objects. */
-  prepareWrite(): Promise<WriteKeys> {
-    this.#preparing ??= this.#prepareWrite().finally(() => {
-      this.#preparing = null;
-    });
-    return this.#preparing;
-  }
+  readonly prepareWrite: () => Promise<WriteKeys> = sharePending(() => this.#prepareWrite());
 
   /** Lists the configured recipients that no key file gives access to the whole store yet. */
   async listPendingRecipients(): Promise<readonly string[]> {

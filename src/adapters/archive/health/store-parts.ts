@@ -14,7 +14,7 @@ import type { ArchiveStore, StoreMemory } from '../../../ports/archive-store.ts'
 import type { RepositoryFiles } from '../../../ports/trees.ts';
 import type { NodeRepository } from '../../restic/in-store/node-repository.ts';
 import type { StoreRepositories } from '../../restic/in-store/store-repositories.ts';
-import { verifyManifestSignature } from '../signing.ts';
+import { findSigner } from '../signing.ts';
 import { MAX_SIGNATURE_BYTES } from '../store-rules.ts';
 
 const CONCURRENCY = 8;
@@ -104,12 +104,4 @@ export async function checkManifest({ manifests, memory }: StoreParts, id: strin
 }
 
 /** Any key will do, because an archive of an unknown controller is untrusted, but not damaged. */
-function isSigned(bytes: Uint8Array, signature: string): boolean {
-  try {
-    verifyManifestSignature(bytes, signature, null);
-    return true;
-  } catch (error) {
-    ignoreCodes('ARCHIVE_UNTRUSTED')(error);
-    return false;
-  }
-}
+const isSigned = (bytes: Uint8Array, signature: string): boolean => findSigner(bytes, signature, null) !== null;

@@ -1,4 +1,5 @@
 // Caches S3 credentials, and renews temporary ones before they expire.
+import { sharePending } from '../../../core/async/concurrency.ts';
 
 /** Fixed credentials are read again after this time, so that rotated ones take effect. */
 const RELOAD_MS = 60_000;
@@ -14,11 +15,10 @@ export interface S3Credentials {
 
 export function cacheCredentials(load: () => Promise<S3Credentials>): () => Promise<S3Credentials> {
   let cached: { readonly credentials: S3Credentials; readonly renewAtMs: number } | null = null;
-  let renewing: Promise<S3Credentials> | null = null;
   const getRemainingMs = ({ expiration }: S3Credentials): number | null =>
     expiration === undefined ? null : expiration.getTime() - Date.now();
 
-  async function renew(): Promise<S3Credentials> {
+  const renew = sharePending(async (): Promise<S3Credentials> => {
     try {
       const credentials = await load();
       const remainingMs = getRemainingMs(credentials);
@@ -31,15 +31,12 @@ export function cacheCredentials(load: () => Promise<S3Credentials>): () => Prom
       cached = { ...cached, renewAtMs: performance.now() + Math.min(RETRY_MS, remainingMs / 2) };
     }
     return cached.credentials;
-  }
+  });
 
   return async () => {
     // The expiration is checked too, because the monotonic clock stands still while the host is suspended.
     if (cached !== null && performance.now() < cached.renewAtMs && (getRemainingMs(cached.credentials) ?? 1) > 0)
       return cached.credentials;
-    renewing ??= renew().finally(() => {
-      renewing = null;
-    });
-    return await renewing;
+    return await renew();
   };
 }

@@ -44,6 +44,15 @@ const MAX_EMPTY_PACKETS = 100;
 /** The statuses for a full disk and an exceeded quota, which were added after SFTP version 3. */
 const NO_SPACE: ReadonlySet<number> = new Set([14, 15]);
 
+/** For `catch`, where an error response with this status counts as no result. */
+const ignoreStatus =
+  (status: number) =>
+  (error: unknown): null => {
+    if (hasSftpStatus(error, status)) return null;
+    throw error;
+  };
+const ignoreMissing = ignoreStatus(SFTP_STATUS.noSuchFile);
+
 export interface SftpObjectsOptions {
   readonly config: SftpConfig;
   readonly cache?: FileCache | undefined;
@@ -187,15 +196,9 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   /** Syncs the file to disk if the server supports fsync, and closes it. */
   async syncAndClose(handle: SftpHandle, signal: AbortSignal | undefined): Promise<void> {
-    try {
-      await this.#connection.requestOnHandle<void>(
-        handle,
-        (sftp, raw, done) => sftp.ext_openssh_fsync(raw, done as never),
-        signal,
-      );
-    } catch (error) {
-      if (!hasSftpStatus(error, SFTP_STATUS.unsupported)) throw error;
-    }
+    await this.#connection
+      .requestOnHandle<void>(handle, (sftp, raw, done) => sftp.ext_openssh_fsync(raw, done as never), signal)
+      .catch(ignoreStatus(SFTP_STATUS.unsupported));
     await this.closeHandle(handle, signal);
   }
 
@@ -281,26 +284,16 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
   }
 
   async #stat(key: string): Promise<Stats | null> {
-    try {
-      const stats = await this.#connection.request<Stats>((sftp, done) =>
-        sftp.lstat(this.#resolvePath(key), done as never),
-      );
-      if (!stats.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} is not a regular file`);
-      return stats;
-    } catch (error) {
-      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return null;
-      throw error;
-    }
+    const stats = await this.#connection
+      .request<Stats>((sftp, done) => sftp.lstat(this.#resolvePath(key), done as never))
+      .catch(ignoreMissing);
+    if (stats && !stats.isFile()) throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} is not a regular file`);
+    return stats;
   }
 
   async #unlink(key: string): Promise<boolean> {
-    try {
-      await this.#connection.request<void>((sftp, done) => sftp.unlink(this.#resolvePath(key), done));
-      return true;
-    } catch (error) {
-      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return false;
-      throw error;
-    }
+    const removal = this.#connection.request<void>((sftp, done) => sftp.unlink(this.#resolvePath(key), done));
+    return (await removal.then(() => true, ignoreMissing)) ?? false;
   }
 
   async #put(key: string, bytes: Uint8Array): Promise<void> {
@@ -317,25 +310,17 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   /** Reads a directory one packet at a time, so that the caller can stop at its limit. */
   async *#readFolder(folder: string): AsyncGenerator<FileEntryWithStats> {
-    let handle: SftpHandle;
-    try {
-      handle = await this.#connection.openFolder(this.#resolvePath(folder));
-    } catch (error) {
-      // Directories are created on the first write, so a missing one is empty.
-      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return;
-      throw error;
-    }
+    const handle = await this.#connection.openFolder(this.#resolvePath(folder)).catch(ignoreMissing);
+    // Directories are created on the first write, so a missing one is empty.
+    if (handle === null) return;
     try {
       for (let emptyPackets = 0; ; ) {
-        let entries: readonly FileEntryWithStats[];
-        try {
-          entries = await this.#connection.requestOnHandle<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
+        const entries = await this.#connection
+          .requestOnHandle<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
             sftp.readdir(raw as never, done as never),
-          );
-        } catch (error) {
-          if (hasSftpStatus(error, SFTP_STATUS.eof)) return;
-          throw error;
-        }
+          )
+          .catch(ignoreStatus(SFTP_STATUS.eof));
+        if (entries === null) return;
         if (entries.length === 0 && ++emptyPackets > MAX_EMPTY_PACKETS)
           throw new Fault(
             'ARCHIVE_FAILED',
@@ -361,12 +346,8 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
 
   async #createFolder(path: string): Promise<void> {
     const isFolder = async (): Promise<boolean> => {
-      try {
-        return (await this.#connection.request<Stats>((sftp, done) => sftp.stat(path, done as never))).isDirectory();
-      } catch (error) {
-        if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return false;
-        throw error;
-      }
+      const reading = this.#connection.request<Stats>((sftp, done) => sftp.stat(path, done as never));
+      return (await reading.catch(ignoreMissing))?.isDirectory() ?? false;
     };
     if (path === '.' || path === '/' || (await isFolder())) return;
     await this.#createFolder(posix.dirname(path));
@@ -398,44 +379,41 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     if (stats.size > maxFileBytes)
       throw new Fault('ARCHIVE_DAMAGED', `${this.url}: ${key} has ${stats.size} bytes; the limit is ${maxFileBytes}`);
     const endByte = Math.min(stats.size, fromByte + maxBytes);
-    let handle: SftpHandle;
-    try {
-      handle = await this.#connection.open(this.#resolvePath(key), 'r', FILE_MODE, signal);
-    } catch (error) {
-      if (hasSftpStatus(error, SFTP_STATUS.noSuchFile)) return null;
-      throw error;
-    }
+    const handle = await this.#connection.open(this.#resolvePath(key), 'r', FILE_MODE, signal).catch(ignoreMissing);
+    return handle && this.#readRange(key, handle, { fromByte, endByte }, signal);
+  }
+
+  /** Closes the handle at the end. */
+  async *#readRange(
+    key: string,
+    handle: SftpHandle,
+    { fromByte, endByte }: { readonly fromByte: number; readonly endByte: number },
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Uint8Array> {
     const controller = new AbortController();
-    const read = (offset: number, length: number) => this.#readAt(handle, offset, length, controller.signal);
-    const close = async (): Promise<void> => {
+    const pendingReads: Promise<Buffer>[] = [];
+    let nextOffset = fromByte;
+    const readAhead = (): void => {
+      while (nextOffset < endByte && pendingReads.length < MAX_IN_FLIGHT_BYTES / CHUNK_BYTES) {
+        const length = Math.min(CHUNK_BYTES, endByte - nextOffset);
+        const reading = this.#readAt(handle, nextOffset, length, controller.signal);
+        reading.catch(() => {});
+        pendingReads.push(reading);
+        nextOffset += length;
+      }
+    };
+    try {
+      for (readAhead(); pendingReads.length > 0; readAhead()) {
+        throwIfCancelled(signal);
+        yield await (pendingReads.shift() as Promise<Buffer>);
+      }
+    } catch (error) {
+      throw this.#mapError(`cannot read ${key}`, error);
+    } finally {
       controller.abort();
       // A failed close does not matter, because the data is verified by its digest.
       await this.closeHandle(handle).catch(() => {});
-    };
-    const mapError = (error: unknown) => this.#mapError(`cannot read ${key}`, error);
-    return (async function* () {
-      const pendingReads: Promise<Buffer>[] = [];
-      let nextOffset = fromByte;
-      const readAhead = (): void => {
-        while (nextOffset < endByte && pendingReads.length < MAX_IN_FLIGHT_BYTES / CHUNK_BYTES) {
-          const length = Math.min(CHUNK_BYTES, endByte - nextOffset);
-          const reading = read(nextOffset, length);
-          reading.catch(() => {});
-          pendingReads.push(reading);
-          nextOffset += length;
-        }
-      };
-      try {
-        for (readAhead(); pendingReads.length > 0; readAhead()) {
-          throwIfCancelled(signal);
-          yield await (pendingReads.shift() as Promise<Buffer>);
-        }
-      } catch (error) {
-        throw mapError(error);
-      } finally {
-        await close();
-      }
-    })();
+    }
   }
 
   /** Reads a byte range, requesting all of its packets in parallel. */
