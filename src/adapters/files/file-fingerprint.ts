@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { open, readlink } from 'node:fs/promises';
+import { computeBlobOid } from '../../core/blob-oid.ts';
 import type { KnownFile } from '../../core/state/file-record.ts';
 import type { FileToWrite } from '../../ports/files.ts';
 import { readFromDisk } from './disk-calls.ts';
@@ -48,6 +49,14 @@ export async function hasContent(
   return (await hash(path, stats)) === oid;
 }
 
+/** Checks whether the file still has the content that its record names. */
+export const isUnchanged = async (
+  path: string,
+  stats: EntryStats,
+  known: KnownFile,
+  hash?: HashBlob,
+): Promise<boolean> => known.facts === getFileFingerprint(stats) || hasContent(path, stats, known.oid, known, hash);
+
 const SIZE = /^\d+:/;
 
 /** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. Throws DISK_TIMEOUT. */
@@ -58,12 +67,12 @@ async function hashEntry(path: string, stats: EntryStats, onProgress: () => void
   if (stats.size > MAX_READ_BYTES) return null;
   if (stats.isSymbolicLink()) {
     const target = await readlink(path, 'buffer').catch(() => null);
-    return target === null ? null : hashBlob(target.length, [target]);
+    return target === null ? null : computeBlobOid(target);
   }
   if (!stats.isFile()) return null;
   // The file may have been replaced by a named pipe since the lstat, so the open must not block.
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-  const file = await open(path, flags).catch(() => null);
+  await using file = await open(path, flags).catch(() => null);
   if (file === null) return null;
   try {
     const current = await file.stat({ bigint: true });
@@ -76,13 +85,5 @@ async function hashEntry(path: string, stats: EntryStats, onProgress: () => void
     return hash.digest('hex');
   } catch {
     return null;
-  } finally {
-    await file.close();
   }
-}
-
-export function hashBlob(sizeBytes: number, chunks: readonly Uint8Array[]): string {
-  const hash = createHash('sha1').update(`blob ${sizeBytes}\0`);
-  for (const chunk of chunks) hash.update(chunk);
-  return hash.digest('hex');
 }

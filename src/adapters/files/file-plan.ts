@@ -2,13 +2,16 @@
 // the one that Windlass wrote, the one on disk and the one in git. Plans and deploys share this decision.
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { formatKeptLine, isWrittenByWindlass, type KnownFile, parseLine } from '../../core/state/file-record.ts';
-import type { FileConflict, FilesInput, FileToWrite } from '../../ports/files.ts';
+import type { FileConflict, FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import { formatFileRecord, getFileFingerprint, hasKind, hasMode } from './file-fingerprint.ts';
-import { isAccessDenied, STAGED_FILE_NAME } from './folder-entries.ts';
+import { ignoreAccessDenied, isAccessDenied, STAGED_FILE_NAME } from './folder-entries.ts';
 import type { EntryStats, FolderView, PathState } from './folder-view.ts';
 import { findChangedFiles } from './inspect-paths.ts';
+import { describeNonFolder } from './open-folder.ts';
 import { keepsPermissions } from './permissions.ts';
 import { checkPath } from './tree-paths.ts';
+
+export const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
 
 export interface PlannedWrite {
   readonly action: 'write';
@@ -45,6 +48,18 @@ export async function listConflicts(input: FilesInput, view: FolderView): Promis
   );
 }
 
+/**
+ * Returns the file records to store after a run that failed halfway. Files that merely matched git already get no new
+ * record, so a later run will not delete them.
+ */
+export function applyChanges(before: Written, changed: ReadonlyMap<string, string | null>): Written {
+  const records = { ...before };
+  for (const [path, line] of changed)
+    if (line === null) delete records[path];
+    else records[path] = line;
+  return records;
+}
+
 async function planFile(input: PlanInput, file: FileToWrite, state: PathState): Promise<PlannedFile> {
   const known = parseLine(input.before[file.path] ?? '');
   const create: PlannedWrite = { action: 'write', file, existing: null };
@@ -58,12 +73,7 @@ async function planFile(input: PlanInput, file: FileToWrite, state: PathState): 
     case 'blocked':
       if (await isRemovable(input, state.obstacle)) return create;
       if (await replacesMountPoint(input, file, known, state.obstacle)) return { ...create, obstacle: state.obstacle };
-      return planObstacle(
-        state.obstacle,
-        state.isLink
-          ? 'is a symbolic link where git has a folder, and Windlass does not follow links'
-          : 'is not a folder, but git has files below this path',
-      );
+      return planObstacle(state.obstacle, describeNonFolder(state.isLink));
     case 'present':
       if (!state.stats.isDirectory()) return planExisting(input, file, known, state);
       if (await staysDeleted(input, file, known)) return keep(file, known);
@@ -141,9 +151,7 @@ async function replacesMountPoint(
   obstacle: string,
 ): Promise<boolean> {
   if (known.facts !== '' || keepsServiceVersion(file, known)) return false;
-  return isWithoutContent(input, obstacle).catch((error: unknown) =>
-    isAccessDenied(error) ? false : Promise.reject(error),
-  );
+  return (await isWithoutContent(input, obstacle).catch(ignoreAccessDenied)) ?? false;
 }
 
 async function isWithoutContent(input: PlanInput, path: string): Promise<boolean> {

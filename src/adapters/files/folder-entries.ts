@@ -13,6 +13,12 @@ const WITHOUT_HARD_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOSYS', 'ENO
 export const isAccessDenied = (error: unknown): boolean =>
   ['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
 
+/** For `catch`. A service can lock an unprivileged controller out of a folder. The files in it then stay. */
+export function ignoreAccessDenied(error: unknown): null {
+  if (isAccessDenied(error)) return null;
+  throw error;
+}
+
 /** Renames the temporary file `copy` to `name`. Returns false and changes nothing if that name already exists. */
 export async function placeIfAbsent(folder: OpenFolder, copy: string, name: string, mode: string): Promise<boolean> {
   const [from, to] = [folder.entryPath(copy), folder.entryPath(name)];

@@ -5,7 +5,6 @@ import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
-import type { FileTimes } from '../../core/storage/content-origin.ts';
 import type {
   HostEntry,
   HostFileStat,
@@ -15,6 +14,7 @@ import type {
   WalkOptions,
 } from '../../ports/host-files.ts';
 import { closeInBackground, listFromDisk, openFromDisk, readFromDisk } from './disk-calls.ts';
+import { isAbsent } from './errno.ts';
 import { hashFileAsBlob } from './file-fingerprint.ts';
 import { asFilesFault } from './files-fault.ts';
 import type { EntryStats } from './folder-view.ts';
@@ -47,15 +47,11 @@ export class LocalHostFiles implements HostFiles {
         throw refuse(`${target === path ? 'is' : `leads to ${target},`} outside the allowed directories`);
       return await readFromDisk(target, async () => {
         // Without O_NONBLOCK, opening a named pipe would wait for a writer.
-        const handle = await open(target, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-        try {
-          if (!(await handle.stat()).isFile()) throw refuse('is not a regular file');
-          const bytes = await readUpTo(handle, maxBytes);
-          if (bytes === null) throw refuse(`is larger than ${maxBytes} bytes`);
-          return bytes;
-        } finally {
-          await handle.close();
-        }
+        await using handle = await open(target, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+        if (!(await handle.stat()).isFile()) throw refuse('is not a regular file');
+        const bytes = await readUpTo(handle, maxBytes);
+        if (bytes === null) throw refuse(`is larger than ${maxBytes} bytes`);
+        return bytes;
       });
     } catch (error) {
       throw toUnreadableFault(path, error);
@@ -152,10 +148,23 @@ export function toHostFileStat(stats: EntryStats): HostFileStat {
   };
 }
 
-export const toFileTimes = ({ mtimeNs, birthtimeNs = 0n }: EntryStats & { birthtimeNs?: bigint }): FileTimes => ({
-  modifiedAtMs: Number(mtimeNs / 1_000_000n),
-  bornAtMs: birthtimeNs > 0n ? Number(birthtimeNs / 1_000_000n) : undefined,
-});
+export function toHostEntry(
+  path: string,
+  stats: EntryStats & { birthtimeNs?: bigint },
+  blobId: HostEntry['blobId'],
+): HostEntry {
+  const { mtimeNs, birthtimeNs = 0n } = stats;
+  return {
+    path,
+    kind: getFileKind(stats),
+    uid: Number(stats.uid),
+    mode: Number(stats.mode),
+    sizeBytes: Number(stats.size),
+    modifiedAtMs: Number(mtimeNs / 1_000_000n),
+    bornAtMs: birthtimeNs > 0n ? Number(birthtimeNs / 1_000_000n) : undefined,
+    blobId,
+  };
+}
 
 export function getFileKind(stats: EntryStats): HostFileStat['kind'] {
   if (stats.isFile()) return 'file';
@@ -171,15 +180,8 @@ async function* walkBelow(root: string, path: string, isShallow = false): AsyncI
   if (stats === null) return;
   const directory = stats.isDirectory() ? await openFromDisk(absolute, () => openIfPermitted(absolute)) : null;
   try {
-    yield {
-      path,
-      kind: stats.isDirectory() && directory === null ? 'other' : getFileKind(stats),
-      uid: Number(stats.uid),
-      mode: Number(stats.mode),
-      sizeBytes: Number(stats.size),
-      ...toFileTimes(stats),
-      blobId: () => hashFileAsBlob(absolute, stats),
-    };
+    const entry = toHostEntry(path, stats, () => hashFileAsBlob(absolute, stats));
+    yield stats.isDirectory() && directory === null ? { ...entry, kind: 'other' } : entry;
     if (directory === null || (isShallow && path !== '')) return;
     for await (const { name } of listFromDisk(directory))
       if (name !== '.git') yield* walkBelow(root, join(path, name), isShallow);
@@ -222,8 +224,7 @@ async function unlessMissing<Result>(path: string, operation: Promise<Result>): 
   try {
     return await operation;
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ENOTDIR') return null;
+    if (isAbsent(error)) return null;
     throw toUnreadableFault(path, error);
   }
 }

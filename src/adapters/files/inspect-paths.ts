@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, Written } from '../../ports/files.ts';
 import { pathExists, readFromDisk } from './disk-calls.ts';
-import { getFileFingerprint, hasContent, hashFileAsBlob, hasKind } from './file-fingerprint.ts';
+import { hashFileAsBlob, hasKind, isUnchanged } from './file-fingerprint.ts';
 import { isAccessDenied, statEntry } from './folder-entries.ts';
 import type { FolderView, HashBlob, PathState } from './folder-view.ts';
 import { locateEntry, OpenFolder } from './open-folder.ts';
@@ -85,7 +85,6 @@ async function classifyChange(
   if (state.kind === 'unreadable') return 'unreadable';
   if (state.kind === 'blocked' || !hasKind(state.stats, known.mode)) return 'replaced';
   const { location, stats } = state;
-  if (known.facts === getFileFingerprint(stats) || (await hasContent(location, stats, known.oid, known, hash)))
-    return null;
+  if (await isUnchanged(location, stats, known, hash)) return null;
   return known.pending.length > 0 && known.pending.includes((await hash(location, stats)) ?? '') ? null : 'modified';
 }

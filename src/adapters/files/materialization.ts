@@ -8,10 +8,11 @@ import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { Files, FileToWrite, WritablePath, Written } from '../../ports/files.ts';
-import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from './file-fingerprint.ts';
-import { type PlannedWrite, planFiles } from './file-plan.ts';
+import { formatFileRecord, getFileFingerprint, hasContent, hasKind, isUnchanged } from './file-fingerprint.ts';
+import { applyChanges, CHANGED_CONCURRENTLY, type PlannedWrite, planFiles } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
 import {
+  ignoreAccessDenied,
   isAccessDenied,
   placeIfAbsent,
   removePlaceholderFolder,
@@ -27,7 +28,6 @@ import { readUpTo } from './read-up-to.ts';
 import { copyToSaved, moveToSaved } from './saved-copies.ts';
 import { getBaseName, getParentPath, groupByFolder, isObstacle, parseLinkTarget } from './tree-paths.ts';
 
-const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
 const WRITE_CONCURRENCY = 8;
 /**
  * The largest file that is overwritten in place. Such a write keeps the old content in memory to undo a failure. No
@@ -95,7 +95,7 @@ export class Materialization {
       for (const mount of writable) if (mount.createsFolder) await this.#createMountFolder(mount);
     } catch (error) {
       for (const [path, list] of staged) await this.#unstage(path, list);
-      if (this.#changed.size > 0) this.#input.onPartialWrite?.(this.#getPartialRecords());
+      if (this.#changed.size > 0) this.#input.onPartialWrite?.(applyChanges(before, this.#changed));
       throw error;
     }
     return this.#written;
@@ -129,14 +129,10 @@ export class Materialization {
   async #createRoot(): Promise<void> {
     const { directory } = this.#input;
     if ((await mkdir(directory, { recursive: true })) === undefined) return;
-    const handle = await open(directory, constants.O_RDONLY | constants.O_DIRECTORY);
-    try {
-      // The umask must not keep the users of containers out.
-      await handle.chmod(0o755);
-      await this.#grantAccess(handle, '');
-    } finally {
-      await handle.close();
-    }
+    await using handle = await open(directory, constants.O_RDONLY | constants.O_DIRECTORY);
+    // The umask must not keep the users of containers out.
+    await handle.chmod(0o755);
+    await this.#grantAccess(handle, '');
   }
 
   /**
@@ -145,12 +141,8 @@ export class Materialization {
    */
   async #createMountFolder({ path, isShared }: WritablePath): Promise<void> {
     try {
-      const folder = await this.#openOrCreate(path);
-      try {
-        if (isShared) await this.#claimUnused(folder);
-      } finally {
-        await folder.close();
-      }
+      await using folder = await this.#openOrCreate(path);
+      if (isShared) await this.#claimUnused(folder);
     } catch (error) {
       if (!(error instanceof PathBlockedError) && !isAccessDenied(error)) throw error;
     }
@@ -158,12 +150,8 @@ export class Materialization {
 
   async #claimUnused(folder: OpenFolder): Promise<void> {
     if ((await readdir(folder.entryPath('.'))).length > 0) return;
-    const handle = await open(folder.entryPath('.'), constants.O_RDONLY | constants.O_DIRECTORY);
-    try {
-      if ((await handle.stat()).uid === 0) await this.#grantAccess(handle, folder.path);
-    } finally {
-      await handle.close();
-    }
+    await using handle = await open(folder.entryPath('.'), constants.O_RDONLY | constants.O_DIRECTORY);
+    if ((await handle.stat()).uid === 0) await this.#grantAccess(handle, folder.path);
   }
 
   async #openOrCreate(path: string): Promise<OpenFolder> {
@@ -179,18 +167,6 @@ export class Materialization {
       mounts.flatMap(({ user }) => user ?? []),
       this.#isPrivate,
     );
-  }
-
-  /**
-   * Returns the file records to store after a run that failed halfway. Files that merely matched git already get no new
-   * record, so a later run will not delete them.
-   */
-  #getPartialRecords(): Written {
-    const records = { ...this.#input.before };
-    for (const [path, line] of this.#changed)
-      if (line === null) delete records[path];
-      else records[path] = line;
-    return records;
   }
 
   /**
@@ -217,15 +193,13 @@ export class Materialization {
   // --- staging
 
   async #stageFolder(path: string, writes: readonly PlannedWrite[], staged: StagedWrite[]): Promise<void> {
-    const folder = await this.#openOrCreate(path);
+    await using folder = await this.#openOrCreate(path);
     try {
       await forEachConcurrently(writes, WRITE_CONCURRENCY, async (write) => {
         await this.#skipIfBlocked([write.file], () => this.#stage(folder, write, staged));
       });
     } catch (error) {
       throw folder.locateError(error);
-    } finally {
-      await folder.close();
     }
   }
 
@@ -259,7 +233,7 @@ export class Materialization {
   async #setMode(folder: OpenFolder, name: string, file: FileToWrite, permissions: number): Promise<boolean> {
     // Use a handle, because the path may have become a link, which `chmod` would follow.
     const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-    const handle = await open(folder.entryPath(name), flags).catch(() => null);
+    await using handle = await open(folder.entryPath(name), flags).catch(() => null);
     if (handle === null) return false;
     try {
       await handle.chmod(permissions);
@@ -269,8 +243,6 @@ export class Materialization {
       return true;
     } catch {
       return false;
-    } finally {
-      await handle.close();
     }
   }
 
@@ -297,7 +269,7 @@ export class Materialization {
 
   async #placeFolder(path: string, staged: readonly StagedWrite[]): Promise<void> {
     if (staged.length === 0) return;
-    const folder = await this.#openOrCreate(path);
+    await using folder = await this.#openOrCreate(path);
     try {
       const place = async (entry: StagedWrite): Promise<void> => {
         if (!(await this.#skipIfBlocked([entry.file], () => this.#place(folder, entry))))
@@ -310,8 +282,6 @@ export class Materialization {
       if (this.#isDurable) await folder.sync();
     } catch (error) {
       throw folder.locateError(error);
-    } finally {
-      await folder.close();
     }
   }
 
@@ -390,9 +360,7 @@ export class Materialization {
     if (!isWrittenByWindlass(known)) return;
     const stats = await statEntry(folder, name);
     if (stats === null || !hasKind(stats, known.mode)) return;
-    const isSame =
-      known.facts === getFileFingerprint(stats) || (await hasContent(folder.entryPath(name), stats, known.oid, known));
-    if (!isSame) return;
+    if (!(await isUnchanged(folder.entryPath(name), stats, known))) return;
     await unlinkIfExists(folder.entryPath(name));
     this.#changed.set(path, null);
   }
@@ -403,14 +371,14 @@ export class Materialization {
       // The source folder of a writable bind mount stays even if it is empty. A container may still use it, and its
       // owner and mode are the service's.
       if (this.#input.writable?.some((mount) => mount.path === current)) return;
-      const parent = await OpenFolder.openBelow(this.#input.directory, getParentPath(current), false).catch(() => null);
+      await using parent = await OpenFolder.openBelow(this.#input.directory, getParentPath(current), false).catch(
+        () => null,
+      );
       if (parent === null) return;
       try {
         await rmdir(parent.entryPath(getBaseName(current)));
       } catch {
         return;
-      } finally {
-        await parent.close();
       }
     }
   }
@@ -422,10 +390,4 @@ export class Materialization {
     for (const { copy } of staged) await unlinkIfExists(folder.entryPath(copy)).catch(() => {});
     await folder.close();
   }
-}
-
-/** A service can lock an unprivileged controller out of a folder. The files in it then stay. */
-function ignoreAccessDenied(error: unknown): null {
-  if (isAccessDenied(error)) return null;
-  throw error;
 }

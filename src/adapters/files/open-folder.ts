@@ -20,6 +20,12 @@ export class PathBlockedError extends Error {
   }
 }
 
+/** Says why an entry blocks the place of a folder. The text is worded to follow the entry's path. */
+export const describeNonFolder = (isLink: boolean): string =>
+  isLink
+    ? 'is a symbolic link where git has a folder, and Windlass does not follow links'
+    : 'is not a folder, but git has files below this path';
+
 type OnCreate = (handle: FileHandle, path: string) => Promise<void>;
 
 /** The ordinary path of each open folder, by its `/proc/self/fd/N` path. */
@@ -104,10 +110,8 @@ export class OpenFolder {
     await this.#handle.close();
   }
 
-  async #describeObstacle(name: string): Promise<string> {
-    const stats = await lstat(this.entryPath(name)).catch(() => null);
-    if (stats?.isSymbolicLink()) return 'is a symbolic link where git has a folder, and Windlass does not follow links';
-    return 'is not a folder, but git has files below this path';
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #openChild(name: string, create: boolean, onCreate?: OnCreate): Promise<OpenFolder | null> {
@@ -128,7 +132,8 @@ export class OpenFolder {
         const { code } = error as NodeJS.ErrnoException;
         if (code === 'ENOTDIR' || code === 'ELOOP') {
           if (!create) return null;
-          throw new PathBlockedError(path, await this.#describeObstacle(name));
+          const stats = await lstat(this.entryPath(name)).catch(() => null);
+          throw new PathBlockedError(path, describeNonFolder(stats?.isSymbolicLink() ?? false));
         }
         if (code !== 'ENOENT') throw error;
         if (!create) return null;

@@ -7,6 +7,7 @@ import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { PlaintextFile, PlaintextFiles } from '../../ports/plaintext-files.ts';
 import { nullIfAbsent } from './errno.ts';
+import { syncFolder } from './fsync-directory.ts';
 
 export const localPlaintextFiles: PlaintextFiles = {
   protect: (directory) => withFault(`protect ${directory}`, protect(directory)),
@@ -40,8 +41,7 @@ async function write(directory: string, { path, content, executable, inPlace }: 
     await handle.close();
   }
   if (destination !== path) await rename(destination, path);
-  const parent = await open(dirname(path), 'r');
-  await parent.sync().finally(() => parent.close());
+  await syncFolder(dirname(path));
 }
 
 async function prune(directory: string, keep: readonly string[]): Promise<void> {

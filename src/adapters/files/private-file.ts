@@ -49,17 +49,13 @@ export function readPrivateFile(path: string, createFault: PrivateFileFaultFacto
 export const loadPrivateFile = (path: string, createFault: PrivateFileFaultFactory): Promise<string | null> =>
   readFromDisk(path, async () => {
     // Without O_NONBLOCK, opening a named pipe would wait for a writer.
-    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK).catch((error: unknown) => {
+    await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK).catch((error: unknown) => {
       if (getErrnoCode(error) === 'ENOENT') return null;
       throw createFault(`could not be read: ${getErrorMessage(error)}`, error);
     });
     if (file === null) return null;
-    try {
-      assertPrivate(path, await file.stat(), createFault);
-      return await file.readFile('utf8');
-    } finally {
-      await file.close();
-    }
+    assertPrivate(path, await file.stat(), createFault);
+    return await file.readFile('utf8');
   });
 
 function assertPrivate(path: string, stats: Stats, createFault: PrivateFileFaultFactory): void {

@@ -6,6 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../../ports/files.ts';
 import { closeInBackground, listFromDisk, openFromDisk, readFromDisk, setStateDirectory } from './disk-calls.ts';
+import { nullIfAbsent } from './errno.ts';
 import { FileDrift } from './file-drift.ts';
 import { listConflicts } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
@@ -46,12 +47,8 @@ export class ProjectFolders implements Files {
     }
   }
 
-  async scratch(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
-    try {
-      return await this.#scratch.create();
-    } catch (error) {
-      throw asFilesFault(this.#scratchDir, error, undefined);
-    }
+  scratch(): Promise<{ readonly directory: string; dispose(): Promise<void> }> {
+    return withFault(this.#scratchDir, this.#scratch.create());
   }
 
   async #isPrivate(directory: string): Promise<boolean> {
@@ -111,33 +108,19 @@ export class ProjectFolders implements Files {
   }
 
   async ensureFolder(path: string): Promise<void> {
-    try {
-      await mkdir(path, { recursive: true, mode: 0o755 });
-    } catch (error) {
-      throw asFilesFault(path, error, undefined);
-    }
+    await withFault(path, mkdir(path, { recursive: true, mode: 0o755 }));
   }
 
   async exists(path: string): Promise<boolean> {
-    try {
-      await readFromDisk(path, () => stat(path));
-      return true;
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      // Other errors mean that the path could not be checked, which must not be reported as missing.
-      if (code === 'ENOENT' || code === 'ENOTDIR') return false;
-      throw asFilesFault(path, error, undefined);
-    }
+    const reading = readFromDisk(path, () => stat(path));
+    // Other errors mean that the path could not be checked, which must not be reported as missing.
+    return (await withFault(path, reading.catch(nullIfAbsent))) !== null;
   }
 
   async removeFolder(path: string): Promise<void> {
     if (!isStrictlyWithin(resolve(path), join(this.#stateDir, 'stacks')))
       throw new Fault('FILES_FAILED', `refusing to remove ${path}: it is not a stack folder`, { data: { path } });
-    try {
-      await rm(path, { recursive: true, force: true });
-    } catch (error) {
-      throw asFilesFault(path, error, undefined);
-    }
+    await withFault(path, rm(path, { recursive: true, force: true }));
   }
 }
 

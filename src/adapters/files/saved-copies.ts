@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { cp, type FileHandle, mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isAccessDenied, statEntry } from './folder-entries.ts';
+import { ignoreAccessDenied, statEntry } from './folder-entries.ts';
 import { inspectPaths } from './inspect-paths.ts';
 import { OpenFolder, PathBlockedError } from './open-folder.ts';
 import { checkPath, getBaseName, getParentPath } from './tree-paths.ts';
@@ -14,10 +14,8 @@ export async function copyToSaved(directory: string, path: string, saveTo: strin
   const [copy = null] = await inspectPaths(directory, [{ path }], async (_item, state) => {
     if (state.kind !== 'present' || !state.stats.isFile()) return null;
     const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-    const source = await open(state.location, flags).catch((error: unknown) =>
-      isAccessDenied(error) ? null : Promise.reject(error),
-    );
-    return source && writeCopy(source, path, saveTo).finally(() => source.close());
+    await using source = await open(state.location, flags).catch(ignoreAccessDenied);
+    return source && (await writeCopy(source, path, saveTo));
   });
   return copy;
 }
@@ -68,13 +66,9 @@ export async function moveWithin(directory: string, from: string, to: string): P
   checkPath(to);
   await inspectPaths(directory, [{ path: from }], async (_item, state) => {
     if (state.kind !== 'present') throw new PathBlockedError(from, `cannot be moved: it is ${state.kind}`);
-    const folder = (await OpenFolder.openBelow(directory, getParentPath(to), true))!;
-    try {
-      if ((await statEntry(folder, getBaseName(to))) !== null) throw new PathBlockedError(to, 'already exists');
-      await rename(state.location, folder.entryPath(getBaseName(to)));
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await using folder = (await OpenFolder.openBelow(directory, getParentPath(to), true))!;
+    if ((await statEntry(folder, getBaseName(to))) !== null) throw new PathBlockedError(to, 'already exists');
+    await rename(state.location, folder.entryPath(getBaseName(to)));
+    await folder.sync();
   });
 }

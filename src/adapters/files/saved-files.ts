@@ -103,16 +103,12 @@ export async function readFiles(roots: readonly FileRoot[]): Promise<SavedFiles>
 }
 
 async function readFound({ realPath, stats }: FoundFile): Promise<Buffer> {
-  const handle = await open(realPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  try {
-    // A folder above it may have become a link since the scan.
-    const { ino, dev } = await handle.stat();
-    const bytes = ino === stats.ino && dev === stats.dev ? await readUpTo(handle, MAX_ROOT_BYTES) : null;
-    if (bytes === null) throw new UnsavedRoot('changed while it was read');
-    return bytes;
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(realPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  // A folder above it may have become a link since the scan.
+  const { ino, dev } = await handle.stat();
+  const bytes = ino === stats.ino && dev === stats.dev ? await readUpTo(handle, MAX_ROOT_BYTES) : null;
+  if (bytes === null) throw new UnsavedRoot('changed while it was read');
+  return bytes;
 }
 
 /**

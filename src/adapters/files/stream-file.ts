@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { link, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
+import { syncFolder } from './fsync-directory.ts';
 import { WriteBehind } from './write-behind.ts';
 
 /** Throws USAGE if `path` exists and FILES_FAILED on a disk error. Errors from `source` are rethrown. */
@@ -30,8 +31,7 @@ export async function writeStreamAtomically(
     }
     // Unlike rename, link fails if the destination exists.
     await link(partialPath, path);
-    const folder = await open(dirname(path), 'r');
-    await folder.sync().finally(() => folder.close());
+    await syncFolder(dirname(path));
     return { sizeBytes };
   } catch (error) {
     const { code } = error as { code?: string };
@@ -47,13 +47,9 @@ export async function writeStreamAtomically(
 export async function* streamRegularFile(path: string): AsyncGenerator<Uint8Array> {
   try {
     // Without O_NONBLOCK, opening a named pipe would wait for a writer and could not be cancelled.
-    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-    try {
-      if (!(await file.stat()).isFile()) throw new Fault('FILES_FAILED', `${path} is not a regular file`);
-      yield* file.createReadStream({ highWaterMark: 1024 * 1024, autoClose: false }) as AsyncIterable<Uint8Array>;
-    } finally {
-      await file.close();
-    }
+    await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    if (!(await file.stat()).isFile()) throw new Fault('FILES_FAILED', `${path} is not a regular file`);
+    yield* file.createReadStream({ highWaterMark: 1024 * 1024, autoClose: false }) as AsyncIterable<Uint8Array>;
   } catch (error) {
     if (error instanceof Fault || typeof (error as { code?: string }).code !== 'string') throw error;
     throw new Fault('FILES_FAILED', `cannot read ${path}: ${getErrorMessage(error)}`, { cause: error });

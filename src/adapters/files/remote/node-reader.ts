@@ -1,11 +1,12 @@
 // Reads the file system of another host. Paths are the node's, and only "no such file" ever counts as missing.
 import { constants } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { computeBlobOid } from '../../../core/blob-oid.ts';
 import { type DiskSpace, toDiskSpace } from '../../../core/disk-space.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { HelperResult } from '../../docker/helper/helper-containers.ts';
 import { type TarEntry, unpackTar } from '../../docker/helper/tar-format.ts';
-import { hashBlob, MAX_READ_BYTES } from '../file-fingerprint.ts';
+import { MAX_READ_BYTES } from '../file-fingerprint.ts';
 import type { EntryStats, HashBlob } from '../folder-view.ts';
 import { createBatch } from './batch.ts';
 import { NODE_ROOT, type ReadSession } from './read-session.ts';
@@ -71,8 +72,7 @@ export class NodeReader {
    */
   readonly #hash = createBatch(async (files: readonly NodeFile[]) => {
     const ids = new Map<string, string>();
-    for await (const { path, content } of this.#fetchInChunks(files))
-      ids.set(path, hashBlob(content.length, [content]));
+    for await (const { path, content } of this.#fetchInChunks(files)) ids.set(path, computeBlobOid(content));
     return files.map(({ path }) => ids.get(NODE_ROOT + path) ?? null);
   });
 

@@ -11,7 +11,7 @@ import type {
   WalkOptions,
 } from '../../../ports/host-files.ts';
 import type { EntryStats } from '../folder-view.ts';
-import { getFileKind, toFileTimes, toHostFileStat } from '../host-files.ts';
+import { getFileKind, toHostEntry, toHostFileStat } from '../host-files.ts';
 import { getBaseName } from '../tree-paths.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { walkRemote } from './remote-view.ts';
@@ -70,15 +70,8 @@ export class RemoteHostFiles implements HostPaths {
     try {
       const root = await reader.resolve(path);
       if (root.stats === null) return;
-      const toEntry = (entry: string, stats: EntryStats): HostEntry => ({
-        path: entry,
-        kind: getFileKind(stats),
-        uid: Number(stats.uid),
-        mode: Number(stats.mode),
-        sizeBytes: Number(stats.size),
-        ...toFileTimes(stats),
-        blobId: () => reader.hash(join(root.path, entry), stats),
-      });
+      const toEntry = (entry: string, stats: EntryStats): HostEntry =>
+        toHostEntry(entry, stats, () => reader.hash(join(root.path, entry), stats));
       yield toEntry('', root.stats);
       if (root.stats.isDirectory())
         for await (const entry of walkRemote(reader, root.path, (below) => getBaseName(below) === '.git')) {

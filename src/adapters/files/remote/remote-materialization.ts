@@ -7,8 +7,8 @@ import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../../core
 import type { Files, FileToWrite, NumericUser, Written } from '../../../ports/files.ts';
 import { HELPER_TMP } from '../../docker/helper/helper-containers.ts';
 import { packTar, type TarEntry } from '../../docker/helper/tar-format.ts';
-import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from '../file-fingerprint.ts';
-import { type PlannedWrite, planFiles } from '../file-plan.ts';
+import { formatFileRecord, hasKind, isUnchanged } from '../file-fingerprint.ts';
+import { applyChanges, CHANGED_CONCURRENTLY, type PlannedWrite, planFiles } from '../file-plan.ts';
 import { PathBlockedError } from '../open-folder.ts';
 import { permissionsFor } from '../permissions.ts';
 import { getBaseName, getParentPath, groupByFolder, isObstacle, parseLinkTarget } from '../tree-paths.ts';
@@ -29,7 +29,6 @@ import {
   restoreOnFailure,
 } from './write-steps.ts';
 
-const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
 const FILES_PER_STEP = 200;
 const MAX_UPLOAD_BYTES = 16 * 1024 * 1024;
 
@@ -82,12 +81,7 @@ export class RemoteMaterialization {
       await this.#createMountFolders();
       return this.#written;
     } catch (error) {
-      if (this.#changed.size > 0 && !this.#isOutcomeUnknown) {
-        const records = Object.entries({ ...before, ...Object.fromEntries(this.#changed) });
-        onPartialWrite?.(
-          Object.fromEntries(records.filter((record): record is [string, string] => record[1] !== null)),
-        );
-      }
+      if (this.#changed.size > 0 && !this.#isOutcomeUnknown) onPartialWrite?.(applyChanges(before, this.#changed));
       throw error;
     }
   }
@@ -302,11 +296,7 @@ export class RemoteMaterialization {
         const known = parseLine(before[path]!);
         if (state.kind !== 'present' || !isWrittenByWindlass(known) || !hasKind(state.stats, known.mode)) return;
         const { location, stats } = state;
-        if (
-          known.facts !== getFileFingerprint(stats) &&
-          !(await hasContent(location, stats, known.oid, known, this.#view.hash))
-        )
-          return;
+        if (!(await isUnchanged(location, stats, known, this.#view.hash))) return;
         const name = getBaseName(path);
         steps.set(path, {
           folder: getParentPath(path),

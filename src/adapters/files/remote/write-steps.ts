@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { NumericUser } from '../../../ports/files.ts';
 import { HELPER_TMP } from '../../docker/helper/helper-containers.ts';
-import { PathBlockedError } from '../open-folder.ts';
+import { describeNonFolder, PathBlockedError } from '../open-folder.ts';
 import { getBaseName, getParentPath } from '../tree-paths.ts';
 import { listPathChain } from './node-reader.ts';
 import {
@@ -75,12 +75,7 @@ export async function listMissingFolders(view: RemoteView, path: string): Promis
     const state = states[index]!;
     if (state.kind !== 'present') return true;
     if (state.stats.isDirectory()) return false;
-    throw new PathBlockedError(
-      folder,
-      state.stats.isSymbolicLink()
-        ? 'is a symbolic link where git has a folder, and Windlass does not follow links'
-        : 'is not a folder, but git has files below this path',
-    );
+    throw new PathBlockedError(folder, describeNonFolder(state.stats.isSymbolicLink()));
   });
 }
 
