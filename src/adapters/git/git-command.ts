@@ -6,6 +6,7 @@ import { unescape as decodePercents } from 'node:querystring';
 import { Fault } from '../../core/fault.ts';
 import { addExemptHost } from '../http/proxy.ts';
 import { redactor } from '../process/redact.ts';
+import type { ProgramInput } from '../process/run.ts';
 import type { SourceAddress } from './source-address.ts';
 
 /** Credentials reach git through its environment, never through arguments, URLs or configuration files. */
@@ -205,6 +206,12 @@ export function buildMirrorArguments(mirrorDir: string): readonly string[] {
     'pack.windowMemory=64m',
   ];
   return ['--no-pager', `--git-dir=${mirrorDir}`, ...settings.flatMap((setting) => ['-c', setting])];
+}
+
+/** Builds a git command that works on the mirror alone, without the network. */
+export function buildMirrorCommand(mirrorDir: string, args: readonly string[]): ProgramInput {
+  const env = buildGitEnvironment(mirrorDir);
+  return { program: 'git', args: [...buildMirrorArguments(mirrorDir), ...args], cwd: mirrorDir, env };
 }
 
 export interface FetchExtras {

@@ -1,7 +1,7 @@
 // Maps git's error output to Faults. The first matching rule wins, and without one the output is shown as it came.
 
 import { Fault, type FaultCode, getErrorMessage } from '../../core/fault.ts';
-import { hasWording, matchWording, type Wording } from '../../core/wording.ts';
+import { hasWording, type Wording } from '../../core/wording.ts';
 import { ProcessError } from '../process/run.ts';
 import { SSH_WORDINGS } from '../process/ssh-wordings.ts';
 import { GIT_WORDINGS } from './git-wordings.ts';
@@ -86,28 +86,6 @@ const ERROR_RULES: readonly ErrorRule[] = [
     summary: 'cannot reach the source; check its address and the network',
   },
 ];
-
-export function isRedirect(stderr: string): boolean {
-  return hasWording(GIT_WORDINGS.redirect, stderr);
-}
-
-/** Detects a lock that another process holds briefly, so the fetch can be retried. */
-export function isLockContention(stderr: string): boolean {
-  return hasWording(GIT_WORDINGS.lockHeld, stderr);
-}
-
-/** Detects a fetch from a shallow repository, which exits with 0 without updating the ref. */
-export function isShallowRejection(stderr: string): boolean {
-  return hasWording(GIT_WORDINGS.shallowRoots, stderr);
-}
-
-/**
- * Returns the ID of a commit or tag with a header error that fsck cannot be configured to ignore. Such an object in
- * history must not block the fetch; the parsers reject it if it is ever used.
- */
-export function findMalformedHeaderOid(stderr: string): string | null {
-  return matchWording(GIT_WORDINGS.malformedHeader, stderr)?.[1] ?? null;
-}
 
 /** `stderr` is redacted already. */
 export function toFetchFault(source: string, stderr: string): Fault {

@@ -1,6 +1,5 @@
 // The Source port on a bare git mirror of one ref. A fetched commit becomes the tip only after it is validated.
 
-import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -21,15 +20,14 @@ import { ClientFetcher } from './fetch/client-fetch.ts';
 import { CoalescedCall } from './fetch/coalesced-call.ts';
 import { fetchInProcess, type InProcessFetchInput, listRefsInProcess } from './fetch/in-process-fetch.ts';
 import { Remote } from './fetch/remote.ts';
-import { buildGitEnvironment, buildListRefsArguments, type Credentials, writeGlobalConfig } from './git-command.ts';
-import { toFetchFault, toGitProcessFault } from './git-fault.ts';
+import { buildGitEnvironment, type Credentials, writeGlobalConfig } from './git-command.ts';
+import { toGitProcessFault } from './git-fault.ts';
 import { MAX_COMMIT_BYTES, MAX_OUTPUT_BYTES, MirrorHistory } from './history.ts';
 import { FETCHED_REF, Mirror, PIN_REFS, PREVIOUS_REF, TIP_REF } from './mirror.ts';
 import { CatFileReader } from './objects/cat-file-reader.ts';
 import { InProcessReader } from './objects/in-process-reader.ts';
-import { type ObjectReader, requireOid } from './objects/object-reader.ts';
+import { type ObjectReader, readBlob, requireOid } from './objects/object-reader.ts';
 import { streamBlobs } from './objects/stream-blobs.ts';
-import { TreeReader } from './objects/tree-reader.ts';
 import { findRepository, readRef, writeRef } from './ref-files.ts';
 import { parseAddress, type SourceAddress } from './source-address.ts';
 import type { SubmoduleStore } from './submodules/submodule-store.ts';
@@ -37,7 +35,6 @@ import {
   chooseRef,
   findKnownRef,
   listCandidates,
-  parseRemoteRefs,
   type RefHints,
   type RemoteRefs,
   refuseRenamedTag,
@@ -86,7 +83,6 @@ export interface SourceOptions extends RefHints {
 }
 
 const MAX_TAG_DEPTH = 5;
-const MAX_CACHED_LISTINGS = 4;
 const PIN_NAME = /^(?!.*\.\.)(?!.*\.lock$)[A-Za-z0-9_][A-Za-z0-9._@-]{0,199}(?<!\.)$/;
 
 /** Throws USAGE for an invalid URL or ref. The mirror is not opened until the first call. */
@@ -110,12 +106,10 @@ class GitSource implements Source {
   readonly #programs: Programs;
   readonly #mirror: Mirror;
   readonly #fetches = new CoalescedCall((signal) => this.#fetchOnce(signal));
-  readonly #listings = new Map<string, Listing>();
   readonly #closing = new AbortController();
   #ready: Promise<OpenedMirror> | null = null;
   /** The ref's last value and the commit that it resolved to. They differ for an annotated tag. */
   #accepted: { readonly raw: string; readonly tip: string } | null = null;
-  readonly #listingLock = new Semaphore(1);
 
   constructor(options: SourceOptions, address: SourceAddress) {
     this.#options = options;
@@ -191,10 +185,7 @@ class GitSource implements Source {
   }
 
   async list(commit: string): Promise<Listing> {
-    const cached = this.#listings.get(commit);
-    if (cached !== undefined) return cached;
-    // Listings run one at a time. Concurrent ones would load the same trees twice and evict each other's cache entries.
-    return this.#listingLock.run(() => this.#list(commit));
+    return (await this.#open()).history.listFiles(commit);
   }
 
   async submodule(pin: SubmodulePin, waitMs?: number): Promise<Listing | null> {
@@ -202,15 +193,9 @@ class GitSource implements Source {
   }
 
   blob(oid: string, maxBytes: number): Promise<Uint8Array> {
-    const readOwn = (): Promise<Uint8Array> => this.#readBlob(oid, maxBytes);
+    const readOwn = async (): Promise<Uint8Array> =>
+      readBlob((await this.#open()).reader, oid, Math.min(maxBytes, this.#limits.blobBytes));
     return this.#options.submodules?.blob(oid, maxBytes, readOwn) ?? readOwn();
-  }
-
-  async #readBlob(oid: string, maxBytes: number): Promise<Uint8Array> {
-    const { reader } = await this.#open();
-    const { type, bytes } = await reader.read(requireOid(oid), Math.min(maxBytes, this.#limits.blobBytes));
-    if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
-    return bytes;
   }
 
   async *streamBlobs(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> {
@@ -306,7 +291,7 @@ class GitSource implements Source {
       deadlineMs: this.#limits.fetchMs,
       signal: this.#closing.signal,
     });
-    return { hasClient, reader, history, trees: new TreeReader(reader) };
+    return { hasClient, reader, history };
   }
 
   async #findClient(): Promise<boolean> {
@@ -371,18 +356,12 @@ class GitSource implements Source {
   async #listRefs(patterns: readonly string[], signal: AbortSignal): Promise<RemoteRefs> {
     const { hasClient } = await this.#open();
     if (!hasClient) return listRefsInProcess(await this.#prepareInProcess(signal));
-    const { exitCode, stdout, stderr } = await this.#remote
-      .run((address) => buildListRefsArguments(this.#mirror.dir, address, patterns), {
-        deadlineMs: this.#limits.fetchMs,
-        maxOutputBytes: MAX_OUTPUT_BYTES,
-        signal,
-        onStart: (pid) => void this.#mirror.recordChild(pid).catch(() => {}),
-      })
-      .catch((error: unknown) => {
-        throw toGitProcessFault(this.spec.name, error);
-      });
-    if (exitCode !== 0) throw toFetchFault(this.spec.name, stderr);
-    return parseRemoteRefs(stdout);
+    return this.#remote.listRefs(this.spec.name, patterns, {
+      deadlineMs: this.#limits.fetchMs,
+      maxOutputBytes: MAX_OUTPUT_BYTES,
+      signal,
+      onStart: (pid) => void this.#mirror.recordChild(pid).catch(() => {}),
+    });
   }
 
   /**
@@ -479,28 +458,12 @@ class GitSource implements Source {
     await writeRef(this.#mirror.dir, TIP_REF, oid);
     return oid;
   }
-
-  // --- reading
-
-  async #list(commit: string): Promise<Listing> {
-    const { trees } = await this.#open();
-    const { tree } = await this.commit(commit);
-    trees.trim();
-    const listing = await trees.list(commit, tree);
-    for (const oldest of this.#listings.keys()) {
-      if (this.#listings.size < MAX_CACHED_LISTINGS) break;
-      this.#listings.delete(oldest);
-    }
-    this.#listings.set(commit, listing);
-    return listing;
-  }
 }
 
 interface OpenedMirror {
   readonly hasClient: boolean;
   readonly reader: ObjectReader;
   readonly history: MirrorHistory;
-  readonly trees: TreeReader;
 }
 
 function createDeadlineSignal(source: string, ms: number): AbortSignal {

@@ -1,22 +1,26 @@
-// Answers questions about the mirror's commits, ancestry and tags. Long history walks are left to the git client.
+// Answers questions about the mirror's commits, their files, ancestry and tags. Long walks are left to the git client.
 
+import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
+import type { Listing } from '../../core/state/listing.ts';
 import { hasWording } from '../../core/wording.ts';
 import type { FileChange } from '../../ports/clone.ts';
 import type { CommitFacts, ListedTag, MirroredTag, SignedObject } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from './folder-history.ts';
-import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
+import { buildMirrorCommand } from './git-command.ts';
 import { toGitProcessFault } from './git-fault.ts';
 import { GIT_WORDINGS } from './git-wordings.ts';
 import { TAG_REFS } from './mirror.ts';
 import { isOid, type ObjectReader, requireOid } from './objects/object-reader.ts';
 import { parseCommitFacts, parseParentsLeniently } from './objects/parse-commit.ts';
+import { TreeReader } from './objects/tree-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from './tag-listing.ts';
 
 export const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
 const MAX_TAGS = 10_000;
 const MAX_CACHED_HISTORIES = 8;
+const MAX_CACHED_LISTINGS = 4;
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 /** The number of ancestors to walk in process before asking git. A push rarely adds more than a few commits. */
 const MAX_WALK_WITH_CLIENT = 300;
@@ -39,9 +43,13 @@ export class MirrorHistory {
   readonly #options: HistoryOptions;
   readonly #commits = new Map<string, CommitFacts>();
   readonly #changes = new Map<string, readonly FileChange[]>();
+  readonly #listings = new Map<string, Listing>();
+  readonly #listingLock = new Semaphore(1);
+  readonly #trees: TreeReader;
 
   constructor(options: HistoryOptions) {
     this.#options = options;
+    this.#trees = new TreeReader(options.reader);
   }
 
   async commit(id: string): Promise<CommitFacts> {
@@ -51,6 +59,20 @@ export class MirrorHistory {
     if (this.#commits.size > 1_000) this.#commits.clear();
     this.#commits.set(id, facts);
     return facts;
+  }
+
+  async listFiles(commit: string): Promise<Listing> {
+    const cached = this.#listings.get(commit);
+    if (cached !== undefined) return cached;
+    // Listings run one at a time. Concurrent ones would load the same trees twice and evict each other's cache entries.
+    return this.#listingLock.run(async () => {
+      const { tree } = await this.commit(commit);
+      this.#trees.trim();
+      const listing = await this.#trees.list(commit, tree);
+      if (this.#listings.size >= MAX_CACHED_LISTINGS) this.#listings.delete(this.#listings.keys().next().value!);
+      this.#listings.set(commit, listing);
+      return listing;
+    });
   }
 
   async object(oid: string): Promise<SignedObject> {
@@ -227,16 +249,8 @@ export class MirrorHistory {
 
   #runGit(args: readonly string[], input = ''): Promise<RunOutput> {
     const { name, mirrorDir, run, deadlineMs, signal } = this.#options;
-    return run({
-      program: 'git',
-      args: [...buildMirrorArguments(mirrorDir), ...args],
-      cwd: mirrorDir,
-      env: buildGitEnvironment(mirrorDir),
-      input,
-      deadlineMs,
-      maxOutputBytes: MAX_OUTPUT_BYTES,
-      signal,
-    }).catch((error: unknown) => {
+    const command = buildMirrorCommand(mirrorDir, args);
+    return run({ ...command, input, deadlineMs, maxOutputBytes: MAX_OUTPUT_BYTES, signal }).catch((error: unknown) => {
       throw toGitProcessFault(name, error);
     });
   }

@@ -1,6 +1,7 @@
 // Creates the bare mirror repository, records which processes use it and cleans up after those that crashed.
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { parseJsonMap } from '../../core/json.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { getProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, parseIdentity } from '../process/identity.ts';
 import { signalGroup } from '../process/process-group.ts';
@@ -183,14 +184,6 @@ export class Mirror {
 }
 
 async function readOwnerFile(path: string): Promise<{ self: ProcessIdentity | null; child: ProcessIdentity | null }> {
-  try {
-    const owner: unknown = JSON.parse(await readFile(path, 'utf8'));
-    if (typeof owner !== 'object' || owner === null) return { self: null, child: null };
-    return {
-      self: 'self' in owner ? parseIdentity(owner.self) : null,
-      child: 'child' in owner ? parseIdentity(owner.child) : null,
-    };
-  } catch {
-    return { self: null, child: null };
-  }
+  const owner = parseJsonMap(await readFile(path, 'utf8').catch(() => ''));
+  return { self: parseIdentity(owner?.['self']), child: parseIdentity(owner?.['child']) };
 }

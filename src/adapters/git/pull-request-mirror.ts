@@ -4,38 +4,28 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
-import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
 import { READ_ONLY_METHODS, type Source } from '../../ports/source.ts';
 import type { Programs } from '../process/run.ts';
 import { ClientFetcher } from './fetch/client-fetch.ts';
 import { Remote } from './fetch/remote.ts';
-import {
-  buildGitEnvironment,
-  buildListRefsArguments,
-  buildMirrorArguments,
-  type Credentials,
-  writeGlobalConfig,
-} from './git-command.ts';
-import { toFetchFault, toGitProcessFault } from './git-fault.ts';
+import { buildMirrorCommand, type Credentials, writeGlobalConfig } from './git-command.ts';
+import { toGitProcessFault } from './git-fault.ts';
 import { DEFAULT_SOURCE_LIMITS } from './git-source.ts';
 import { MirrorHistory } from './history.ts';
 import { Mirror } from './mirror.ts';
 import { CatFileReader } from './objects/cat-file-reader.ts';
-import { isOid, requireOid } from './objects/object-reader.ts';
-import { TreeReader } from './objects/tree-reader.ts';
+import { isOid, readBlob, requireOid } from './objects/object-reader.ts';
 import { replaceFile } from './ref-files.ts';
 import { parseAddress } from './source-address.ts';
 import type { SubmoduleStore } from './submodules/submodule-store.ts';
-import { parseRemoteRefs } from './tracked-ref.ts';
 
 const MIB = 1024 * 1024;
 /** The most that one pull request may add to the tracked branch. */
 const MAX_FETCH_BYTES = 64 * MIB;
 const MAX_TOTAL_BYTES = 512 * MIB;
 const DEADLINE_MS = 2 * 60_000;
-const MAX_CACHED_LISTINGS = 4;
 /**
  * The ref names that may be fetched. A name comes from the forge, and git must not read it as a pattern or as a second
  * refspec.
@@ -63,8 +53,6 @@ interface Repository {
   readonly fetcher: ClientFetcher;
   readonly reader: CatFileReader;
   readonly history: MirrorHistory;
-  readonly trees: TreeReader;
-  readonly listings: Map<string, Listing>;
   readonly submodules: SubmoduleStore | undefined;
   readonly closing: AbortController;
 }
@@ -88,15 +76,12 @@ export class GitPullRequestMirror implements PullRequestMirror {
       descends: async (descendant, ancestor) => (await this.#open()).history.descends(descendant, ancestor),
       commitsSince: async (tip, without, limit) => (await this.#open()).history.commitsSince(tip, without, limit),
       history: async (commit, folder) => (await this.#open()).history.listChanges(commit, folder),
-      list: (commit) => this.#list(commit),
+      list: async (commit) => (await this.#open()).history.listFiles(commit),
       submodule: async (pin) => (await this.#open()).submodules?.list(pin) ?? null,
       blob: async (oid, maxBytes) => {
         const { reader, submodules } = await this.#open();
-        const readOwn = async (): Promise<Uint8Array> => {
-          const { type, bytes } = await reader.read(oid, Math.min(maxBytes, DEFAULT_SOURCE_LIMITS.blobBytes));
-          if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
-          return bytes;
-        };
+        const readOwn = (): Promise<Uint8Array> =>
+          readBlob(reader, oid, Math.min(maxBytes, DEFAULT_SOURCE_LIMITS.blobBytes));
         return submodules?.blob(oid, maxBytes, readOwn) ?? readOwn();
       },
       object: async (oid) => (await this.#open()).history.object(oid),
@@ -119,31 +104,18 @@ export class GitPullRequestMirror implements PullRequestMirror {
 
   /** Returns those of the full refs that the source has. */
   async findRefs(refs: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
-    const { mirrorDir, upstream } = this.#options;
     const { remote } = await this.#open();
     const limits = { deadlineMs: DEADLINE_MS, maxOutputBytes: MIB, signal };
-    const { exitCode, stdout, stderr } = await remote
-      .run((address) => buildListRefsArguments(mirrorDir, address, refs), limits)
-      .catch((error: unknown) => {
-        throw toGitProcessFault(upstream.spec.name, error);
-      });
-    if (exitCode !== 0) throw toFetchFault(upstream.spec.name, stderr);
-    const { names } = parseRemoteRefs(stdout);
+    const { names } = await remote.listRefs(this.#options.upstream.spec.name, refs, limits);
     return refs.filter((ref) => names.includes(ref));
   }
 
   async findMergeBase(a: string, b: string, signal: AbortSignal): Promise<string | null> {
     const { mirrorDir, programs, upstream } = this.#options;
     await this.#open();
+    const command = buildMirrorCommand(mirrorDir, ['merge-base', requireOid(a), requireOid(b)]);
     const { exitCode, stdout, stderr } = await programs
-      .run({
-        program: 'git',
-        args: [...buildMirrorArguments(mirrorDir), 'merge-base', requireOid(a), requireOid(b)],
-        cwd: mirrorDir,
-        env: buildGitEnvironment(mirrorDir),
-        deadlineMs: DEADLINE_MS,
-        signal,
-      })
+      .run({ ...command, deadlineMs: DEADLINE_MS, signal })
       .catch((error: unknown) => {
         throw toGitProcessFault(upstream.spec.name, error);
       });
@@ -197,8 +169,6 @@ export class GitPullRequestMirror implements PullRequestMirror {
       remote,
       reader,
       closing,
-      trees: new TreeReader(reader),
-      listings: new Map(),
       submodules: this.#options.submodules?.borrow(join(mirrorDir, 'submodules'), fetchBytes, DEADLINE_MS),
       history: new MirrorHistory({ name, mirrorDir, reader, hasClient: true, run, deadlineMs: DEADLINE_MS, signal }),
       fetcher: new ClientFetcher(mirror, {
@@ -225,17 +195,5 @@ export class GitPullRequestMirror implements PullRequestMirror {
     for (const name of await readdir(folder, { recursive: true }))
       if (name.includes('objects/pack/')) bytes += (await stat(join(folder, name)).catch(() => null))?.size ?? 0;
     return bytes;
-  }
-
-  async #list(commit: string): Promise<Listing> {
-    const { trees, history, listings } = await this.#open();
-    const cached = listings.get(commit);
-    if (cached) return cached;
-    const { tree } = await history.commit(commit);
-    trees.trim();
-    const listing = await trees.list(commit, tree);
-    if (listings.size >= MAX_CACHED_LISTINGS) listings.delete(listings.keys().next().value!);
-    listings.set(commit, listing);
-    return listing;
   }
 }

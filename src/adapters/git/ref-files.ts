@@ -1,6 +1,6 @@
 // Reads and writes loose and packed refs directly, so that polling a local repository needs no subprocess.
 import { randomBytes } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isOid } from './objects/object-reader.ts';
@@ -87,11 +87,6 @@ export async function writeRef(gitDir: string, ref: string, oid: string): Promis
   await rename(`${path}.lock`, path);
 }
 
-/** Removes the ref's loose file. An entry in packed-refs is not affected. */
-export async function removeLooseRef(gitDir: string, ref: string): Promise<void> {
-  await rm(join(gitDir, ref), { force: true });
-}
-
 /**
  * Removes the loose refs that hold no object ID. A power cut can leave a new ref file empty or filled with zeros, and
  * git then refuses every fetch. The next fetch writes such a ref again.
@@ -142,15 +137,13 @@ async function lockRef(path: string) {
 }
 
 async function readSmallFile(path: string): Promise<string | null> {
-  const file = await open(path, 'r').catch(() => null);
+  await using file = await open(path, 'r').catch(() => null);
   if (file === null) return null;
   try {
     const { bytesRead, buffer } = await file.read(Buffer.alloc(MAX_REF_BYTES), 0, MAX_REF_BYTES, 0);
     return buffer.toString('utf8', 0, bytesRead);
   } catch {
     return null;
-  } finally {
-    await file.close();
   }
 }
 
@@ -158,12 +151,6 @@ async function readSmallFile(path: string): Promise<string | null> {
 export async function replaceFile(path: string, text: string): Promise<void> {
   if (!isAbsolute(path)) throw new Error(`${path} is not absolute`);
   const temporary = `${path}.${randomBytes(6).toString('hex')}.new`;
-  const file = await open(temporary, 'wx', 0o600);
-  try {
-    await file.writeFile(text);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await writeFile(temporary, text, { flag: 'wx', mode: 0o600, flush: true });
   await rename(temporary, path);
 }

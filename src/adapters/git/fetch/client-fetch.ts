@@ -2,19 +2,15 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { hasWording, matchWording } from '../../../core/wording.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Run } from '../../process/run.ts';
-import { buildFetchArguments, buildGitEnvironment, buildMirrorArguments, type FetchExtras } from '../git-command.ts';
-import {
-  findMalformedHeaderOid,
-  isLockContention,
-  isShallowRejection,
-  toFetchFault,
-  toGitProcessFault,
-} from '../git-fault.ts';
+import { buildFetchArguments, buildMirrorCommand, type FetchExtras } from '../git-command.ts';
+import { toFetchFault, toGitProcessFault } from '../git-fault.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 import { FETCHED_REF, type Mirror, TAG_REFS } from '../mirror.ts';
 import { isOid } from '../objects/object-reader.ts';
-import { removeLooseRef, replaceFile, writeRef } from '../ref-files.ts';
+import { replaceFile, writeRef } from '../ref-files.ts';
 import type { Remote } from './remote.ts';
 
 const TAG_REFSPEC = `+refs/tags/windlass/*:${TAG_REFS}*`;
@@ -111,12 +107,15 @@ export class ClientFetcher {
         },
       );
       // Git exits with 0 when it refuses to update the ref from a shallow repository.
-      if (exitCode === 0 && !isShallowRejection(stderr)) return;
-      if (isLockContention(stderr) && tries < LOCK_TRIES) {
+      if (exitCode === 0 && !hasWording(GIT_WORDINGS.shallowRoots, stderr)) return;
+      // Another process holds such a lock only briefly.
+      if (hasWording(GIT_WORDINGS.lockHeld, stderr) && tries < LOCK_TRIES) {
         await this.#options.clock.sleep(tries * 50, signal);
         continue;
       }
-      if (await this.#skipInFsck(findMalformedHeaderOid(stderr))) continue;
+      // fsck cannot be configured to ignore some errors in the header of a commit or tag. Such an object in history must
+      // not block the fetch; the parsers reject it if it is ever used.
+      if (await this.#skipInFsck(matchWording(GIT_WORDINGS.malformedHeader, stderr)?.[1] ?? null)) continue;
       throw toFetchFault(name, stderr);
     }
   }
@@ -138,7 +137,7 @@ export class ClientFetcher {
 
   async #undoFetch(previous: string | null): Promise<void> {
     if (previous !== null) await writeRef(this.#mirror.dir, FETCHED_REF, previous);
-    else await removeLooseRef(this.#mirror.dir, FETCHED_REF);
+    else await rm(join(this.#mirror.dir, FETCHED_REF), { force: true });
   }
 
   #createTooLargeFault(): Fault {
@@ -156,10 +155,7 @@ export class ClientFetcher {
     this.#isGcRunning = true;
     this.#gc = this.#options
       .run({
-        program: 'git',
-        args: [...buildMirrorArguments(dir), 'gc', '--quiet', '--prune=2.weeks.ago'],
-        cwd: dir,
-        env: buildGitEnvironment(dir),
+        ...buildMirrorCommand(dir, ['gc', '--quiet', '--prune=2.weeks.ago']),
         deadlineMs: GC_DEADLINE_MS,
         signal: this.#options.closing,
       })

@@ -1,5 +1,6 @@
 // Runs git commands against the remote with its credentials. Git would send an Authorization header to any redirect target, so its own
 // redirects are off when there is one, and this class follows those that stay within the origin.
+import { hasWording } from '../../../core/wording.ts';
 import type { Run, RunInput, RunOutput } from '../../process/run.ts';
 import {
   buildFetchEnvironment,
@@ -7,8 +8,10 @@ import {
   type Credentials,
   readNetworkEnvironment,
 } from '../git-command.ts';
-import { isRedirect, toFetchFault } from '../git-fault.ts';
+import { toFetchFault, toGitProcessFault } from '../git-fault.ts';
+import { GIT_WORDINGS } from '../git-wordings.ts';
 import type { SourceAddress } from '../source-address.ts';
+import { parseRemoteRefs, type RemoteRefs } from '../tracked-ref.ts';
 
 const MAX_REDIRECTS = 3;
 const DISCOVERY_PATH = '/info/refs';
@@ -23,6 +26,7 @@ export interface RemoteOptions {
   readonly mayRedirectTo?: (url: string) => boolean;
 }
 
+type Limits = Pick<RunInput, 'deadlineMs' | 'signal' | 'onStart' | 'maxOutputBytes'>;
 type BuildArguments = (address: SourceAddress) => readonly string[];
 
 export class Remote {
@@ -41,10 +45,17 @@ export class Remote {
     return { ...(address.kind === 'http' ? address.login : {}), ...(await credentials?.()) };
   }
 
-  async run(
-    buildArguments: BuildArguments,
-    input: Pick<RunInput, 'deadlineMs' | 'signal' | 'onStart' | 'maxOutputBytes'>,
-  ): Promise<RunOutput> {
+  /** Lists the refs that match `patterns`. `source` is the source's name, for messages. */
+  async listRefs(source: string, patterns: readonly string[], limits: Limits): Promise<RemoteRefs> {
+    const list: BuildArguments = (address) => buildListRefsArguments(this.#options.mirrorDir, address, patterns);
+    const { exitCode, stdout, stderr } = await this.run(list, limits).catch((error: unknown) => {
+      throw toGitProcessFault(source, error);
+    });
+    if (exitCode !== 0) throw toFetchFault(source, stderr);
+    return parseRemoteRefs(stdout);
+  }
+
+  async run(buildArguments: BuildArguments, input: Limits): Promise<RunOutput> {
     const { mirrorDir, mayRedirectTo, network = readNetworkEnvironment() } = this.#options;
     const until = performance.now() + input.deadlineMs;
     let credentials = await this.readCredentials();
@@ -68,7 +79,7 @@ export class Remote {
         credentials = {};
         continue;
       }
-      if (!isRedirect(result.stderr) || ++redirects > MAX_REDIRECTS) return result;
+      if (!hasWording(GIT_WORDINGS.redirect, result.stderr) || ++redirects > MAX_REDIRECTS) return result;
       // Only git's trace shows the target. Asking git keeps the proxy and certificate settings the same as for the fetch.
       const trace = await runGit(buildListRefsArguments(mirrorDir, address, ['HEAD']), {
         GIT_TRACE_CURL: '1',

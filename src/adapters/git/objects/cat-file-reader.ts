@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type { ProgramInput, Programs, StreamedChild } from '../../process/run.ts';
-import { buildGitEnvironment, buildMirrorArguments } from '../git-command.ts';
+import { buildMirrorCommand } from '../git-command.ts';
 import { BatchParser, type BatchResponse } from './batch-parser.ts';
 import {
   createDamagedObjectFault,
@@ -30,24 +30,13 @@ interface PendingRead {
   attempts: number;
 }
 
-interface Session {
-  readonly child: Promise<StreamedChild>;
-}
+type Session = Promise<StreamedChild>;
 
 export function buildReadCommand(gitDir: string, args: readonly string[]): ProgramInput {
-  return {
-    program: 'git',
-    args: [...buildMirrorArguments(gitDir), ...args],
-    cwd: gitDir,
-    // `trust verify` reads untrusted repositories, which must not supply global settings or trigger a fetch.
-    env: {
-      ...buildGitEnvironment(gitDir),
-      HOME: '/dev/null',
-      GIT_CONFIG_GLOBAL: '/dev/null',
-      GIT_ALLOW_PROTOCOL: '',
-    },
-    graceMs: 500,
-  };
+  const command = buildMirrorCommand(gitDir, args);
+  // `trust verify` reads untrusted repositories, which must not supply global settings or trigger a fetch.
+  const env = { ...command.env, HOME: '/dev/null', GIT_CONFIG_GLOBAL: '/dev/null', GIT_ALLOW_PROTOCOL: '' };
+  return { ...command, env, graceMs: 500 };
 }
 
 export class CatFileReader implements ObjectReader {
@@ -89,7 +78,7 @@ export class CatFileReader implements ObjectReader {
     clearTimeout(this.#idleTimer);
     this.#session ??= this.#start();
     const session = this.#session;
-    session.child.then(
+    session.then(
       (child) => {
         // Git exited before this read was queued, so it was not retried with the others.
         if (this.#session !== session) return this.#retry(request);
@@ -114,9 +103,7 @@ export class CatFileReader implements ObjectReader {
           `git exited repeatedly while reading object ${oid} from the mirror ${this.#gitDir}; unless another process is killing git, the mirror is damaged: stop Windlass and remove that folder to fetch it again`,
         ),
       );
-    else {
-      this.#send(request);
-    }
+    else this.#send(request);
   }
 
   #start(): Session {
@@ -125,11 +112,11 @@ export class CatFileReader implements ObjectReader {
       (response) => this.#handleResponse(response),
       () => void this.#stop(),
     );
-    const session: Session = { child: this.#spawn(parser) };
+    const session = this.#spawn(parser);
     const onExit = (): void => {
       if (this.#session === session) this.#dropSession();
     };
-    session.child.then(
+    session.then(
       (child) => child.exited.then(onExit),
       () => {},
     );
@@ -178,7 +165,7 @@ export class CatFileReader implements ObjectReader {
     const session = this.#session;
     if (session === null) return;
     this.#dropSession();
-    const child = await session.child.catch(() => null);
+    const child = await session.catch(() => null);
     // Git exits when its input closes. The kill covers a process that hangs.
     child?.stdin.end();
     await child?.kill();

@@ -40,6 +40,13 @@ export function requireOid(text: string): string {
   return text;
 }
 
+/** Throws GIT_REFUSED for an object of another type. */
+export async function readBlob(reader: ObjectReader, oid: string, maxBytes: number): Promise<Uint8Array> {
+  const { type, bytes } = await reader.read(oid, maxBytes);
+  if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
+  return bytes;
+}
+
 export function createMissingObjectFault(oid: string): Fault {
   return new Fault('GIT_OBJECT_MISSING', `the mirror has no object ${oid}`, { data: { oid } });
 }

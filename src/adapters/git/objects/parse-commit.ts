@@ -12,11 +12,8 @@ export function parseCommitFacts(id: string, bytes: Uint8Array): CommitFacts {
   const header = buffer.toString('utf8', 0, headerEnd < 0 ? buffer.length : headerEnd);
   const lines = header.split('\n');
   const tree = /^tree ([0-9a-f]{40})$/.exec(lines[0] ?? '')?.[1];
-  if (tree === undefined || lines.slice(1).some((line) => line.startsWith('tree '))) {
-    throw new Fault('GIT_REFUSED', `commit ${id.slice(0, 12)} must have exactly one valid tree header`, {
-      data: { oid: id },
-    });
-  }
+  if (tree === undefined || lines.slice(1).some((line) => line.startsWith('tree ')))
+    throw createCommitFault(id, 'must have exactly one valid tree header');
   const parents = readParents(id, lines);
   const otherHeaders = lines.slice(1 + parents.length);
   const author = otherHeaders.find((line) => line.startsWith('author '))?.slice('author '.length) ?? '';
@@ -32,22 +29,20 @@ export function parseCommitFacts(id: string, bytes: Uint8Array): CommitFacts {
   };
 }
 
+const createCommitFault = (id: string, problem: string): Fault =>
+  new Fault('GIT_REFUSED', `commit ${id.slice(0, 12)} ${problem}`, { data: { oid: id } });
+
 function readParents(id: string, lines: readonly string[]): readonly string[] {
   const parents: string[] = [];
   for (const line of lines.slice(1)) {
     if (!line.startsWith('parent ')) break;
     const parent = /^parent ([0-9a-f]{40})$/.exec(line)?.[1];
-    if (parent === undefined) {
-      throw new Fault('GIT_REFUSED', `commit ${id.slice(0, 12)} has an invalid parent ID`, {
-        data: { oid: id },
-      });
-    }
+    if (parent === undefined) throw createCommitFault(id, 'has an invalid parent ID');
     parents.push(parent);
   }
   // Git ignores parent headers further down, but other parsers may not, so such a commit is ambiguous.
-  if (lines.slice(1 + parents.length).some((line) => line.startsWith('parent '))) {
-    throw new Fault('GIT_REFUSED', `commit ${id.slice(0, 12)} has a misplaced parent header`, { data: { oid: id } });
-  }
+  if (lines.slice(1 + parents.length).some((line) => line.startsWith('parent ')))
+    throw createCommitFault(id, 'has a misplaced parent header');
   return parents;
 }
 

@@ -1,4 +1,5 @@
 // Lists all files of a commit. Trees are cached by ID, so a new commit costs only the trees that changed.
+import { isUtf8 } from 'node:buffer';
 import { Fault } from '../../../core/fault.ts';
 import { type Listing, MAX_LISTING_ENTRIES as MAX_ENTRIES, type TreeEntry } from '../../../core/state/listing.ts';
 import type { ObjectReader } from './object-reader.ts';
@@ -155,30 +156,15 @@ function isDotGit(name: string): boolean {
  * names stay distinct, and only the affected file is rejected when it is written.
  */
 function decodeName(raw: Buffer): string {
-  const text = raw.toString('utf8');
-  if (!text.includes('\ufffd') || Buffer.from(text, 'utf8').equals(raw)) return text;
+  if (isUtf8(raw)) return raw.toString('utf8');
   let name = '';
   for (let offset = 0; offset < raw.length; ) {
-    const length = sequenceLength(raw[offset]!);
-    const part = raw.subarray(offset, offset + length);
-    const decoded = part.toString('utf8');
-    if (length > 0 && part.length === length && Buffer.from(decoded, 'utf8').equals(part)) {
-      name += decoded;
-      offset += length;
-    } else {
-      name += String.fromCharCode(0xdc00 + raw[offset]!);
-      offset += 1;
-    }
+    // A character takes one to four bytes, and none of its shorter prefixes is valid.
+    const length = [1, 2, 3, 4].find((count) => isUtf8(raw.subarray(offset, offset + count)));
+    name += length ? raw.toString('utf8', offset, offset + length) : String.fromCharCode(0xdc00 + raw[offset]!);
+    offset += length ?? 1;
   }
   return name;
-}
-
-function sequenceLength(first: number): number {
-  if (first < 0x80) return 1;
-  if (first >= 0xc2 && first < 0xe0) return 2;
-  if (first >= 0xe0 && first < 0xf0) return 3;
-  if (first >= 0xf0 && first < 0xf5) return 4;
-  return 0;
 }
 
 function quote(text: string): string {

@@ -1,8 +1,7 @@
 // The files of a status commit, and their signature.
 import { createHash } from 'node:crypto';
-import { Fault } from '../../../core/fault.ts';
 import type { SignedStatus } from '../../../ports/status-ref.ts';
-import { type SigningKey, verifyManifestSignature } from '../../archive/signing.ts';
+import { findSigner, type SigningKey } from '../../archive/signing.ts';
 
 export const DOCUMENT_FILE = 'status.json';
 export const SIGNATURE_FILE = 'status.sig';
@@ -19,10 +18,6 @@ export const computeFingerprint = (publicKey: string): string =>
 export const signStatus = (key: SigningKey, bytes: Uint8Array): string => key.sign(withContext(bytes));
 
 export function identifySigner({ bytes, signature }: SignedStatus): string | null {
-  try {
-    return computeFingerprint(verifyManifestSignature(withContext(bytes), signature, null));
-  } catch (error) {
-    if (error instanceof Fault) return null;
-    throw error;
-  }
+  const publicKey = findSigner(withContext(bytes), signature, null);
+  return publicKey && computeFingerprint(publicKey);
 }

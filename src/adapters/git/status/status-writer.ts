@@ -10,7 +10,7 @@ import type { SigningKey } from '../../archive/signing.ts';
 import { ScratchFolders } from '../../files/scratch-folders.ts';
 import { ProcessError, type Run } from '../../process/run.ts';
 import { Remote } from '../fetch/remote.ts';
-import { buildGitEnvironment, buildMirrorArguments, buildPushArguments, type Credentials } from '../git-command.ts';
+import { buildMirrorCommand, buildPushArguments, type Credentials } from '../git-command.ts';
 import { toFetchFault, toGitProcessFault } from '../git-fault.ts';
 import { GIT_WORDINGS } from '../git-wordings.ts';
 import { parseAddress } from '../source-address.ts';
@@ -44,14 +44,7 @@ export function createStatusWriter({
     const { directory: gitDir, dispose } = await new ScratchFolders(scratchDir).create();
     const limits = { deadlineMs: GIT_MS, maxOutputBytes: MAX_OUTPUT_BYTES, signal };
     const runLocally = async (args: readonly string[], input: Uint8Array | string = ''): Promise<void> => {
-      const { exitCode, stderr } = await run({
-        ...limits,
-        program: 'git',
-        args: [...buildMirrorArguments(gitDir), ...args],
-        cwd: gitDir,
-        env: buildGitEnvironment(gitDir),
-        input,
-      });
+      const { exitCode, stderr } = await run({ ...buildMirrorCommand(gitDir, args), ...limits, input });
       if (exitCode !== 0) throw new Fault('FILES_FAILED', `git ${args[0]} failed in ${gitDir}: ${stderr.trim()}`);
     };
     try {

@@ -15,7 +15,7 @@ import { MAX_COMMIT_BYTES } from '../history.ts';
 import { Mirror, PIN_REFS } from '../mirror.ts';
 import { CatFileReader } from '../objects/cat-file-reader.ts';
 import { InProcessReader } from '../objects/in-process-reader.ts';
-import { requireOid } from '../objects/object-reader.ts';
+import { readBlob, requireOid } from '../objects/object-reader.ts';
 import { TreeReader } from '../objects/tree-reader.ts';
 import { writeRef } from '../ref-files.ts';
 import type { Origin } from './origins.ts';
@@ -53,10 +53,8 @@ export class PinnedMirror {
     return new TreeReader(this.#reader).list(commit, tree);
   }
 
-  async blob(oid: string, maxBytes: number): Promise<Uint8Array> {
-    const { type, bytes } = await this.#reader.read(oid, Math.min(maxBytes, this.#options.limits.blobBytes));
-    if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
-    return bytes;
+  blob(oid: string, maxBytes: number): Promise<Uint8Array> {
+    return readBlob(this.#reader, oid, Math.min(maxBytes, this.#options.limits.blobBytes));
   }
 
   fetch(origin: Origin, commit: string): Promise<void> {

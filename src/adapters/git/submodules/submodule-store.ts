@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { waitAtMost } from '../../../core/async/race.ts';
 import { asFault, Fault, ignoreCodes } from '../../../core/fault.ts';
 import type { Listing } from '../../../core/state/listing.ts';
 import type { Source, SubmodulePin } from '../../../ports/source.ts';
@@ -135,9 +136,7 @@ export class SubmoduleStore {
 
   async #waitFor({ ended, startedAtMs }: Attempt, waitMs: number): Promise<void> {
     const { clock } = this.#options;
-    const timer = new AbortController();
-    const remainingMs = Math.max(0, startedAtMs + waitMs - clock.nowMs());
-    await Promise.race([ended, clock.sleep(remainingMs, timer.signal)]).finally(() => timer.abort());
+    await waitAtMost(clock, Math.max(0, startedAtMs + waitMs - clock.nowMs()), ended);
   }
 }
 
