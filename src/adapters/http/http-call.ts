@@ -16,14 +16,11 @@ export async function sendHttpRequest(call: HttpCall, signal: AbortSignal): Prom
     });
     const chunks: Uint8Array[] = [];
     let size = 0;
-    const reader = response.body?.getReader();
-    while (reader && size < MAX_BODY_BYTES) {
-      const { value, done } = await reader.read();
-      if (done) break;
-      chunks.push(value);
-      size += value.length;
+    for await (const chunk of response.body ?? []) {
+      chunks.push(chunk);
+      size += chunk.length;
+      if (size >= MAX_BODY_BYTES) break;
     }
-    await reader?.cancel();
     return { status: response.status, body: Buffer.concat(chunks).subarray(0, MAX_BODY_BYTES).toString('utf8') };
   } catch (error) {
     signal.throwIfAborted();

@@ -1,12 +1,14 @@
 // Resolves `ref+file://path` from the secrets directory on the controller's host. Paths and symlinks cannot escape it.
 
+import { isUtf8 } from 'node:buffer';
 import { constants, type Stats } from 'node:fs';
-import { type FileHandle, open, realpath, stat } from 'node:fs/promises';
+import { open, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
 import { isDiskTimeout, readFromDisk } from '../files/disk-calls.ts';
+import { isAbsent } from '../files/errno.ts';
 
 export const MAX_SECRET_BYTES = 64 * 1024;
 
@@ -29,24 +31,19 @@ export function createFileSecretProvider({ directory, redactor }: FileSecretsInp
         throw secretFault(
           'is not a valid path in the secrets directory: it must be relative, with no empty, . or .. segments',
         );
-      let root: string;
-      let realPath: string;
-      try {
-        root = await readFromDisk(directory, () => realpath(directory));
-      } catch (cause) {
+      const root = await readFromDisk(directory, () => realpath(directory)).catch((cause: unknown) => {
         if (isDiskTimeout(cause)) throw cause;
         throw new Fault('FILES_FAILED', `cannot read the secrets directory ${directory}: ${getErrorCode(cause)}`, {
           cause,
         });
-      }
-      try {
-        const location = join(root, ...parts);
-        realPath = await readFromDisk(location, () => realpath(location));
-      } catch (error) {
+      });
+      const location = join(root, ...parts);
+      const realPath = await readFromDisk(location, () => realpath(location)).catch((error: unknown) => {
         if (isDiskTimeout(error)) throw error;
-        if (getErrorCode(error) === 'ENOENT' || getErrorCode(error) === 'ENOTDIR') return null;
+        if (isAbsent(error)) return null;
         throw secretFault(`cannot be read: ${getErrorCode(error)}`);
-      }
+      });
+      if (realPath === null) return null;
       if (!isStrictlyWithin(realPath, root)) throw secretFault(`points outside ${directory} through a symlink`);
       const value = await readFromDisk(realPath, () => readSecretFile(realPath, secretFault));
       redactor.add(value);
@@ -56,40 +53,28 @@ export function createFileSecretProvider({ directory, redactor }: FileSecretsInp
 }
 
 async function readSecretFile(realPath: string, secretFault: (problem: string) => Fault): Promise<string> {
-  let file: FileHandle;
-  try {
-    // O_NONBLOCK keeps the call from hanging on a named pipe.
-    file = await open(realPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  } catch (error) {
+  // O_NONBLOCK keeps the call from hanging on a named pipe.
+  const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+  await using file = await open(realPath, flags).catch((error: unknown) => {
     throw secretFault(`cannot be read: ${getErrorCode(error)}`);
-  }
-  try {
-    const stats = await file.stat();
-    if (!stats.isFile()) throw secretFault('is not a regular file');
-    if (stats.size > MAX_SECRET_BYTES) throw secretFault(`is larger than ${MAX_SECRET_BYTES} bytes`);
-    // A parent directory could have been replaced by a symlink between resolving the path and opening it.
-    const current: Stats | null =
-      (await realpath(realPath).catch(() => '')) === realPath ? await stat(realPath).catch(() => null) : null;
-    if (current?.ino !== stats.ino || current.dev !== stats.dev)
-      throw secretFault('was replaced while it was being read; try again');
-    const buffer = Buffer.alloc(MAX_SECRET_BYTES + 1);
-    const { bytesRead } = await file.read(buffer, 0, buffer.length, 0);
-    if (bytesRead > MAX_SECRET_BYTES) throw secretFault(`is larger than ${MAX_SECRET_BYTES} bytes`);
-    const text = decodeText(buffer.subarray(0, bytesRead), () => secretFault('is not UTF-8 text: store it in base64'));
-    if (text === '') throw secretFault('is empty');
-    return text;
-  } finally {
-    await file.close();
-  }
-}
-
-/** Decodes UTF-8 and strips the trailing newline that editors and `echo` add. */
-function decodeText(bytes: Uint8Array, invalidTextFault: () => Fault): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes).replace(/\r?\n$/, '');
-  } catch {
-    throw invalidTextFault();
-  }
+  });
+  const stats = await file.stat();
+  if (!stats.isFile()) throw secretFault('is not a regular file');
+  if (stats.size > MAX_SECRET_BYTES) throw secretFault(`is larger than ${MAX_SECRET_BYTES} bytes`);
+  // A parent directory could have been replaced by a symlink between resolving the path and opening it.
+  const current: Stats | null =
+    (await realpath(realPath).catch(() => '')) === realPath ? await stat(realPath).catch(() => null) : null;
+  if (current?.ino !== stats.ino || current.dev !== stats.dev)
+    throw secretFault('was replaced while it was being read; try again');
+  const buffer = Buffer.alloc(MAX_SECRET_BYTES + 1);
+  const { bytesRead } = await file.read(buffer, 0, buffer.length, 0);
+  if (bytesRead > MAX_SECRET_BYTES) throw secretFault(`is larger than ${MAX_SECRET_BYTES} bytes`);
+  const bytes = buffer.subarray(0, bytesRead);
+  if (!isUtf8(bytes)) throw secretFault('is not UTF-8 text: store it in base64');
+  // Editors and `echo` add a trailing newline.
+  const text = bytes.toString().replace(/\r?\n$/, '');
+  if (text === '') throw secretFault('is empty');
+  return text;
 }
 
 function getErrorCode(error: unknown): string {

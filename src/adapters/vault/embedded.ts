@@ -7,6 +7,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 import { type Database, type Migration, openDatabase, type Query } from '../sqlite/database.ts';
+import { deriveAgeRecipient, encryptToBytes } from './age.ts';
 import { generateSecret } from './generate.ts';
 import type { AgeIdentitySource } from './identity.ts';
 import { checkKey, checkScope, checkValue } from './names.ts';
@@ -241,21 +242,13 @@ async function loadCipher({ identity: keySource, redactor }: EmbeddedVaultInput,
   const decrypter = new age.Decrypter();
   decrypter.addIdentity(identity);
   return {
-    seal(value) {
-      const encrypter = new age.Encrypter();
-      encrypter.addRecipient(recipient);
-      return encrypter.encrypt(value);
-    },
+    seal: (value) => encryptToBytes([recipient], value),
     open: (ciphertext) => decrypter.decrypt(ciphertext, 'text'),
   };
 }
 
-async function deriveRecipient(identity: string, path: string): Promise<string> {
-  const age = await import('age-encryption');
-  try {
-    return await age.identityToRecipient(identity);
-  } catch {
-    // Omit the cause, because its message may quote the key.
+const deriveRecipient = (identity: string, path: string): Promise<string> =>
+  deriveAgeRecipient(identity).catch(() => {
+    // Omit the cause, so that no message can quote the key.
     throw new Fault('FILES_FAILED', `the vault's key ${path} is not a valid age identity`, { data: { path } });
-  }
-}
+  });

@@ -2,6 +2,7 @@
 // needed, finds out which engine answers, and fails fast while the node is down.
 
 import type { Socket } from 'node:net';
+import { sharePending } from '../../../core/async/concurrency.ts';
 import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { EngineIdentity } from '../../../ports/node-connection.ts';
@@ -74,7 +75,7 @@ export class EngineConnection implements EngineGate {
   readonly #lossListeners = new Set<() => void>();
   readonly #closed = new AbortController();
   #session: Session | null = null;
-  #attempt: Promise<Session> | null = null;
+  readonly #joinAttempt = sharePending(() => this.#connect());
   #outage: Outage | null = null;
   #lastDownAtMs = Number.NEGATIVE_INFINITY;
   #heartbeat: Promise<void> | null = null;
@@ -144,9 +145,7 @@ export class EngineConnection implements EngineGate {
     if (session && session.socket?.destroyed === false && performance.now() < session.expiresAtMs) return session;
     const outage = this.#outage;
     if (outage && performance.now() < outage.retryAtMs) throw outage.fault;
-    this.#attempt ??= this.#connect().finally(() => {
-      this.#attempt = null;
-    });
+    const attempt = this.#joinAttempt();
     // A Swarm manager without a quorum takes 20 seconds to identify itself. Its open socket shows that it is still the
     // same engine, so the old session is kept if the new answer is slow.
     if (
@@ -155,14 +154,12 @@ export class EngineConnection implements EngineGate {
       session.socket?.destroyed === false &&
       session.expiresAtMs > 0
     )
-      return await waitBriefly(this.#attempt, this.#limits.patienceMs, STILL_CONNECTING).catch((error: unknown) => {
+      return await waitBriefly(attempt, this.#limits.patienceMs, STILL_CONNECTING).catch((error: unknown) => {
         if (error !== STILL_CONNECTING) throw error;
         session.expiresAtMs = performance.now() + this.#limits.identityMs;
         return session;
       });
-    return outage?.isSlow
-      ? await waitBriefly(this.#attempt, this.#limits.patienceMs, outage.fault)
-      : await this.#attempt;
+    return outage?.isSlow ? await waitBriefly(attempt, this.#limits.patienceMs, outage.fault) : await attempt;
   }
 
   async #connect(): Promise<Session> {
