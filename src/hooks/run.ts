@@ -40,8 +40,6 @@ export interface HookHandle {
   /** Like `endWaits`, but also stops the running action. */
   interrupt(reason: string): void;
   getRunningAction(): HookAction | null;
-  /** Stops any phase after its current action and restores replica counts. */
-  cancel(): void;
 }
 
 /**
@@ -129,7 +127,6 @@ function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {
       endWaits() {},
       interrupt() {},
       getRunningAction: () => null,
-      cancel() {},
     };
   return createHandle(session, async (machine, runner) => {
     session.update({ resumes: state.resumes + 1, ended: null });
@@ -170,14 +167,14 @@ function createHandle(
   session: HookSession,
   work: (machine: () => Promise<HookState>, runner: ActionRunner) => Promise<HookState>,
 ): HookHandle {
-  let sendEvent: ((event: 'CANCEL' | 'SUPERSEDE') => void) | null = null;
-  const stop = (as: 'cancelled' | 'superseded', reason?: string) => {
+  let sendEvent: ((event: 'SUPERSEDE') => void) | null = null;
+  const stop = (reason?: string) => {
     if (session.state.ended || session.state.stop !== '') return;
-    session.update({ stop: as, ...(reason === undefined ? {} : { stopWhy: reason }) });
+    session.update({ stop: 'superseded', ...(reason === undefined ? {} : { stopWhy: reason }) });
     session.trySave();
-    sendEvent?.(as === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
+    sendEvent?.('SUPERSEDE');
   };
-  const runner = new ActionRunner(session, (reason) => stop('superseded', reason));
+  const runner = new ActionRunner(session, stop);
   const result = work(
     () =>
       runMachine(session, runner, (send) => {
@@ -189,12 +186,11 @@ function createHandle(
     result: result.then(toHookResult),
     supersede(reason) {
       if (!isPrePhase(session.state.run.phase)) return false;
-      stop('superseded', reason);
+      stop(reason);
       return true;
     },
     endWaits: (reason) => runner.endWaits(reason),
     interrupt: (reason) => runner.interrupt(reason),
     getRunningAction: () => session.actions.get(session.state.current?.id ?? '') ?? null,
-    cancel: () => stop('cancelled'),
   };
 }

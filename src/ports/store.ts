@@ -19,16 +19,6 @@ export interface RunFilter {
   readonly limit?: number;
 }
 
-/** Records the start or end of one step for one target of a plan. */
-export interface JournalEntry {
-  readonly run: string;
-  readonly phase: string;
-  readonly target: string;
-  readonly step: string;
-  readonly event: 'start' | 'end';
-  readonly outcome: string;
-  readonly atMs: number;
-}
 
 /** A lock that expires unless its owner renews it. */
 export interface Lease {
@@ -84,9 +74,6 @@ export interface Store {
   /** Returns the newest first. Without `stack` and `outcome`, it omits those of temporary stacks, such as a drill's. */
   runs(filter: RunFilter): readonly RunRecord[];
 
-  /** A power loss may drop the last entries. Recovery never reads them: a deploy's intent is its `Attempt`. */
-  journal(entry: JournalEntry): void;
-  readJournal(run: string): readonly JournalEntry[];
 
   // Leases. `renew` returns false if the lease was lost.
   acquire(name: string, owner: string, ttlMs: number, nowMs: number): Lease | null;

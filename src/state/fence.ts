@@ -29,7 +29,6 @@ const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [
   'allConditions',
   'events',
   'runs',
-  'readJournal',
   'renew',
   'release',
   'leases',

@@ -756,15 +756,6 @@ describe('a newer revision during a phase', () => {
     expect(world.effects).toEqual(['app 0', 'app 2']);
   });
 
-  it('a cancel in any phase finishes the current action and restores replica counts', async () => {
-    for (const phase of ['pre_update', 'post_update'] as const) {
-      const world = new FakeWorld({ app: 2 });
-      const handle = world.start(world.plan(phase, around, { work: {}, after: {} }), { run: { phase } });
-      void world.clock.sleep(50).then(() => handle.cancel());
-      expect((await world.run(handle.result)).outcome).toBe('cancelled');
-      expect(world.effects).toEqual(['app 0', 'work started', 'work ended 0', 'app 2']);
-    }
-  });
 });
 
 describe('a leftover job container from an earlier run', () => {

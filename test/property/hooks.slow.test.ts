@@ -80,7 +80,7 @@ const chaos = fc.record({
     maxLength: 3,
   }),
   stop: fc.option(
-    fc.record({ kind: fc.constantFrom('cancel', 'supersede', 'abort'), at: fc.integer({ min: 1, max: 40 }) }),
+    fc.record({ kind: fc.constantFrom('supersede', 'abort'), at: fc.integer({ min: 1, max: 40 }) }),
     { freq: 3 },
   ),
   outage: fc.option(fc.record({ at: fc.integer({ min: 1, max: 40 }), ms: fc.constantFrom(200, 3_000, 20_000) }), {
@@ -173,7 +173,6 @@ it(`restores every replica count and runs nothing after a halt or a failure, in 
           }
           if (stop && world.calls === stop.at) {
             if (stop.kind === 'abort') abort.abort(new Error('stop now'));
-            else if (stop.kind === 'cancel') handle?.cancel();
             else handle?.supersede();
           }
         };

@@ -136,7 +136,7 @@ export class RestoreWorld {
     const { deps } = this.sim;
     const reads =
       /^(find|fingerprint|mark|list|read|inspectVolume|measureData|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
-    const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
+    const store = process.guard('store', deps.store, (name) => /^(put|delete|append|forget)/.test(name));
     const guardNode = (node: string, ports: NodePorts): NodePorts => ({
       ...ports,
       engine: process.guard('runtime', ports.engine, (name) => !reads.test(name)),

@@ -82,7 +82,7 @@ export class SimEnvironment {
   #openStore(): StateStore {
     const store = openStore({ directory: this.dir });
     for (const [method, write] of Object.entries(store))
-      if (/^(put|delete|append|journal$)/.test(method))
+      if (/^(put|delete|append)/.test(method))
         Reflect.set(store, method, (...args: unknown[]): unknown => {
           this.onWrite(method, args);
           return write(...args);

@@ -13,7 +13,7 @@ import type { SimDependencies, SimEnvironment } from '../sim/sim-environment.ts'
 export const INTERVAL_MS = 60_000;
 const POLL_MS = 5_000;
 const TRIGGER_POLL_MS = 200;
-const STORE_WRITE = /^(put|delete|append|journal|acquire|renew|release|break)/;
+const STORE_WRITE = /^(put|delete|append|acquire|renew|release|break)/;
 
 type Method = (...args: unknown[]) => unknown;
 

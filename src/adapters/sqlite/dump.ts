@@ -36,7 +36,7 @@ function dump(database: Database, selections: Selections, parameter: string): Da
   }
 }
 
-/** Leaves out the leases and the journal, which describe running processes. */
+/** Leaves out the leases, which describe running processes, and the unused table `journal`. */
 export const dumpStore = (database: Database, omitted: readonly string[]): DatabaseDump =>
   dump(
     database,

@@ -11,6 +11,7 @@ export type DocumentTable = (typeof DOCUMENT_TABLES)[number];
 export const STORE_SCHEMA: readonly Migration[] = [
   {
     version: 2,
+    // The table `journal` is unused. It stays, because a controller that runs during an upgrade may still write to it.
     sql: `
       ${['applied', 'attempts', 'written', 'resolved', 'holds', 'conditions'].map(documentTable).join('\n')}
       CREATE TABLE events (

@@ -7,7 +7,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
-import type { Durability, JournalEntry, Lease, RunFilter, StateStore } from '../../ports/store.ts';
+import type { Durability, Lease, RunFilter, StateStore } from '../../ports/store.ts';
 import { openDatabase, type Query, type Row } from './database.ts';
 import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
@@ -16,15 +16,11 @@ export interface StoreLimits {
   readonly events: number;
   /** A stack keeps this many backups, this many drills, and this many of its other runs. */
   readonly runsPerStack: number;
-  /** How many recent runs of a stack keep their journal. Running and interrupted runs keep theirs regardless. */
-  readonly journalsPerStack: number;
-  /** How many journal entries are kept for runs that are not in the run history. */
-  readonly orphanedEntries: number;
 }
 
-const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200, journalsPerStack: 5, orphanedEntries: 10_000 };
+const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200 };
 
-/** Old events and orphaned journal entries are trimmed once in this many writes. */
+/** Old events are trimmed once in this many writes. */
 const WRITES_PER_TRIM = 1_024;
 
 const DEFAULT_PAGE = 200;
@@ -118,25 +114,11 @@ export function openStore(input: StoreInput): StateStore {
        AND (?3 IS NULL OR body ->> 'operation' IN (SELECT value FROM json_each(?3)))
        AND (?4 IS NULL OR body ->> 'operation' NOT IN (SELECT value FROM json_each(?4))) ORDER BY seq DESC LIMIT ?5`,
     );
-  const trimJournalOfDoneRuns = database.prepare(
-    `DELETE FROM journal WHERE run IN (SELECT id FROM runs WHERE stack = ?1 AND outcome NOT IN ('running', 'interrupted')
-     AND seq <= (SELECT seq FROM runs WHERE stack = ?1 ORDER BY seq DESC LIMIT 1 OFFSET ?2))`,
-  );
   const trimRuns = database.prepare(
     `DELETE FROM runs WHERE outcome <> 'running' AND seq IN (SELECT seq FROM runs WHERE stack = ?1
-     AND ${toQuota("body ->> 'operation'")} = ${toQuota('?2')} ORDER BY seq DESC LIMIT -1 OFFSET ?3) RETURNING id`,
+     AND ${toQuota("body ->> 'operation'")} = ${toQuota('?2')} ORDER BY seq DESC LIMIT -1 OFFSET ?3)`,
   );
-  const deleteJournal = database.prepare('DELETE FROM journal WHERE run = ?');
 
-  const insertJournal = database.prepare(
-    'INSERT INTO journal (run, phase, target, step, event, outcome, at_ms) VALUES (?, ?, ?, ?, ?, ?, ?)',
-  );
-  const selectJournal = database.prepare(
-    'SELECT run, phase, target, step, event, outcome, at_ms FROM journal WHERE run = ? ORDER BY id',
-  );
-  const trimStrayJournal = database.prepare(
-    'DELETE FROM journal WHERE id <= (SELECT max(id) FROM journal) - ? AND run NOT IN (SELECT id FROM runs)',
-  );
 
   const selectLease = database.prepare('SELECT * FROM leases WHERE name = ?');
   const selectLeases = database.prepare('SELECT * FROM leases ORDER BY name');
@@ -159,7 +141,6 @@ export function openStore(input: StoreInput): StateStore {
     if (writesUntilTrim > 0) return;
     writesUntilTrim = WRITES_PER_TRIM;
     trimEvents.run(limits.events);
-    trimStrayJournal.run(limits.orphanedEntries);
   };
 
   // The leases are cached, because every change to a stack checks them first, and a deploy of a large fleet holds
@@ -235,8 +216,7 @@ export function openStore(input: StoreInput): StateStore {
         const { key, limit = limits.runsPerStack } = toSeries(run);
         upsertRun.run(run.id, key, run.outcome, body);
         if (run.outcome === 'running') return;
-        trimJournalOfDoneRuns.run(key, limits.journalsPerStack);
-        for (const { id } of trimRuns.all(key, run.operation, limit)) deleteJournal.run(String(id));
+        trimRuns.run(key, run.operation, limit);
       });
     },
     runs(filter) {
@@ -259,14 +239,6 @@ export function openStore(input: StoreInput): StateStore {
       for (const table of documentTables) table.evict(stack);
     },
 
-    journal(entry) {
-      database.write('soon', () => {
-        trimIfDue();
-        const { run, phase, target, step, event, outcome, atMs } = entry;
-        insertJournal.run(run, phase, target, step, event, outcome, atMs);
-      });
-    },
-    readJournal: (run) => selectJournal.all(run).map(toJournalEntry),
 
     acquire(name, owner, ttlMs, nowMs) {
       return writeLease(name, () => {
@@ -346,17 +318,6 @@ function toEvent(row: Row): StackEvent {
   };
 }
 
-function toJournalEntry(row: Row): JournalEntry {
-  return {
-    run: String(row['run']),
-    phase: String(row['phase']),
-    target: String(row['target']),
-    step: String(row['step']),
-    event: String(row['event']) as JournalEntry['event'],
-    outcome: String(row['outcome']),
-    atMs: Number(row['at_ms']),
-  };
-}
 
 function toLease(row: Row): Lease {
   return {

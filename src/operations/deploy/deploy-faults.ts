@@ -68,7 +68,7 @@ function withRestoreHint(deps: PublishSources, fault: Fault, attempt: Attempt | 
   return new Fault(fault.code, message, { data: fault.data, cause: fault });
 }
 
-/** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
+/** Keeps the code of a failed write of the stack's attempt, so that a full disk is not reported as an engine error. */
 export function toDeployFault(error: unknown, isRehearsal = false): Fault {
   // After an engine error, the gate would try the update on one copy after another, and never give a verdict.
   if (isRehearsal && error instanceof DeadlineError && error.step === 'converge')

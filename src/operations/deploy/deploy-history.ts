@@ -22,7 +22,7 @@ import { endSkip } from './skipped-rehearsal.ts';
 const RESTORE_UNDONE = 'the restore did not succeed, and the previous version runs again';
 
 export class DeployHistory {
-  /** Names the deploy in the journal. The ID of each stack's run begins like it. */
+  /** Names the deploy's plan. The ID of each stack's run begins like it. */
   readonly id: string;
   readonly #options: DeployOptions;
   readonly #replacedLogs: ReadonlyMap<string, KeptLog | null>;

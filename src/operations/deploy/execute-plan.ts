@@ -1,13 +1,13 @@
-// Runs a deploy's plan on the plan engine, journals its steps, and reports when the work on each stack begins and ends.
+// Runs a deploy's plan on the plan engine, and reports when the work on each stack begins and ends.
 import { multiplex, type Observer } from '../../engine/observer.ts';
 import { execWithConfirm } from '../../engine/pipeline.ts';
 import type { Plan } from '../../engine/plan.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import type { DeployTarget } from './deploy-run.ts';
 import type { DeployScheduler } from './scheduler.ts';
 
 interface Execution {
-  /** The deploy's ID in the journal. */
   readonly id: string;
   readonly schedule: DeployScheduler['schedule'];
   /** It is not told of a dry run. */
@@ -20,7 +20,7 @@ interface Execution {
 
 export async function executePlan(
   plan: Plan<DeployTarget>,
-  { ctx, dryRun = false, signal, stop, confirm, preview, progress }: DeployOptions,
+  { dryRun = false, signal, stop, confirm, preview, progress }: DeployOptions,
   { id, schedule, observer, beforeFirstStep, afterLastStep }: Execution,
 ): Promise<void> {
   const begun = new Set<string>();
@@ -35,11 +35,11 @@ export async function executePlan(
     ...(preview && { out: { write: preview } }),
     progress: multiplex(ending, dryRun ? undefined : observer, progress),
     journal: {
-      // The engine journals a step before it executes it, and gives the step up if that fails.
-      record({ phase, target, step, event, outcome, at }) {
+      // The engine calls this before and after it executes a step, and gives the step up if the call throws.
+      record({ target }) {
         if (!begun.has(target)) beforeFirstStep(target);
         begun.add(target);
-        ctx.deps.store.journal({ run: id, phase, target, step, event, outcome, atMs: at });
+        assertLeasesHeld();
       },
     },
   });

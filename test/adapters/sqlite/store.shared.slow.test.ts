@@ -23,7 +23,7 @@ import { openStore, type StoreInput } from '../../../src/adapters/sqlite/store.t
 import type { Attempt, Hold } from '../../../src/core/state/applied.ts';
 import type { Condition } from '../../../src/core/status/condition.ts';
 import type { RunRecord } from '../../../src/core/status/event.ts';
-import type { JournalEntry, StateStore } from '../../../src/ports/store.ts';
+import type { StateStore } from '../../../src/ports/store.ts';
 import { sampleApplied } from './sample.ts';
 
 let directory: string;
@@ -89,16 +89,6 @@ const run = (id: string, overrides: Partial<RunRecord> = {}): RunRecord => ({
   changes: [],
   ...overrides,
 });
-const entry = (id: string, overrides: Partial<JournalEntry> = {}): JournalEntry => ({
-  run: id,
-  phase: 'deploy',
-  target: 'shop',
-  step: 'converge',
-  event: 'start',
-  outcome: 'started',
-  atMs: 1,
-  ...overrides,
-});
 
 describe('stored state', () => {
   it('survives reopening', () => {
@@ -110,7 +100,6 @@ describe('stored state', () => {
     store.putHold('shop', hold);
     store.putConditions('shop', [condition]);
     store.putRun(run('1'));
-    store.journal(entry('1'));
     store.putValue('trust/tip', { commit: 'c' });
     store.close();
 
@@ -122,7 +111,6 @@ describe('stored state', () => {
     expect(again.holds('shop')).toEqual([hold]);
     expect(again.conditions('shop')).toEqual([condition]);
     expect(again.runs({})).toEqual([run('1')]);
-    expect(again.readJournal('1')).toEqual([entry('1')]);
     expect(again.value('trust/tip')).toEqual({ commit: 'c' });
   });
 
@@ -135,7 +123,6 @@ describe('stored state', () => {
     expect(store.holds('x')).toEqual([]);
     expect(store.conditions('x')).toEqual([]);
     expect(store.value('x')).toBeUndefined();
-    expect(store.readJournal('x')).toEqual([]);
     store.deleteApplied('x');
     store.deleteHold('x', 'held', '');
     store.deleteStack('x', []);
@@ -230,18 +217,14 @@ describe('events and history', () => {
     expect(ids({ limit: 1 })).toEqual(['2']);
   });
 
-  it('runs and journals are trimmed per stack, except for unfinished runs', () => {
-    const store = open({ limits: { runsPerStack: 4, journalsPerStack: 2 } });
+  it('runs are trimmed per stack, except for unfinished runs', () => {
+    const store = open({ limits: { runsPerStack: 4 } });
     store.putRun(run('open', { outcome: 'running', endedAtMs: 0 }));
-    store.journal(entry('open'));
     store.putRun(run('other', { stack: 'other' }));
     for (let index = 0; index < 6; index += 1) {
-      store.journal(entry(`${index}`));
       store.putRun(run(`${index}`, index === 3 ? { outcome: 'interrupted' } : {}));
     }
     expect(store.runs({ stack: 'shop' }).map((row) => row.id)).toEqual(['5', '4', '3', '2', 'open']);
-    const withJournal = ['open', '0', '1', '2', '3', '4', '5'].filter((id) => store.readJournal(id).length > 0);
-    expect(withJournal).toEqual(['open', '3', '4', '5']);
     expect(store.runs({ stack: 'other' })).toHaveLength(1);
   });
 
@@ -260,17 +243,6 @@ describe('events and history', () => {
     expect(ids({ exceptOperations: ['backup', 'drill'] })).toEqual(['heal3', 'heal2', 'back', 'failed']);
   });
 
-  it('orphaned journal entries are trimmed', () => {
-    const store = open({ limits: { orphanedEntries: 5 } });
-    store.putRun(run('known', { outcome: 'running' }));
-    store.journal(entry('known'));
-    for (let index = 0; index < 1_100; index += 1)
-      if (index % 2 === 0) store.appendEvent(event('a'));
-      else if (index < 60) store.journal(entry('stray'));
-    for (let index = 0; index < 500; index += 1) store.appendEvent(event('a'));
-    expect(store.readJournal('stray').length).toBeLessThanOrEqual(5);
-    expect(store.readJournal('known')).toHaveLength(1);
-  });
 });
 
 describe('leases', () => {
@@ -370,7 +342,7 @@ describe('concurrent connections', () => {
 });
 
 describe('crash safety', () => {
-  it('every entry that was acknowledged before a kill is there after it', async () => {
+  it('every event that was acknowledged before a kill is there after it', async () => {
     for (let round = 0; round < 20; round += 1) {
       const child = spawn(process.execPath, [join(import.meta.dirname, 'writer.ts'), directory, `run-${round}`], {
         stdio: ['ignore', 'pipe', 'inherit'],
@@ -386,7 +358,7 @@ describe('crash safety', () => {
       const acknowledged = output.split('\n').slice(0, -1).length;
 
       const store = openStore({ directory });
-      const steps = store.readJournal(`run-${round}`).map((row) => Number(row.step));
+      const steps = store.events({ stack: `run-${round}`, afterSeq: 0, limit: 1e6 }).map(({ atMs }) => atMs);
       store.close();
       expect(steps.length).toBeGreaterThanOrEqual(acknowledged);
       expect(steps).toEqual(steps.map((_, index) => index));

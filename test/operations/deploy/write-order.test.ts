@@ -49,10 +49,10 @@ const findFirst = (call: string) => moments.find((moment) => moment.call === cal
 const listCalls = (...calls: string[]) => moments.map(({ call }) => call).filter((call) => calls.includes(call));
 
 describe('a deploy', () => {
-  it('stores the attempt, then the run, and then the first journal entry', async () => {
+  it('stores the attempt, then the run, and only then changes a container', async () => {
     await update(plain(1), plain(2));
-    const calls = ['store.putAttempt', 'store.putRun', 'store.journal'];
-    expect(listCalls(...calls).slice(0, 3)).toEqual(calls);
+    const calls = ['store.putAttempt', 'store.putRun', 'runtime.up'];
+    expect([...new Set(listCalls(...calls))]).toEqual(calls);
   });
 
   it('owes the post phases before a pre hook begins', async () => {

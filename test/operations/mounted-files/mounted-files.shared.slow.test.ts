@@ -149,23 +149,19 @@ describe('the mounted files of a stack', () => {
     expect(conf()).toBe('2');
   });
 
-  it.each(['start', 'end'])(
-    'fail with FILES_FAILED, not an engine error, if the %s of their step cannot be journaled',
-    async (when) => {
-      push({ 'conf/c': '2' });
-      const { store } = sim.deps;
-      const journal = store.journal.bind(store);
-      store.journal = (entry) => {
-        if (entry.step === 'materialize' && entry.event === when)
-          throw new Fault('FILES_FAILED', 'state.db could not be written: the disk is full');
-        journal(entry);
-      };
-      const outcome = await sim.apply();
-      expect(codes(outcome)).toEqual(['FILES_FAILED']);
-      expect([...outcome!.failures.values()][0]!.message).toMatch(/journal.*the disk is full/);
-      expect(store.attempt('shop')?.lastFault?.code).toBe('FILES_FAILED');
-    },
-  );
+  it('fail with FILES_FAILED, not an engine error, if the attempt cannot be stored before their step', async () => {
+    push({ 'conf/c': '2' });
+    const { store } = sim.deps;
+    const putAttempt = store.putAttempt.bind(store);
+    store.putAttempt = () => {
+      store.putAttempt = putAttempt;
+      throw new Fault('FILES_FAILED', 'state.db could not be written: the disk is full');
+    };
+    const outcome = await sim.apply();
+    expect(codes(outcome)).toEqual(['FILES_FAILED']);
+    expect([...outcome!.failures.values()][0]!.message).toMatch(/the disk is full/);
+    expect(conf()).toBe('1');
+  });
 
   it('are not overwritten if the service wrote them', async () => {
     mkdirSync(hostPath('data'), { recursive: true });
