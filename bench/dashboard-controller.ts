@@ -9,7 +9,6 @@ import { App } from '../src/app/app.ts';
 import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
-import { formatState } from '../src/core/status/format-condition.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { startServer } from '../src/server/server.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
@@ -41,7 +40,9 @@ keepHeapSmall();
 const controller = new Controller({ deps, pollMs: null, intervalMs: 3_600_000, log: () => {} });
 await controller.start();
 await controller.resync('bench');
-const notReady = names.find((name) => formatState(deps.store.conditions(name)) !== 'Ready');
+const hasCondition = (name: string, wanted: string): boolean =>
+  deps.store.conditions(name).some(({ type, status }) => type === wanted && status === 'True');
+const notReady = names.find((name) => !hasCondition(name, 'Ready') || hasCondition(name, 'Drifted'));
 if (notReady !== undefined) throw new Error(`${notReady} is not ready`);
 const token = { setting: 'WINDLASS_API_TOKEN', value: process.env['WINDLASS_API_TOKEN'] ?? '' };
 const { url } = await startServer({

@@ -1,12 +1,13 @@
 // MinIO and OpenSSH on loopback, each behind a relay that counts the requests and the downloaded bytes.
+
 import { once } from 'node:events';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import ssh2 from 'ssh2';
-import { fingerprintHostKey } from '../../src/adapters/archive/sftp/sftp-host-key.ts';
 import type { ArchiveStoreConfig } from '../../src/core/archive/store-config.ts';
+import { computeSshFingerprint } from '../../src/core/trust/ssh/ssh-key.ts';
 import { findServerProgram, MINIO_KEYS, startMinio, startSshd } from '../../test/servers.ts';
 
 export interface Traffic {
@@ -94,7 +95,7 @@ async function startSftp(): Promise<CountedServer> {
     traffic,
     folder,
     credentials: sshd.clientKey,
-    describe: (sshKeyFile) => ({ kind: 'sftp', url, sshKeyFile, hostKey: fingerprintHostKey(sshd.hostKey) }),
+    describe: (sshKeyFile) => ({ kind: 'sftp', url, sshKeyFile, hostKey: computeSshFingerprint(sshd.hostKey) }),
     async stop() {
       relay.close();
       await sshd.stop();

@@ -19,7 +19,6 @@ export interface RunFilter {
   readonly limit?: number;
 }
 
-
 /** A lock that expires unless its owner renews it. */
 export interface Lease {
   readonly name: string;
@@ -73,7 +72,6 @@ export interface Store {
   putRun(run: RunRecord): void;
   /** Returns the newest first. Without `stack` and `outcome`, it omits those of temporary stacks, such as a drill's. */
   runs(filter: RunFilter): readonly RunRecord[];
-
 
   // Leases. `renew` returns false if the lease was lost.
   acquire(name: string, owner: string, ttlMs: number, nowMs: number): Lease | null;

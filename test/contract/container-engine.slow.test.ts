@@ -144,7 +144,6 @@ describe.each([
       expect(info.apiVersion).toMatch(/^1\.\d+$/);
       // The builds of conda-forge report `dev`.
       expect(info.composeVersion).toMatch(/^(?:\d+\.\d+\.\d+|dev$)/);
-      expect((await world.runtime.observe({ inspect: 'known' })).engineId).toBe(info.id);
     });
 
     test('a deployed project is observed, with the config hashes that Windlass computes', async () => {

@@ -755,7 +755,6 @@ describe('a newer revision during a phase', () => {
     expect((await world.run(handle.result)).outcome).toBe('superseded');
     expect(world.effects).toEqual(['app 0', 'app 2']);
   });
-
 });
 
 describe('a leftover job container from an earlier run', () => {

@@ -1,11 +1,12 @@
 // Recovers a lost host from its kit, when the only copy of its data is in restic in an encrypted replica. The stack has
 // the settings that `windlass protect` writes.
+
 import { globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { fingerprintHostKey } from '../../src/adapters/archive/sftp/sftp-host-key.ts';
 import type { ArchiveStoreConfig } from '../../src/core/archive/store-config.ts';
+import { computeSshFingerprint } from '../../src/core/trust/ssh/ssh-key.ts';
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../adapters/archive/s3/s3-double.ts';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
@@ -35,7 +36,7 @@ async function startSftpReplica(sshKeyFile: string): Promise<Replica> {
   writeFileSync(sshKeyFile, clientKey, { mode: 0o600 });
   const url = `sftp://${username}@127.0.0.1:${port}${folder}/archives`;
   return {
-    config: { kind: 'sftp', url, sshKeyFile, hostKey: fingerprintHostKey(hostKey) },
+    config: { kind: 'sftp', url, sshKeyFile, hostKey: computeSshFingerprint(hostKey) },
     readPacks: async () =>
       globSync(join(folder, 'archives/**', PACKS, '**'))
         .filter((path) => statSync(path).isFile())

@@ -79,10 +79,9 @@ const chaos = fc.record({
   crashes: fc.array(fc.record({ at: fc.integer({ min: 1, max: 40 }), when: fc.constantFrom('before', 'after') }), {
     maxLength: 3,
   }),
-  stop: fc.option(
-    fc.record({ kind: fc.constantFrom('supersede', 'abort'), at: fc.integer({ min: 1, max: 40 }) }),
-    { freq: 3 },
-  ),
+  stop: fc.option(fc.record({ kind: fc.constantFrom('supersede', 'abort'), at: fc.integer({ min: 1, max: 40 }) }), {
+    freq: 3,
+  }),
   outage: fc.option(fc.record({ at: fc.integer({ min: 1, max: 40 }), ms: fc.constantFrom(200, 3_000, 20_000) }), {
     freq: 3,
   }),

@@ -9,8 +9,9 @@ import { RemoteStore } from '../../src/adapters/archive/remote/remote-store.ts';
 import type { S3Config } from '../../src/adapters/archive/s3/s3-client.ts';
 import { S3Objects } from '../../src/adapters/archive/s3/s3-objects.ts';
 import type { SftpConfig } from '../../src/adapters/archive/sftp/sftp-connection.ts';
-import { fingerprintHostKey, pinHostKey } from '../../src/adapters/archive/sftp/sftp-host-key.ts';
+import { pinHostKey } from '../../src/adapters/archive/sftp/sftp-host-key.ts';
 import { SftpObjects } from '../../src/adapters/archive/sftp/sftp-objects.ts';
+import { computeSshFingerprint } from '../../src/core/trust/ssh/ssh-key.ts';
 import {
   type AgeKey,
   encryptObjects,
@@ -93,7 +94,7 @@ const SERVERS: Readonly<Record<string, () => Promise<() => RemoteObjects>>> = {
       port,
       username,
       path: join(folder, `store ${folders++}`, 'archives'),
-      hostKeys: async () => pinHostKey(fingerprintHostKey(hostKey)),
+      hostKeys: async () => pinHostKey(computeSshFingerprint(hostKey)),
       login: async () => ({ privateKey: clientKey }),
     };
     return () => new SftpObjects({ config: place });

@@ -31,7 +31,6 @@ const refuse = (message: string, status: number): Fault => new Fault('ENGINE_REF
 
 export class SimSwarm {
   readonly world: SimWorld;
-  clusterId = 'sim-cluster';
   /** The ID of the world's engine in a Swarm. Set it on another world to make that a worker of this cluster. */
   localNodeId: string | null = 'node-sim';
   /** With any other value than `manager`, every call fails as on a real engine. */
@@ -89,7 +88,7 @@ export class SimSwarm {
 
   observe(): ObservedSwarm {
     this.advance();
-    const { clusterId, tasks, nodes, networks, files } = this;
+    const { tasks, nodes, networks, files } = this;
     const services = this.services.map((service) => {
       const count = (State: string) =>
         tasks.filter(
@@ -103,7 +102,6 @@ export class SimSwarm {
       return { ...service, ServiceStatus: { RunningTasks: count('running'), DesiredTasks, CompletedTasks } };
     });
     return structuredClone({
-      clusterId,
       apiVersion: this.apiVersion,
       ...(this.localNodeId === null || !this.world.isReachable ? {} : { localNodeId: this.localNodeId }),
       services,

@@ -21,8 +21,6 @@ const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 export interface SigningKey {
   /** The raw 32-byte key in base64. */
   readonly publicKey: string;
-  /** A short ID for display: the first 16 hex digits of the public key's SHA-256. */
-  readonly keyId: string;
   /** Returns one line that contains the public key and the signature of `bytes`. */
   sign(bytes: Uint8Array): string;
 }
@@ -39,11 +37,11 @@ export function openSigningKey(directory: string): SigningKey {
   const publicKey = exportRawPublicKey(createPublicKey(key)).toString('base64');
   return {
     publicKey,
-    keyId: computeSigningKeyId(publicKey),
     sign: (bytes) => `${SIGNATURE_FORMAT} ed25519 ${publicKey} ${sign(null, bytes, key).toString('base64')}\n`,
   };
 }
 
+/** A short ID for display: the first 16 hex digits of the public key's SHA-256. */
 export const computeSigningKeyId = (publicKey: string): string =>
   createHash('sha256').update(Buffer.from(publicKey, 'base64')).digest('hex').slice(0, 16);
 

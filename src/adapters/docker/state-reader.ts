@@ -64,7 +64,6 @@ export function createStateReader(
 ): StateReader {
   const isLocal = client.host.url.startsWith('unix://');
   let owners = { network: new Map<string, string>(), volume: new Map<string, string>() };
-  let identity: EngineIdentity | null = null;
   let knownVolumes: readonly ObservedVolume[] = [];
   /** The project of each exited container that the engine lists as alive, by ID. */
   const mislisted = new Map<string, string>();
@@ -80,8 +79,7 @@ export function createStateReader(
       return { id: known.id, name: known.hostname, api, version: engine };
     }
     const { ID, Name } = await client.json<{ ID?: string; Name?: string }>({ method: 'GET', path: '/info', signal });
-    identity = { id: ID ?? '', name: Name ?? '', api, version: engine };
-    return identity;
+    return { id: ID ?? '', name: Name ?? '', api, version: engine };
   }
 
   async function inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null> {
@@ -160,20 +158,14 @@ export function createStateReader(
     const { signal } = input;
     const atMs = clock.nowMs();
     const list = <T>(path: string) => client.json<T>({ method: 'GET', path, signal });
-    // The shared connection has already asked the engine for its identity, and knows when the engine was replaced. It
-    // is awaited first, so that connecting does not count against the deadlines of the list calls.
-    const known = client.host.gate && (await passGate(client.host.gate, signal));
-    const [engine, containers, networks, volumes, images] = await awaitAll([
-      known ?? identity ?? identify(signal),
+    // The connection is awaited first, so that connecting does not count against the deadlines of the list calls.
+    if (client.host.gate) await passGate(client.host.gate, signal);
+    const [containers, networks, volumes, images] = await awaitAll([
       listContainers(input),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
       readCurrentImages(signal),
-    ]).catch((error: unknown) => {
-      // A different engine may be at this address after reconnecting.
-      if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
-      throw error;
-    });
+    ]);
     // A published port without a listener means either a crashed docker-proxy or an engine that uses no proxies. Only
     // the ports of other projects tell which, so the whole node is observed.
     if (onlyProjects && isLocal && (await mayLackListener(containers, networks))) return observe(wholeNode);
@@ -241,7 +233,6 @@ export function createStateReader(
       );
     }
     return {
-      engineId: engine.id,
       atMs,
       containers: isLocal ? await addCoveredMounts(observed, observedVolumes) : observed,
       ...(onlyProjects ? { onlyProjects } : {}),

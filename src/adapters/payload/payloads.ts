@@ -82,7 +82,6 @@ export interface PayloadsOptions {
   readonly owner?: string;
   /** The transports to try, in order. */
   readonly transports?: readonly Exclude<PayloadRecord['way'], 'memory'>[];
-  readonly callMs?: number;
   /** How long a transfer may make no progress. Defaults to 15 minutes. */
   readonly stallMs?: number;
   /** Whether this process may read and chown any file. Defaults to whether its UID is 0. */
@@ -90,14 +89,14 @@ export interface PayloadsOptions {
 }
 
 const DEFAULT_TRANSPORTS = ['host-path', 'helper-container', 'engine-api'] as const;
-const DEFAULT_CALL_MS = 30_000;
+const CALL_MS = 30_000;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 const UNDO_TIMEOUT_MS = 60_000;
 
 export function openPayloads(options: PayloadsOptions): Payloads {
   const environment = options.environment ?? process.env;
   const { host } = options;
-  const limits = { deadlineMs: options.callMs ?? DEFAULT_CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 };
+  const limits = { deadlineMs: CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 };
   const client = openApiClient(host, limits);
   const volumes = openVolumes(client);
   const stager = new FolderStager(STAGING_LIMITS);

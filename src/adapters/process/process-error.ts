@@ -10,9 +10,6 @@ export type ProcessErrorKind = 'missing' | 'refused' | 'directory' | 'deadline' 
 export class ProcessError extends Error {
   override readonly name = 'ProcessError';
   readonly kind: ProcessErrorKind;
-  readonly program: string;
-  /** The arguments, with secrets redacted. */
-  readonly args: readonly string[];
   /** The head and tail of standard error, with secrets redacted. */
   readonly stderr: string;
   readonly durationMs: number;
@@ -21,8 +18,6 @@ export class ProcessError extends Error {
     kind: ProcessErrorKind,
     summary: string,
     details: {
-      readonly program: string;
-      readonly args: readonly string[];
       readonly stderr: string;
       readonly durationMs: number;
     },
@@ -30,8 +25,6 @@ export class ProcessError extends Error {
   ) {
     super(summary, cause === undefined ? undefined : { cause });
     this.kind = kind;
-    this.program = details.program;
-    this.args = details.args;
     this.stderr = details.stderr;
     this.durationMs = details.durationMs;
   }

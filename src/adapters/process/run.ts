@@ -325,8 +325,6 @@ function createErrorFactory(input: ProgramInput, startedAt: number, stderr: () =
       kind,
       redactor.redact(`${input.program}: ${FAILURE_MESSAGES[kind](input)}${detail}`),
       {
-        program: redactor.redact(input.program),
-        args: input.args.map((arg) => redactor.redact(arg)),
         stderr: stderr(),
         durationMs: performance.now() - startedAt,
       },

@@ -15,7 +15,6 @@ export interface LedgerInput {
   readonly directory: string;
   /** The fleet ID. Several fleets may share the file. */
   readonly fleet: string;
-  readonly busyTimeoutMs?: number;
 }
 
 export const LEDGER_FILE = 'ledger.db';
@@ -81,12 +80,11 @@ const parseBody = <T>(row: Row | undefined): T | null =>
   row === undefined ? null : (JSON.parse(String(row['body'])) as T);
 
 /** Every write is an fsynced transaction. Throws STATE_TOO_NEW, STATE_CORRUPT, FILES_FAILED or LOCK_HELD. */
-export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Ledger {
+export function openLedger({ directory, fleet }: LedgerInput): Ledger {
   const database = openDatabase({
     directory,
     name: LEDGER_FILE,
     schema: LEDGER_SCHEMA,
-    ...(busyTimeoutMs === undefined ? {} : { busyTimeoutMs }),
   });
   const insertClaim = database.prepare('INSERT INTO claims (fleet, id, subject, body) VALUES (?, ?, ?, ?)');
   const selectClaim = database.prepare('SELECT body FROM claims WHERE fleet = ? AND id = ?');

@@ -119,7 +119,6 @@ export function openStore(input: StoreInput): StateStore {
      AND ${toQuota("body ->> 'operation'")} = ${toQuota('?2')} ORDER BY seq DESC LIMIT -1 OFFSET ?3)`,
   );
 
-
   const selectLease = database.prepare('SELECT * FROM leases WHERE name = ?');
   const selectLeases = database.prepare('SELECT * FROM leases ORDER BY name');
   const upsertLease = database.prepare('INSERT OR REPLACE INTO leases VALUES (?, ?, ?, ?)');
@@ -239,7 +238,6 @@ export function openStore(input: StoreInput): StateStore {
       for (const table of documentTables) table.evict(stack);
     },
 
-
     acquire(name, owner, ttlMs, nowMs) {
       return writeLease(name, () => {
         const row = selectLease.get(name);
@@ -317,7 +315,6 @@ function toEvent(row: Row): StackEvent {
     revision: String(row['revision']),
   };
 }
-
 
 function toLease(row: Row): Lease {
   return {

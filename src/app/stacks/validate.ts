@@ -10,6 +10,7 @@ import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diag
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { refuseNegation } from '../../core/spec/negated-exclusions.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { EMPTY_ENGINE } from '../../core/state/observed.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -25,14 +26,7 @@ import type { Call, Detailed } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 
 /** An empty engine, for checks that use only the declarations. */
-const NOTHING_OBSERVED = indexObserved({
-  engineId: '',
-  atMs: 0,
-  containers: [],
-  networks: [],
-  volumes: [],
-  images: [],
-});
+const NOTHING_OBSERVED = indexObserved(EMPTY_ENGINE);
 
 const MAX_PATHS_SHOWN = 3;
 

@@ -1,8 +1,9 @@
 // Reads the host key that an SFTP server presents, so that `windlass setup` can show it. No login is sent.
 import { SftpConnection } from '../../adapters/archive/sftp/sftp-connection.ts';
-import { fingerprintHostKey, parseKnownHosts } from '../../adapters/archive/sftp/sftp-host-key.ts';
+import { parseKnownHosts } from '../../adapters/archive/sftp/sftp-host-key.ts';
 import { parseStoreLocation } from '../../core/archive/store-config.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
+import { computeSshFingerprint } from '../../core/trust/ssh/ssh-key.ts';
 import { UsageError } from '../../core/usage-error.ts';
 
 const DEADLINE_MS = 15_000;
@@ -28,7 +29,7 @@ export async function scanUnknownHost(url: string, knownHosts: string, signal: A
   await connection.close();
   if (presented === undefined)
     throw new Fault('SETUP_FAILED', `cannot read the host key of ${host}:${port}: ${failure}`);
-  const fingerprint = fingerprintHostKey(presented);
+  const fingerprint = computeSshFingerprint(presented);
   // The server has no valid entry, so any that appears without the markers is a revoked one.
   if (parseKnownHosts(knownHosts.replaceAll('@revoked', ''), host, port)?.isKnown(presented))
     throw new Fault('ARCHIVE_DENIED', `${host}:${port} presents the key ${fingerprint}, which known_hosts revokes`);

@@ -1,16 +1,6 @@
 // Serializes canonical JSON (RFC 8785). Each value has exactly one encoding, so its SHA-256 identifies it.
 import { createHash } from 'node:crypto';
 
-export type Json =
-  | null
-  | boolean
-  | number
-  | string
-  | readonly Json[]
-  | {
-      readonly [key: string]: Json;
-    };
-
 /** Windlass never nests deeper than this. The limit keeps malicious input from overflowing the call stack. */
 export const MAX_DEPTH = 64;
 

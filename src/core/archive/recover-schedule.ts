@@ -4,9 +4,7 @@ import { indexObserved } from '../diff/observed-index.ts';
 import { inferDependencies, listRequiredStacks } from '../plan/dependencies.ts';
 import { findCycleThrough, sortIntoLayers } from '../plan/layers.ts';
 import type { Desired } from '../state/desired.ts';
-import type { Observed } from '../state/observed.ts';
-
-export const EMPTY_ENGINE: Observed = { engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] };
+import { EMPTY_ENGINE } from '../state/observed.ts';
 
 export interface RecoverMember {
   /** The name in the archive. */

@@ -1,6 +1,6 @@
 // Observations of a node of which only one half could be read: its engine, or its Swarm through another manager.
 import type { Fault } from '../fault.ts';
-import type { Observed } from '../state/observed.ts';
+import { EMPTY_ENGINE, type Observed } from '../state/observed.ts';
 import type { Placement } from '../state/placement.ts';
 import type { ObservedSwarm } from '../swarm/objects.ts';
 import { indexObserved, type ObservedIndex } from './observed-index.ts';
@@ -33,7 +33,7 @@ export function indexSwarmOnly(swarm: ObservedSwarm, engineFault: Fault, atMs: n
     return known as T;
   };
   const lists = ['containers', 'networks', 'volumes', 'images'] as const;
-  const observed = guard<Observed>({ atMs, swarm, engineFault }, ['engineId', ...lists]);
+  const observed = guard<Observed>({ atMs, swarm, engineFault }, lists);
   return guard<ObservedIndex>({ observed }, ['networksByName', ...lists]);
 }
 
@@ -41,14 +41,5 @@ export function indexSwarmOnly(swarm: ObservedSwarm, engineFault: Fault, atMs: n
 export function assumeEmptyEngine(index: ObservedIndex): ObservedIndex {
   const { atMs, swarm, engineFault } = index.observed;
   if (!engineFault || !swarm) return index;
-  return indexObserved({
-    engineId: '',
-    atMs,
-    containers: [],
-    networks: [],
-    volumes: [],
-    images: [],
-    swarm,
-    engineFault,
-  });
+  return indexObserved({ ...EMPTY_ENGINE, atMs, swarm, engineFault });
 }

@@ -1,6 +1,6 @@
 // Computes Compose's config-hash labels from the output of `docker compose config --format json`.
 
-import { createHash } from 'node:crypto';
+import { sha256Hex } from '../archive/canonical-json.ts';
 import { unescapeDollars } from '../compose/project.ts';
 import { Fault } from '../fault.ts';
 import {
@@ -86,7 +86,7 @@ export function hashWithIds(service: ServiceHash, ids: ReadonlyMap<string, strin
     }
     return entry;
   });
-  return complete ? sha256(stringifyRawJson({ kind: 'object', entries: substituted })) : null;
+  return complete ? sha256Hex(stringifyRawJson({ kind: 'object', entries: substituted })) : null;
 }
 
 function hashService(service: RawValue): ServiceHash {
@@ -115,7 +115,7 @@ function hashService(service: RawValue): ServiceHash {
     entries.push(entry);
   }
   const text = unescapeDollars(stringifyRawJson({ kind: 'object', entries }));
-  const found = { hash: sha256(text), text, needsIds: needsIds || parents.size > 0, parents: [...parents] };
+  const found = { hash: sha256Hex(text), text, needsIds: needsIds || parents.size > 0, parents: [...parents] };
   // Compose hashes an external container by name, so no IDs are needed.
   return needsIds && parents.size === 0
     ? { ...found, hash: hashWithIds(found, NO_IDS) ?? found.hash, needsIds: false }
@@ -123,7 +123,7 @@ function hashService(service: RawValue): ServiceHash {
 }
 
 function hashNetwork(network: RawValue): string {
-  return isExternal(network) ? '' : sha256(unescapeDollars(stringifyRawJson(network)));
+  return isExternal(network) ? '' : sha256Hex(unescapeDollars(stringifyRawJson(network)));
 }
 
 // Compose fills in the default driver before it hashes, and the driver is written right after the name.
@@ -132,7 +132,7 @@ function hashVolume(volume: RawValue): string {
   const entries = getRawEntries(volume);
   const driver = getRawField(volume, 'driver');
   if (driver !== undefined && !(driver.kind === 'scalar' && driver.raw === '""')) {
-    return sha256(unescapeDollars(stringifyRawJson(volume)));
+    return sha256Hex(unescapeDollars(stringifyRawJson(volume)));
   }
   const rest = entries.filter((entry) => entry.key !== 'driver');
   const after = rest.findIndex((entry) => entry.key === 'name') + 1;
@@ -141,7 +141,7 @@ function hashVolume(volume: RawValue): string {
     { key: 'driver', rawKey: '"driver"', value: rawString('local') },
     ...rest.slice(after),
   ];
-  return sha256(unescapeDollars(stringifyRawJson({ kind: 'object', entries: filled })));
+  return sha256Hex(unescapeDollars(stringifyRawJson({ kind: 'object', entries: filled })));
 }
 
 function isExternal(value: RawValue): boolean {
@@ -163,10 +163,6 @@ function parseVolumesFrom(value: RawValue): { readonly kind: 'service' | 'contai
 
 function asString(value: RawValue): string | null {
   return value.kind === 'scalar' && value.raw.startsWith('"') ? JSON.parse(value.raw) : null;
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
 }
 
 /** Whether the definition of a network or volume has more than a name, such as a subnet or driver options. */

@@ -137,7 +137,6 @@ export interface ObservedImage {
 }
 
 export interface Observed {
-  readonly engineId: string;
   readonly atMs: number;
   readonly containers: readonly ObservedContainer[];
   /** Set if `containers` has only those of these projects. It then says nothing about any other container. */
@@ -165,3 +164,5 @@ export interface EngineEvent {
   readonly atMs: number;
   readonly exitCode: number | null;
 }
+
+export const EMPTY_ENGINE: Observed = { atMs: 0, containers: [], networks: [], volumes: [], images: [] };

@@ -1,22 +1,5 @@
-// Formats conditions as a short state or a table. The output is plain text; the CLI adds colour.
+// Formats conditions as a table. The output is plain text; the CLI adds colour.
 import type { Condition } from './condition.ts';
-
-/** Summarizes a stack's state for a table column: `Ready`, `Suspended`, `Retrying: ImageMissing`. */
-export function formatState(conditions: readonly Condition[]): string {
-  const findCondition = (type: Condition['type']) => conditions.find((condition) => condition.type === type);
-  const ready = findCondition('Ready');
-  if (ready === undefined) return 'New';
-  if (ready.status === 'True')
-    return findCondition('Drifted')?.status === 'True' ? `Ready: ${findCondition('Drifted')?.reason}` : 'Ready';
-  if (findCondition('Stalled')?.status === 'True') return withReason('Stalled', ready);
-  if (findCondition('Reconciling')?.reason === 'Retrying') return withReason('Retrying', ready);
-  if (ready.status === 'Unknown') return ready.reason === 'Unknown' ? 'Unknown' : ready.reason;
-  return findCondition('Reconciling')?.status === 'True' ? ready.reason : withReason('NotReady', ready);
-}
-
-function withReason(state: string, ready: Condition): string {
-  return ready.reason === 'Progressing' ? state : `${state}: ${ready.reason}`;
-}
 
 /** Formats a table with a header and one row per condition. The last column is not padded. */
 export function formatConditions(conditions: readonly Condition[], nowMs: number): string {

@@ -152,7 +152,6 @@ export interface SwarmFile {
 
 /** The whole cluster at one moment. Specs may contain secrets, so it is never stored or printed. */
 export interface ObservedSwarm {
-  readonly clusterId: string;
   /** The ID of the node's own engine in `nodes`. Absent if another manager answered in its place. */
   readonly localNodeId?: string;
   /** The API version in which the manager answered. */

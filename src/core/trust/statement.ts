@@ -191,11 +191,11 @@ export function parseStatement(object: Pick<RawGitObject, 'type' | 'bytes'>): St
     }
     const trailers = parseTrailers(parsed.object.message);
     if (trailers.kind !== 'claims') return trailers;
-    const person = parsed.object.kind === 'commit' ? parsed.object.committer : parsed.object.tagger;
-    if (person === null) return { kind: 'refused', reason: 'no-date', detail: '' };
+    const { datedSeconds } = parsed.object;
+    if (datedSeconds === null) return { kind: 'refused', reason: 'no-date', detail: '' };
     if (trailers.claims.type === 'policy' && bytes.length > MAX_POLICY_STATEMENT_BYTES)
       return { kind: 'refused', reason: 'object-too-large', detail: `${bytes.length} bytes` };
-    return { kind: 'claims', claims: trailers.claims, carrier: parsed.object.kind, datedMs: person.seconds * 1000 };
+    return { kind: 'claims', claims: trailers.claims, carrier: parsed.object.kind, datedMs: datedSeconds * 1000 };
   } catch (error) {
     return { kind: 'refused', reason: 'internal-error', detail: getErrorMessage(error) };
   }

@@ -34,7 +34,6 @@ export interface DeployOptions {
   /** Requests a graceful stop: running steps finish, and no new ones start. */
   readonly stop?: AbortSignal;
   readonly progress?: Observer;
-  readonly confirm?: () => Promise<boolean> | boolean;
   readonly preview?: (text: string) => void;
   readonly dryRun?: boolean;
   /** The policy under which the deploy was started, and is decided again after a rehearsal. By default, the manual one. */
@@ -45,7 +44,6 @@ export interface DeployOptions {
 }
 
 export interface DeployOutcome {
-  readonly digest: string;
   readonly runs: readonly RunRecord[];
   /** The error of each stack that failed. */
   readonly failures: ReadonlyMap<string, Fault>;

@@ -75,7 +75,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   } finally {
     await cleanUpFailures(run, history, options);
   }
-  return { digest: plan.digest, ...history.toOutcome(), removed: predecessors.removed };
+  return { ...history.toOutcome(), removed: predecessors.removed };
 }
 
 const createRun = ({
@@ -163,7 +163,6 @@ export async function deployUnblocked(options: DeployOptions): Promise<DeployOut
       };
     }
     combined = {
-      digest: combined.digest,
       runs: [...combined.runs, ...next.runs],
       failures: new Map([...combined.failures, ...next.failures]),
       notStarted: [...combined.notStarted.filter((name) => !names.has(name)), ...next.notStarted],

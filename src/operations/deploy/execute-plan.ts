@@ -20,7 +20,7 @@ interface Execution {
 
 export async function executePlan(
   plan: Plan<DeployTarget>,
-  { dryRun = false, signal, stop, confirm, preview, progress }: DeployOptions,
+  { dryRun = false, signal, stop, preview, progress }: DeployOptions,
   { id, schedule, observer, beforeFirstStep, afterLastStep }: Execution,
 ): Promise<void> {
   const begun = new Set<string>();
@@ -31,7 +31,6 @@ export async function executePlan(
     dryRun,
     ...(signal && { signal }),
     ...(stop && { stop }),
-    ...(confirm && { confirm }),
     ...(preview && { out: { write: preview } }),
     progress: multiplex(ending, dryRun ? undefined : observer, progress),
     journal: {

@@ -7,6 +7,7 @@ import { namePinnedImage } from '../../core/images/pins.ts';
 import { selectImages } from '../../core/images/select-images.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
+import { EMPTY_ENGINE } from '../../core/state/observed.ts';
 import { selectSwarmImages } from '../../core/swarm/images.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -47,11 +48,7 @@ export function pinResolved(resolved: Resolved, pins: ImagePins, engine: Contain
       if (Object.keys(pins).length === 0) return model;
       // A Swarm stack names its images by digest, and its node's own engine may be down.
       const images = model.swarm ? [] : await engine.observeImages(signal);
-      return pinModel(
-        model,
-        pins,
-        indexObserved({ engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images }),
-      );
+      return pinModel(model, pins, indexObserved({ ...EMPTY_ENGINE, images }));
     },
   };
 }

@@ -16,16 +16,11 @@ import { isRestoredHold } from './request-holds.ts';
 import { type Comparison, digestInputs, type StackVersions } from './stack-versions.ts';
 
 export type WantedVersion =
-  | { readonly decidedBy: 'git'; readonly commit: string }
+  | { readonly decidedBy: 'git' }
   /** `hasFix` tells that git has a new version, which only the rollback's hold keeps out. */
-  | {
-      readonly decidedBy: 'rollback';
-      readonly commit: string;
-      readonly rollback: RollbackRecord;
-      readonly hasFix: boolean;
-    }
+  | { readonly decidedBy: 'rollback'; readonly commit: string; readonly hasFix: boolean }
   /** The restore's hold keeps git's version out until a commit changes the stack or the operator resumes it. */
-  | { readonly decidedBy: 'restore'; readonly commit: string; readonly hold: Hold };
+  | { readonly decidedBy: 'restore' };
 
 type StoredState = Pick<Dependencies, 'store' | 'state'>;
 
@@ -46,12 +41,12 @@ export async function findWantedVersion(
   const { deps } = sources;
   const hold = findRestoredHold(deps, stack);
   const rollback = readRollback(deps, stack);
-  if (hold && !rollback) return { decidedBy: 'restore', commit: deps.store.applied(stack)?.revision ?? commit, hold };
-  if (!rollback) return { decidedBy: 'git', commit };
-  const rolledBack = { decidedBy: 'rollback', commit: rollback.instead, rollback, hasFix: false } as const;
+  if (hold && !rollback) return { decidedBy: 'restore' };
+  if (!rollback) return { decidedBy: 'git' };
+  const rolledBack = { decidedBy: 'rollback', commit: rollback.instead, hasFix: false } as const;
   if (rollback.isHeld && (!declared || commit === rollback.revision)) return rolledBack;
   if (await keepsOut(sources, stack, rollback, commit, declared)) return rolledBack;
-  return rollback.isHeld ? { ...rolledBack, hasFix: true } : { decidedBy: 'git', commit };
+  return rollback.isHeld ? { ...rolledBack, hasFix: true } : { decidedBy: 'git' };
 }
 
 /**

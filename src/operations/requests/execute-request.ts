@@ -67,7 +67,7 @@ export async function claimAndExecute(
   plannedTrust: TrustSnapshot,
   plannedRequest: EvaluatedRequest,
   snapshot: RequestSnapshot,
-  { report, log, host, isBusy, signal }: ExecuteOptions & { readonly report: RequestLog },
+  { log, host, isBusy, signal }: ExecuteOptions,
 ): Promise<RequestSnapshot | null> {
   const { deps } = ctx;
   const { clock, state } = deps;
@@ -85,7 +85,7 @@ export async function claimAndExecute(
   if (!authorised) return null;
   const { trust, evaluated } = authorised;
   const wait = (why: string, code?: FaultCode): null => {
-    recordWaiting(ctx, trust, snapshot, report, why, code);
+    recordWaiting(ctx, trust, snapshot, log, why, code);
     return null;
   };
   if (planned.kind === 'wait') {

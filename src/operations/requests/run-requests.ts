@@ -13,8 +13,6 @@ import { getRequestStack, type RequestLog, recordEvaluation, recordWaiting } fro
 
 export interface RunRequestsResult {
   readonly ran: readonly RequestSnapshot[];
-  /** The redacted status changes of this run, each reported once. */
-  readonly messages: readonly string[];
 }
 
 /**
@@ -30,16 +28,11 @@ export async function runRequests(
   host: RequestHost = createStaticHost(tip),
 ): Promise<RunRequestsResult> {
   let trust = await loadTrustSnapshot(ctx.deps, tip);
-  const lines: string[] = [];
-  const report: RequestLog = (line, level) => {
-    lines.push(line);
-    log(line, level);
-  };
   // Record every request's status up front, so that a long operation does not delay it.
   const recordAll = (): void => {
     for (const request of trust.requests) {
       recordPremise(ctx.deps, trust.ledger, request);
-      recordEvaluation(ctx, trust, request, report);
+      recordEvaluation(ctx, trust, request, log);
     }
     recordOpenRequests(ctx.deps, trust);
   };
@@ -58,7 +51,7 @@ export async function runRequests(
     }
     const request = trust.requests.find((candidate) => candidate.id === id);
     if (request === undefined) continue;
-    const outcome = await takeTurn(ctx, trust, request, { report, log, isBusy, signal, host });
+    const outcome = await takeTurn(ctx, trust, request, { log, isBusy, signal, host });
     if (outcome === null) continue;
     ran.push(outcome);
     isStale = true;
@@ -66,11 +59,11 @@ export async function runRequests(
   // A request whose turn has passed must not look pending until the next poll, if another has just overtaken it.
   for (const request of ran.length > 0 ? trust.requests : [])
     if (!signal.aborted && host.getTip() === tip && findBlockingRequest(ctx, trust, request.evaluation) === null)
-      await checkPremise(ctx, trust, request, { host, report, signal });
+      await checkPremise(ctx, trust, request, { host, log, signal });
   deleteExpiredPremises(ctx.deps);
-  reportRemovedRequests(ctx, trust, report);
-  reportIgnoredFiles(ctx, trust, report);
-  return { ran, messages: lines };
+  reportRemovedRequests(ctx, trust, log);
+  reportIgnoredFiles(ctx, trust, log);
+  return { ran };
 }
 
 /** Returns the outcome if the request has run. */
@@ -80,12 +73,12 @@ async function takeTurn(
   request: EvaluatedRequest,
   options: Parameters<typeof claimAndExecute>[4],
 ): Promise<RequestSnapshot | null> {
-  const { report, isBusy, signal } = options;
-  const snapshot = recordEvaluation(ctx, trust, request, report);
+  const { log, isBusy, signal } = options;
+  const snapshot = recordEvaluation(ctx, trust, request, log);
   if (signal.aborted || (snapshot.state !== 'scheduled' && snapshot.state !== 'awaitingApprovals')) return null;
   const isReady = request.evaluation.state === 'ready' && snapshot.state === 'scheduled';
   const wait = (why: string): null => {
-    if (isReady) recordWaiting(ctx, trust, snapshot, report, why);
+    if (isReady) recordWaiting(ctx, trust, snapshot, log, why);
     return null;
   };
   if (isBusy(getRequestStack(request.evaluation))) return wait('the stack is being deployed');

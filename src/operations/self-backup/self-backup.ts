@@ -56,7 +56,6 @@ interface Snapshot {
 }
 
 export interface CopyResult {
-  readonly store: string;
   /** Null after a success. */
   readonly failure: string | null;
   /** The event for the first failure, or for the first success after failures. */
@@ -165,7 +164,7 @@ export class SelfBackup {
       state.controller.backupCopies.put(store.name, { id, mark: survey.mark, atMs: clock.nowMs(), omitted, ...pruned });
       const message = `the controller is backed up to ${store.name} again`;
       const event = hadFailed ? this.#publish('info', 'ControllerBackedUp', message) : null;
-      return { store: store.name, failure: null, event };
+      return { failure: null, event };
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
       if (signal.aborted || fault.code === 'CONTROLLER_REPLACED') throw fault;
@@ -183,7 +182,7 @@ export class SelfBackup {
     state.controller.backupCopies.put(name, { ...copy, failing });
     const failure = `cannot back the controller up to ${name}: ${failing.message}`;
     const event = copy.failing?.code === code ? null : this.#publish('error', 'ControllerBackupFailed', failure);
-    return { store: name, failure, event };
+    return { failure, event };
   }
 
   #publish(level: 'info' | 'error', reason: 'ControllerBackedUp' | 'ControllerBackupFailed', message: string) {

@@ -4,7 +4,7 @@ import { chmod, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openSigningKey, verifyManifestSignature } from '../../../src/adapters/archive/signing.ts';
+import { computeSigningKeyId, openSigningKey, verifyManifestSignature } from '../../../src/adapters/archive/signing.ts';
 import { Fault } from '../../../src/core/fault.ts';
 
 let directory = '';
@@ -87,7 +87,9 @@ describe('a signature', () => {
     const signature = theirs.sign(BYTES);
     expect(verifyManifestSignature(BYTES, signature, [ours.publicKey, theirs.publicKey])).toBe(theirs.publicKey);
     expect(verifyManifestSignature(BYTES, signature, null)).toBe(theirs.publicKey);
-    expect(describeFailure(() => verifyManifestSignature(BYTES, signature, [ours.publicKey]))).toContain(theirs.keyId);
+    expect(describeFailure(() => verifyManifestSignature(BYTES, signature, [ours.publicKey]))).toContain(
+      computeSigningKeyId(theirs.publicKey),
+    );
     expect(describeFailure(() => verifyManifestSignature(BYTES, signature, []))).toMatch(/^ARCHIVE_UNTRUSTED/);
     expect(describeFailure(() => verifyManifestSignature(BYTES, signature, []))).toContain(signature.split(' ')[2]);
   });

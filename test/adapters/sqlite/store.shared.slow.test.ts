@@ -242,7 +242,6 @@ describe('events and history', () => {
     for (const index of [1, 2, 3]) store.putRun(run(`heal${index}`, { operation: 'heal' }));
     expect(ids({ exceptOperations: ['backup', 'drill'] })).toEqual(['heal3', 'heal2', 'back', 'failed']);
   });
-
 });
 
 describe('leases', () => {

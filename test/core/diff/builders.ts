@@ -92,7 +92,6 @@ export const container = (overrides: Partial<ObservedContainer> = {}): ObservedC
 
 export const observed = (containers: readonly ObservedContainer[] = [container()], overrides: Partial<Observed> = {}) =>
   indexObserved({
-    engineId: 'e',
     atMs: 0,
     containers,
     networks: [

@@ -1,7 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { computeStatus } from '../../../src/core/status/compute-status.ts';
 import type { Condition } from '../../../src/core/status/condition.ts';
-import { formatAge, formatConditions, formatState } from '../../../src/core/status/format-condition.ts';
+import { formatAge, formatConditions } from '../../../src/core/status/format-condition.ts';
 import type { Outcome } from '../../../src/core/status/outcome.ts';
 
 const commit = '4be1c2d'.padEnd(40, '0');
@@ -40,28 +40,6 @@ it('formats conditions as a table', () => {
 it('strips control characters from messages', () => {
   const [ready] = buildConditions({ kind: 'failed', fault: { code: 'USAGE', message: 'a\u001b[2Jb\u0007' } });
   expect(formatConditions([ready!], 0)).toMatch(/ a \[2Jb$/);
-});
-
-describe('the short state', () => {
-  it.each<[string, readonly Condition[]]>([
-    ['New', []],
-    ['Ready', buildConditions({ kind: 'in-sync' })],
-    ['Ready: DriftDetected', buildConditions({ kind: 'drift-found', policy: 'warn', changes: 1 })],
-    ['NotReady: Unhealthy', buildConditions({ kind: 'in-sync' }, 'failed')],
-    ['Unknown', buildConditions({ kind: 'in-sync' }, null)],
-    ['Progressing', buildConditions({ kind: 'progressing' })],
-    ['Retrying: ImageMissing', buildConditions(failed)],
-    ['Retrying: ImageMissing', buildConditions({ kind: 'progressing' }, 'healthy', buildConditions(failed))],
-    ['Stalled: VolumeChanged', buildConditions({ kind: 'failed', fault: { code: 'VOLUME_CHANGED', message: '' } })],
-    ['Stalled: InvalidSpec', buildConditions({ kind: 'invalid', diagnostics: [] })],
-    ['Suspended', buildConditions({ kind: 'suspended', reason: '' })],
-    ['NotReady: Stopped', buildConditions({ kind: 'stopped', reason: '' })],
-    ['DependencyNotReady', buildConditions({ kind: 'waiting', provider: 'db' })],
-    ['OutsideWindow', buildConditions({ kind: 'outside-window', nextOpenMs: 1 })],
-    ['EngineUnreachable', buildConditions({ kind: 'unknown', fault: { code: 'ENGINE_UNREACHABLE', message: '' } })],
-  ])('%s', (expected, conditions) => {
-    expect(formatState(conditions)).toBe(expected);
-  });
 });
 
 it.each([

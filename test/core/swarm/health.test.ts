@@ -23,7 +23,6 @@ function assess(tasks: SwarmTask[], now: number, UpdateStatus: SwarmService['Upd
   const service = { ID: 'web', Version: { Index: 9 }, CreatedAt: at(0), UpdatedAt: at(0), Spec, UpdateStatus };
   const nodes = [{ ID: 'node', Spec: { Role: 'worker', Availability: 'active' }, Status: { State: 'ready' } }];
   const swarm: ObservedSwarm = {
-    clusterId: '',
     services: [service],
     tasks,
     nodes,

@@ -86,7 +86,7 @@ it('does not count the earlier restarts of a container that the first sample did
   const sample = (restartCount: number | null): string => {
     const detail = restartCount === null ? null : { ...container!.detail!, restartCount };
     const containers = [{ ...container!, detail }];
-    const index = indexObserved({ engineId: '', atMs: 0, containers, networks: [], volumes: [], images: [] });
+    const index = indexObserved({ atMs: 0, containers, networks: [], volumes: [], images: [] });
     return assess({ resolved: { desired }, index, applied: null } as EvaluatedStack).state;
   };
   expect([null, 3, 3, 4].map(sample)).toEqual(['healthy', 'healthy', 'healthy', 'failed']);

@@ -617,8 +617,12 @@ describe('the volumes of a purge', () => {
   it('are logged once when missing, as are missing approvals', { tags: 'release-only' }, async () => {
     const fleet = await open();
     const { deps } = fleet.ctx;
-    const readLines = async (): Promise<readonly string[]> =>
-      (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).messages;
+    const readLines = async (): Promise<readonly string[]> => {
+      const lines: string[] = [];
+      const log = (line: string): void => void lines.push(line);
+      await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal, undefined, log);
+      return lines;
+    };
     const subject = fleet.request('one', 'anna', '[pgdata]');
     await acceptRevision(deps, await deps.source.fetch());
     expect(await readLines()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);

@@ -258,7 +258,6 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             .flatMap(({ spec }) => spec.shares?.map(({ id }) => id) ?? []),
         );
         return {
-          engineId: engine.id,
           atMs: clock.nowMs(),
           ...(onlyProjects ? { onlyProjects } : {}),
           containers: all.map((container) => {

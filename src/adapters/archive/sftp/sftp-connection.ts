@@ -4,9 +4,10 @@
 import type { Client, ConnectConfig, SFTPWrapper } from 'ssh2';
 import type { SftpStoreLocation } from '../../../core/archive/store-config.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
+import { computeSshFingerprint } from '../../../core/trust/ssh/ssh-key.ts';
 import { hasWording } from '../../../core/wording.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
-import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
+import type { HostKeys } from './sftp-host-key.ts';
 import { SFTP_WORDINGS } from './sftp-wordings.ts';
 
 /** A controller with a recovery kit polls every two minutes, and must not have to log in for each poll. */
@@ -236,7 +237,7 @@ export class SftpConnection {
         algorithms: { serverHostKey: types as never },
         hostVerifier: (key: Buffer) => {
           if (keys.isKnown(key)) return true;
-          unknownFingerprint = fingerprintHostKey(key);
+          unknownFingerprint = computeSshFingerprint(key);
           return false;
         },
       };

@@ -1,7 +1,8 @@
 // Verifies an SFTP server's host key against a pinned fingerprint or a known_hosts file. There is no trust on first
 // use, and a revoked key is never accepted.
-import { createHash, createHmac } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import { matchesSshPatternList } from '../../../core/trust/ssh/pattern.ts';
+import { computeSshFingerprint } from '../../../core/trust/ssh/ssh-key.ts';
 
 export interface HostKeys {
   /** The SSH host key algorithms to negotiate, or null if the key's type is unknown. */
@@ -9,12 +10,9 @@ export interface HostKeys {
   isKnown(key: Uint8Array): boolean;
 }
 
-export const fingerprintHostKey = (key: Uint8Array): string =>
-  `SHA256:${createHash('sha256').update(key).digest('base64').replace(/=+$/, '')}`;
-
 export function pinHostKey(fingerprint: string): HostKeys {
   const expected = fingerprint.replace(/=+$/, '');
-  return { types: null, isKnown: (key) => fingerprintHostKey(key) === expected };
+  return { types: null, isKnown: (key) => computeSshFingerprint(key) === expected };
 }
 
 /**

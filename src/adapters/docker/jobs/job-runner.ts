@@ -20,12 +20,11 @@ import { connectTerminal, execOnTerminal } from './terminal.ts';
 export interface JobRunnerOptions {
   readonly host: EngineHost;
   readonly clock: Clock;
-  readonly callMs?: number;
   /** Runs Compose, which creates the networks that a job lacks. */
   readonly up: ContainerEngine['up'];
 }
 
-const DEFAULT_CALL_MS = 30_000;
+const CALL_MS = 30_000;
 const STOP_GRACE_SECONDS = 5;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 const POLL_MS = 100;
@@ -39,8 +38,7 @@ interface ApiContainerState {
 
 export function openJobRunner(options: JobRunnerOptions): JobRunner {
   const { clock, host, up } = options;
-  const callMs = options.callMs ?? DEFAULT_CALL_MS;
-  const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
+  const client = openApiClient(host, { deadlineMs: CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
   const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
 
   async function inspectState(name: string, signal: AbortSignal): Promise<ApiContainerState | null> {
@@ -59,7 +57,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
   }
 
   async function waitFor(description: string, signal: AbortSignal, isDone: () => Promise<boolean>): Promise<void> {
-    const untilMs = clock.nowMs() + callMs;
+    const untilMs = clock.nowMs() + CALL_MS;
     while (!(await isDone())) {
       if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `timed out waiting for ${description}`);
       await clock.sleep(POLL_MS, signal);
@@ -224,7 +222,7 @@ export function openJobRunner(options: JobRunnerOptions): JobRunner {
           path: path(name, '/stop'),
           query: { t: STOP_GRACE_SECONDS },
           accept: [304, 404],
-          deadlineMs: callMs + STOP_GRACE_SECONDS * 1_000,
+          deadlineMs: CALL_MS + STOP_GRACE_SECONDS * 1_000,
           signal,
         })
         // A paused or stuck container cannot be stopped, so it is killed below.

@@ -18,7 +18,6 @@ export interface ManagerLimits {
 
 export interface Manager {
   readonly client: ApiClient;
-  readonly clusterId: string;
   /** Whether it is the node's own engine. */
   readonly isOwn: boolean;
 }
@@ -113,7 +112,7 @@ export class Managers {
     );
     const isOwn = client === this.#own;
     this.#cluster.verify({ clusterId, address: getEngineAddress(client.host), isOwn });
-    return { client, clusterId, isOwn };
+    return { client, isOwn };
   }
 
   /**

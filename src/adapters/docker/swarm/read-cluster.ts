@@ -11,7 +11,7 @@ import type {
 import type { ApiClient, ApiRequest } from '../api/client.ts';
 import type { Manager } from './managers.ts';
 
-export async function readCluster({ client, clusterId, isOwn }: Manager, signal: AbortSignal): Promise<ObservedSwarm> {
+export async function readCluster({ client, isOwn }: Manager, signal: AbortSignal): Promise<ObservedSwarm> {
   const list = async <T>(path: string, query: ApiRequest['query'] = {}): Promise<readonly T[]> =>
     (await client.json<readonly T[] | null>({ method: 'GET', path, query, signal })) ?? [];
   const [localNodeId, services, nodes, networks, configs, secrets] = await Promise.all([
@@ -26,7 +26,6 @@ export async function readCluster({ client, clusterId, isOwn }: Manager, signal:
   // while the networks were listed: that list omits the cluster's networks instead of failing.
   const tasks = await listTasks(client, signal);
   return {
-    clusterId,
     apiVersion: (await client.version()).api,
     ...(localNodeId === null ? {} : { localNodeId }),
     services,

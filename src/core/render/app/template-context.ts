@@ -109,7 +109,6 @@ export function tokenizeValue(
 export interface TemplateContextError {
   readonly summary: string;
   readonly detail: string;
-  readonly stack: string;
 }
 
 /**
@@ -170,7 +169,6 @@ function renderProvidedValues(
   const values = provides?.[interfaceName];
   if (!provider || !values || depth >= MAX_PROVIDER_DEPTH) {
     errors.push({
-      stack: consumer.name,
       summary: provider
         ? `the stack \`${name}\` does not provide \`${interfaceName}\``
         : `the stack \`${name}\` cannot be read`,
@@ -190,7 +188,6 @@ function renderProvidedValues(
       : { text: tokenizer.forCompose ? value.replaceAll('$', '$$$$') : value };
     if ('error' in rendered) {
       errors.push({
-        stack: provider.name,
         summary: `the app of \`${name}\` cannot provide \`${interfaceName}.${key}\`: ${rendered.error}`,
         detail: `in ${value}`,
       });

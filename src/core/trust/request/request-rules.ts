@@ -1,4 +1,4 @@
-// Combines the policy rules that apply to a request: its requesters, approvers, threshold and maximum lifetime.
+// Combines the policy rules that apply to a request: its requesters, approvers and maximum lifetime.
 import type { Policy } from '../../spec/kinds/policy.ts';
 import { getRuledOperation, listAffectedStacks, type Request } from '../../spec/kinds/request.ts';
 import { findPolicyRule, getMaxLifetimeMs, type MatchingRule } from '../policy/policy-rule.ts';
@@ -12,8 +12,6 @@ export interface RequestRules {
   readonly requesters: readonly string[];
   /** The principals that at least one matching rule allows as approvers. */
   readonly approvers: readonly string[];
-  /** The highest threshold among the matching rules. */
-  readonly threshold: number;
   /** The maximum lifetime, measured from the date of the request statement. */
   readonly maxLifetimeMs: number;
 }
@@ -37,7 +35,6 @@ export function findRequestRules(
       matching.every(({ rule }) => rule.requesters.includes(name)),
     ),
     approvers: [...new Set(matching.flatMap(({ rule }) => rule.approvers ?? []))],
-    threshold: Math.max(0, ...matching.map(({ rule }) => rule.threshold ?? 0)),
     maxLifetimeMs: Math.min(maxLifetimeMs, ...matching.map(({ rule }) => getMaxLifetimeMs(rule, maxLifetimeMs))),
   };
 }

@@ -4,23 +4,7 @@ import { createHash } from 'node:crypto';
 import { quote, Refusal } from './refusal.ts';
 import type { RefusalCode } from './signature-reasons.ts';
 
-export interface GitHeader {
-  readonly name: string;
-  /** The header value. Continuation lines are joined by LF, without their leading space. */
-  readonly value: Buffer;
-}
-
-export interface GitPerson {
-  readonly name: string;
-  readonly email: string;
-  /** Seconds since the epoch, as written. */
-  readonly seconds: number;
-  /** Minutes east of UTC, as written. */
-  readonly offsetMinutes: number;
-}
-
 interface ParsedObject {
-  readonly headers: readonly GitHeader[];
   /** Raw bytes after the blank line; for a tag without the signature block. */
   readonly message: Buffer;
   /** Exactly the bytes that the signature covers. */
@@ -31,26 +15,22 @@ interface ParsedObject {
 
 export interface GitCommit extends ParsedObject {
   readonly kind: 'commit';
-  readonly tree: string;
-  readonly parents: readonly string[];
-  /** Null if the author is malformed, as some old tools wrote it. Strict mode rejects such commits. */
-  readonly author: GitPerson | null;
-  readonly committer: GitPerson;
+  /** The committer's date, in seconds since the epoch. */
+  readonly datedSeconds: number;
 }
 
 export interface GitTag extends ParsedObject {
   readonly kind: 'tag';
   readonly target: string;
-  readonly targetType: 'commit' | 'tree' | 'blob' | 'tag';
   readonly name: string;
-  /** Null if the tag has no tagger. Strict mode rejects such tags. */
-  readonly tagger: GitPerson | null;
+  /** The tagger's date. Null if the tag has no tagger, which strict mode rejects. */
+  readonly datedSeconds: number | null;
 }
 
 const LF = 0x0a;
 const SPACE = 0x20;
 const OID = /^[0-9a-f]{40}$/;
-const PERSON = /^([^<>]*)<([^<>]*)> (0|[1-9][0-9]{0,14}) ([+-])([0-9]{2})([0-9]{2})$/;
+const PERSON = /^[^<>]*<[^<>]*> (0|[1-9][0-9]{0,14}) [+-][0-9]{4}$/;
 /** The line prefixes by which git recognises a signature at the end of a tag. */
 const ARMOR_STARTS = [
   '-----BEGIN PGP SIGNATURE-----',
@@ -64,7 +44,10 @@ export function objectId(type: string, bytes: Uint8Array): string {
   return createHash('sha1').update(`${type} ${bytes.length}\0`).update(bytes).digest('hex');
 }
 
-interface HeaderSpan extends GitHeader {
+interface HeaderSpan {
+  readonly name: string;
+  /** The header value. Continuation lines are joined by LF, without their leading space. */
+  readonly value: Buffer;
   /** Offsets in the object, including continuation lines and the last LF. */
   readonly start: number;
   readonly end: number;
@@ -115,18 +98,12 @@ function readOid(header: HeaderSpan): string {
   return value;
 }
 
-function readPerson(header: HeaderSpan): GitPerson {
+/** Reads the date of an author, committer or tagger, in seconds since the epoch. */
+function readDate(header: HeaderSpan): number {
   const value = readSingleLine(header);
   const match = PERSON.exec(value);
   if (!match) throw new Refusal('bad-date', `${header.name} ${quote(value)}`);
-  const [, name = '', email = '', seconds = '', sign = '', hours = '', minutes = ''] = match;
-  const offsetMinutes = Number(hours) * 60 + Number(minutes);
-  return {
-    name: Buffer.from(name, 'latin1').toString('utf8').trim(),
-    email: Buffer.from(email, 'latin1').toString('utf8'),
-    seconds: Number(seconds),
-    offsetMinutes: sign === '-' ? -offsetMinutes : offsetMinutes,
-  };
+  return Number(match[1]);
 }
 
 /** Takes the headers that must come first, in this order; whatever follows stays in `rest`. */
@@ -165,11 +142,13 @@ export function parseCommit(content: Uint8Array, options: { readonly strict: boo
   if (extra) throw new Refusal('extra-signature-header', quote(extra.name));
 
   const { taken, rest } = takeInOrder(headers, ['tree', 'parent', 'author', 'committer'], 'parent');
-  const tree = readOid(requireOne(taken, 'tree'));
+  readOid(requireOne(taken, 'tree'));
   const parents = taken.get('parent')!.map(readOid);
   const authorHeader = requireOne(taken, 'author');
-  const committer = readPerson(requireOne(taken, 'committer'));
-  const author = readAuthor(authorHeader, options.strict);
+  const datedSeconds = readDate(requireOne(taken, 'committer'));
+  // Some old tools wrote a malformed author, which only strict mode rejects.
+  if (options.strict) readDate(authorHeader);
+  else readSingleLine(authorHeader);
   const message = bytes.subarray(bodyStart);
 
   if (options.strict) {
@@ -182,21 +161,11 @@ export function parseCommit(content: Uint8Array, options: { readonly strict: boo
   const field = signatures[0];
   return {
     kind: 'commit',
-    headers: headers.map(({ name, value }) => ({ name, value })),
-    tree,
-    parents,
-    author,
-    committer,
+    datedSeconds,
     message,
     payload: field ? Buffer.concat([bytes.subarray(0, field.start), bytes.subarray(field.end)]) : bytes,
     signature: field ? Buffer.concat([field.value, Buffer.of(LF)]) : null,
   };
-}
-
-function readAuthor(header: HeaderSpan, strict: boolean): GitPerson | null {
-  if (strict) return readPerson(header);
-  const value = readSingleLine(header);
-  return PERSON.test(value) ? readPerson(header) : null;
 }
 
 /**
@@ -219,7 +188,7 @@ export function parseTag(content: Uint8Array, options: { readonly strict: boolea
   const name = readSingleLine(requireOne(taken, 'tag'));
   if (name === '') throw new Refusal('malformed-header', 'tag without a name');
   const taggerHeader = taken.get('tagger')?.[0];
-  const tagger = taggerHeader ? readPerson(taggerHeader) : null;
+  const datedSeconds = taggerHeader ? readDate(taggerHeader) : null;
 
   // As in git, the last armor block is the signature and earlier ones are part of the signed message.
   const starts = findArmorStarts(bytes);
@@ -231,7 +200,7 @@ export function parseTag(content: Uint8Array, options: { readonly strict: boolea
   if (options.strict) {
     // Other parsers may pick the first block, and a statement must read the same in every tool.
     if (starts.length > 1) throw new Refusal('several-signatures', `${starts.length} armor lines in the tag`);
-    if (!tagger) throw new Refusal('no-date');
+    if (!taggerHeader) throw new Refusal('no-date');
     if (targetType !== 'commit') throw new Refusal('tag-target', targetType);
     if (rest.length > 0) throw new Refusal('extra-tag-header', quote(rest[0]!.name));
     if (message[0] === LF) throw new Refusal('extra-blank-line');
@@ -239,11 +208,9 @@ export function parseTag(content: Uint8Array, options: { readonly strict: boolea
 
   return {
     kind: 'tag',
-    headers: headers.map(({ name, value }) => ({ name, value })),
     target,
-    targetType,
     name: Buffer.from(name, 'latin1').toString('utf8'),
-    tagger,
+    datedSeconds,
     message,
     payload: bytes.subarray(0, start ?? bytes.length),
     signature: start === undefined ? null : bytes.subarray(start),

@@ -93,6 +93,7 @@ export const SIGNATURE_REASONS = {
   'sha1-signature': invalid('The signature was made with RSA and SHA-1; sign with rsa-sha2-512.'),
   'bad-signature': invalid('The signature does not match the signed content.'),
   'no-user-presence': invalid('The security key signed without a touch.'),
+  // No setting demands a PIN, so nothing gives this code. It stays because it was released.
   'no-user-verification': invalid('The security key signed without a PIN or a fingerprint.'),
   'malformed-certificate': invalid('The SSH certificate is not well formed.'),
   'nested-certificate': invalid('The certificate was issued by another certificate; a plain authority key is needed.'),

@@ -34,8 +34,6 @@ export interface RawGitObject {
 export interface VerifySignatureOptions {
   /** Applies the stricter format rules for statements. Defaults to false. */
   readonly strict?: boolean;
-  /** Security keys must have checked a PIN or a fingerprint; default false. */
-  readonly requireUserVerification?: boolean;
   /** How far in the future a date may be. Defaults to 300. */
   readonly skewSeconds?: number;
   /** The object size limit. Defaults to 64 MiB. */
@@ -151,22 +149,20 @@ function checkObject(
   findings.format = detectSignatureFormat(parsed.signature);
   if (parsed.kind === 'tag' && object.ref !== undefined && !isTagNamedBy(parsed.name, object.ref))
     throw new Refusal('tag-name-mismatch', `${quote(object.ref)} points to the tag ${quote(parsed.name)}`);
-  const person = parsed.kind === 'commit' ? parsed.committer : parsed.tagger;
-  if (!person) throw new Refusal('no-date');
+  const { datedSeconds } = parsed;
+  if (datedSeconds === null) throw new Refusal('no-date');
   const unarmored = unarmor(parsed.signature, { strict });
 
   if (unarmored.format === 'ssh') {
     const signature = parseSshSignature(unarmored.bytes, roots.signers.keys);
-    verifySshSignature(signature, parsed.payload, {
-      requireUserVerification: options.requireUserVerification === true,
-    });
+    verifySshSignature(signature, parsed.payload);
     findings.fingerprint = signature.key.fingerprint;
-    return checkSshSigner(signature, roots, person.seconds, clock);
+    return checkSshSigner(signature, roots, datedSeconds, clock);
   }
   return verifyOpenPgpSignature(roots.keyring, {
     signature: unarmored.bytes,
     payload: parsed.payload,
-    objectTime: person.seconds,
+    objectTime: datedSeconds,
     ...clock,
     revoked: roots.revocations.openpgp,
   }).then((result) => openPgpToOutcome(result, findings));

@@ -118,12 +118,10 @@ function readOptions(bytes: Buffer): string[] {
 export function checkCertificate(certificate: SshCertificate): void {
   const { authority } = certificate;
   verifyWithSshKey(authority, certificate.authoritySignature, certificate.signedBytes, {
-    codes: {
-      malformed: 'malformed-certificate',
-      bad: 'certificate-bad-signature',
-      sha1: 'authority-sha1',
-      mismatch: 'certificate-bad-signature',
-    },
+    malformed: 'malformed-certificate',
+    bad: 'certificate-bad-signature',
+    sha1: 'authority-sha1',
+    mismatch: 'certificate-bad-signature',
   });
   const weakness = findSshKeyWeakness(authority);
   if (weakness !== null) throw new Refusal('weak-authority', weakness);

@@ -42,7 +42,6 @@ const ED25519_TYPES = new Set(['ssh-ed25519', 'sk-ssh-ed25519@openssh.com']);
 const MIN_RSA_BITS = 2048;
 const MAX_RSA_BITS = 16384;
 const USER_PRESENT = 0x01;
-const USER_VERIFIED = 0x04;
 
 /** Reports whether the type is supported. Other types are refused as unsupported rather than malformed. */
 function isKnownKeyType(type: string): boolean {
@@ -136,21 +135,16 @@ export function findSshKeyWeakness(key: SshKey): string | null {
   return key.algorithm.isSound ? null : 'rsa with an unsound exponent or modulus';
 }
 
-export interface VerifyOptions {
-  /** Security keys must also have checked a PIN or a fingerprint. */
-  readonly requireUserVerification?: boolean;
-  /** The failure codes, which differ between an object's signature and a CA's signature on a certificate. */
-  readonly codes: {
-    readonly malformed: RefusalCode;
-    readonly bad: RefusalCode;
-    readonly sha1: RefusalCode;
-    readonly mismatch: RefusalCode;
-  };
+/** The failure codes, which differ between an object's signature and a CA's signature on a certificate. */
+interface FailureCodes {
+  readonly malformed: RefusalCode;
+  readonly bad: RefusalCode;
+  readonly sha1: RefusalCode;
+  readonly mismatch: RefusalCode;
 }
 
 /** Verifies a signature blob over `data`. Throws Refusal if it is invalid. */
-export function verifyWithSshKey(key: SshKey, signatureBlob: Buffer, data: Buffer, options: VerifyOptions): void {
-  const { codes } = options;
+export function verifyWithSshKey(key: SshKey, signatureBlob: Buffer, data: Buffer, codes: FailureCodes): void {
   const wire = new SshWire(signatureBlob, codes.malformed);
   const name = wire.name();
   const signature = wire.string();
@@ -167,9 +161,6 @@ export function verifyWithSshKey(key: SshKey, signatureBlob: Buffer, data: Buffe
     : data;
   if (!isSignatureValid(key, name, signature, signed, codes.malformed)) throw new Refusal(codes.bad);
   if (isSecurityKey && (flags & USER_PRESENT) === 0) throw new Refusal('no-user-presence');
-  if (isSecurityKey && options.requireUserVerification === true && (flags & USER_VERIFIED) === 0) {
-    throw new Refusal('no-user-verification');
-  }
 }
 
 function isSignatureValid(key: SshKey, name: string, signature: Buffer, data: Buffer, malformed: RefusalCode): boolean {

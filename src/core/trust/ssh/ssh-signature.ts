@@ -42,11 +42,7 @@ export function parseSshSignature(blob: Buffer, known: ReadonlyMap<string, SshKe
 }
 
 /** Throws Refusal unless the signature is over exactly `payload`. */
-export function verifySshSignature(
-  signature: SshSignature,
-  payload: Uint8Array,
-  options: { readonly requireUserVerification: boolean },
-): void {
+export function verifySshSignature(signature: SshSignature, payload: Uint8Array): void {
   const signed = Buffer.concat([
     Buffer.from(MAGIC),
     sshString(NAMESPACE),
@@ -55,12 +51,9 @@ export function verifySshSignature(
     sshString(createHash(signature.hash).update(payload).digest()),
   ]);
   verifyWithSshKey(signature.key, signature.signatureBlob, signed, {
-    ...options,
-    codes: {
-      malformed: 'malformed-ssh-signature',
-      bad: 'bad-signature',
-      sha1: 'sha1-signature',
-      mismatch: 'algorithm-mismatch',
-    },
+    malformed: 'malformed-ssh-signature',
+    bad: 'bad-signature',
+    sha1: 'sha1-signature',
+    mismatch: 'algorithm-mismatch',
   });
 }

@@ -85,7 +85,7 @@ export async function checkPremise(
   ctx: OperationContext,
   trust: TrustSnapshot,
   evaluated: EvaluatedRequest,
-  { host, report, signal }: { readonly host: RequestHost; readonly report: RequestLog; readonly signal: AbortSignal },
+  { host, log, signal }: { readonly host: RequestHost; readonly log: RequestLog; readonly signal: AbortSignal },
 ): Promise<PremiseCheck> {
   const { deps } = ctx;
   const { ledger } = trust;
@@ -106,7 +106,7 @@ export async function checkPremise(
   const detail = [...losses.map((loss) => loss.detail), describeNextStep(ctx, waiting.request, losses)].join('; ');
   const change = { atMs: deps.clock.nowMs(), reason: losses[0].reason, detail: deps.redact(detail) };
   const refused = recordTransition(trust, snapshot, ['VERIFY', 'REFUSE'], change);
-  finishRequest(ctx, trust, getRequestStack(evaluated.evaluation), refused, report);
+  finishRequest(ctx, trust, getRequestStack(evaluated.evaluation), refused, log);
   recordOpenRequests(deps, trust);
   return { kind: 'ended' };
 }

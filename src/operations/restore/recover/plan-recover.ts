@@ -4,7 +4,7 @@
 
 import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
-import { EMPTY_ENGINE, type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
+import { type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
 import { indexObserved } from '../../../core/diff/observed-index.ts';
 import { createsExternal, type External } from '../../../core/plan/externals.ts';
 import {
@@ -14,6 +14,7 @@ import {
   listReplacedStacks,
   type Recover,
 } from '../../../core/spec/kinds/request.ts';
+import { EMPTY_ENGINE } from '../../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { PlannedNetwork, RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';

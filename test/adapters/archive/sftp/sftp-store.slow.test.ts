@@ -1,17 +1,15 @@
 // Tests the SFTP store against injected server failures. The behaviour common to all stores is in the contract suite.
+
 import { createHmac, randomBytes } from 'node:crypto';
 import { readdir, utimes, writeFile } from 'node:fs/promises';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { RemoteStore } from '../../../../src/adapters/archive/remote/remote-store.ts';
 import type { SftpConfig } from '../../../../src/adapters/archive/sftp/sftp-connection.ts';
-import {
-  fingerprintHostKey,
-  parseKnownHosts,
-  pinHostKey,
-} from '../../../../src/adapters/archive/sftp/sftp-host-key.ts';
+import { parseKnownHosts, pinHostKey } from '../../../../src/adapters/archive/sftp/sftp-host-key.ts';
 import { SftpObjects } from '../../../../src/adapters/archive/sftp/sftp-objects.ts';
 import { encodeManifest } from '../../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../../src/core/fault.ts';
+import { computeSshFingerprint } from '../../../../src/core/trust/ssh/ssh-key.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../../core/archive/sample.ts';
 import {
   catchFault,
@@ -264,7 +262,7 @@ describe('known hosts', () => {
 
   it('are fingerprinted as ssh-keygen prints them', () => {
     const blob = Buffer.from('AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl', 'base64');
-    expect(fingerprintHostKey(blob)).toBe('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU');
+    expect(computeSshFingerprint(blob)).toBe('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU');
     expect(pinHostKey('SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU').isKnown(blob)).toBe(true);
   });
 });

@@ -251,7 +251,7 @@ describe('Compose output', () => {
   });
 
   const createProcessError = (kind: 'missing' | 'deadline' | 'output' | 'cancelled') =>
-    new ProcessError(kind, `words of ${kind}`, { program: 'x', args: [], stderr: 'late words', durationMs: 1 });
+    new ProcessError(kind, `words of ${kind}`, { stderr: 'late words', durationMs: 1 });
 
   test.each([
     ['missing', 'COMPOSE_MISSING'],

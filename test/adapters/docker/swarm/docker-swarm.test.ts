@@ -54,8 +54,8 @@ describe('one manager', () => {
   it("reports a config's digest instead of its content", async () => {
     const engine = await startManager();
     engine.on('GET /configs', [{ ID: 'c', Spec: { Name: 'conf', Data: btoa('abc') } }]);
-    const { configs, clusterId, localNodeId } = await open(engine).observe();
-    expect([clusterId, localNodeId]).toEqual(['cluster-1', 'own']);
+    const { configs, localNodeId } = await open(engine).observe();
+    expect(localNodeId).toBe('own');
     const contentDigest = 'ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad';
     expect(configs).toEqual([{ ID: 'c', Spec: { Name: 'conf' }, contentDigest }]);
   });

@@ -168,7 +168,8 @@ describe('the rules for a request', () => {
     });
     const archive = 'c'.repeat(64);
     const rules = findRequestRules({ ...common, kind: 'Restore', stack: 'shop', target: 'db-1', archive }, policy, DAY);
-    expect(rules).toMatchObject({ requesters: ['dora'], approvers: ['anna', 'bert', 'cleo'], threshold: 2 });
+    expect(rules).toMatchObject({ requesters: ['dora'], approvers: ['anna', 'bert', 'cleo'] });
+    expect(rules.matching.map(({ rule }) => rule.threshold)).toContain(2);
     expect([rules.maxLifetimeMs, rules.unmatchedStacks]).toEqual([7_200_000, []]);
     expect(
       findRequestRules({ ...common, kind: 'Restore', stack: 'other', archive }, policy, DAY).unmatchedStacks,

@@ -290,24 +290,22 @@ describe('verifyRevs', () => {
 });
 
 describe('readGitObject', () => {
-  it('gives headers, parents, people with their zones, message and signature', () => {
+  it('gives the date, the message and the signed payload', () => {
     const parsed = readGitObject('commit', signed, { strict: true });
     if (parsed.kind !== 'parsed' || parsed.object.kind !== 'commit') throw new Error('not parsed');
-    const { headers, parents, committer, message, payload } = parsed.object;
-    expect(headers.map(({ name }) => name)).toEqual(['tree', 'parent', 'author', 'committer', 'gpgsig']);
-    expect(parents).toEqual([tip['one']]);
-    expect(committer).toEqual({ name: 'A U Thor', email: 'author@example.com', seconds: DATED, offsetMinutes: 0 });
+    const { datedSeconds, message, payload } = parsed.object;
+    expect(datedSeconds).toBe(DATED);
     expect(message.toString()).toBe('Change a thing\n');
     expect(payload).toEqual(commitPayload({ parents: [tip['one']!] }));
   });
 
-  it('reads zones on both sides of Greenwich', () => {
-    const offset = (zone: string): number => {
+  it('reads the same date in zones on both sides of Greenwich', () => {
+    const readDate = (zone: string): number => {
       const parsed = readGitObject('commit', commitPayload({ committer: `A <a@b> 1 ${zone}` }), { strict: true });
       if (parsed.kind !== 'parsed' || parsed.object.kind !== 'commit') throw new Error('not parsed');
-      return parsed.object.committer.offsetMinutes;
+      return parsed.object.datedSeconds;
     };
-    expect(['+0530', '-0330', '+0000'].map(offset)).toEqual([330, -210, 0]);
+    expect(['+0530', '-0330', '+0000'].map(readDate)).toEqual([1, 1, 1]);
   });
 
   it('returns a refusal instead of throwing', () => {

@@ -143,11 +143,6 @@ const SSH: readonly Row[] = [
   ['a signature over SHA-256', 'ok', () => ({ bytes: ssh('alice', commitPayload(), 'git', '-O', 'hashalg=sha256') })],
   ['a key touched on a token', 'ok', () => crafted('touch'), { principal: 'touch@example.com' }],
   ['a token key without a touch', 'no-user-presence', () => crafted('touch', { flags: 0 })],
-  [
-    'a token key without a PIN where one is demanded',
-    'no-user-verification',
-    () => ({ ...crafted('touch'), options: { requireUserVerification: true } }),
-  ],
   ['no signature', 'no-signature', () => ({ bytes: commitPayload() }), { git: 'bad' }],
   ['a key that nobody listed', 'unknown-key', () => ({ bytes: ssh('stranger', commitPayload()) })],
   [

@@ -206,11 +206,7 @@ const SIGNATURES: readonly Row[] = [
   ['a cut key', 'malformed-key', () => signWith(ed, { keyBlob: ed.blob.subarray(0, -1) }), 'bad'],
   ['a token that was not touched', 'no-user-presence', () => signWith(touch256, { flags: 0 }), 'good'],
   ['a token with verification only', 'no-user-presence', () => signWith(touch, { flags: 4 })],
-  [
-    'a token with PIN where it is demanded',
-    'ok',
-    () => ({ ...signWith(touch, { flags: 5 }), options: { requireUserVerification: true } }),
-  ],
+  ['a token with a touch and a PIN', 'ok', () => signWith(touch, { flags: 5 })],
   [
     'a touch written in afterwards',
     'bad-signature',
