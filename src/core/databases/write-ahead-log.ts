@@ -2,9 +2,9 @@
 // starts the log again, and restored files rewind it, so the server would meet names that its archive already has.
 
 import {
-  mapEntries,
   mapField,
   mapItems,
+  mapSection,
   parseRawJson,
   type RawValue,
   rawString,
@@ -69,15 +69,8 @@ export function withoutLogArchiving(text: string, databases: readonly Database[]
       ? { kind: 'array', items: [...command.items, rawString('-c'), rawString('archive_mode=off')] }
       : turnOff(command);
   if (!/archive[_-]mode|config[_-]file/i.test(text)) return null;
-  const project = mapField(parseRawJson(text), 'services', (services) =>
-    mapEntries(services, (service) => ({
-      ...service,
-      value: mapField(
-        mapField(service.value, 'entrypoint', turnOff),
-        'command',
-        servers.includes(service.key) ? override : turnOff,
-      ),
-    })),
+  const project = mapSection(parseRawJson(text), 'services', (service, name) =>
+    mapField(mapField(service, 'entrypoint', turnOff), 'command', servers.includes(name) ? override : turnOff),
   );
   return stringifyRawJson(project);
 }

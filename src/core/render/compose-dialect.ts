@@ -3,13 +3,14 @@
 import {
   getRawEntries,
   getRawField,
-  mapEntries,
   mapField,
-  mapItems,
+  mapMounts,
+  mapSection,
   parseRawJson,
-  type RawEntry,
   type RawValue,
+  rawEntry,
   stringifyRawJson,
+  withoutFields,
 } from './raw-json.ts';
 
 const CREATE_HOST_PATH = 'create_host_path';
@@ -20,28 +21,16 @@ export type ComposeDialect = 'compose2' | 'compose5';
 /** Converts the output of `docker compose config --format json` to the spelling of Compose 2. */
 export function toCanonicalModel(output: string, dialect: ComposeDialect): string {
   if (dialect === 'compose2') return output;
-  return stringifyRawJson(
-    mapServices(parseRawJson(output), (service) =>
-      // `label_file` is dropped, because Compose has already merged the labels of those files into `labels`.
-      withoutField(
-        mapBinds(service, (bind) => swapCreateHostPath(bind, true)),
-        'label_file',
-      ),
-    ),
-  );
+  const model = convertBinds(parseRawJson(output), true);
+  // `label_file` is dropped, because Compose has already merged the labels of those files into `labels`.
+  return stringifyRawJson(mapSection(model, 'services', (service) => withoutFields(service, ['label_file'])));
 }
 
 /** Converts a canonical model to the spelling of Compose 5. */
-export const toLaterDialect = (model: RawValue): RawValue =>
-  mapServices(model, (service) => mapBinds(service, (bind) => swapCreateHostPath(bind, false)));
+export const toLaterDialect = (model: RawValue): RawValue => convertBinds(model, false);
 
-const mapServices = (model: RawValue, change: (service: RawValue) => RawValue): RawValue =>
-  mapField(model, 'services', (services) =>
-    mapEntries(services, (service) => ({ ...service, value: change(service.value) })),
-  );
-
-const mapBinds = (service: RawValue, change: (bind: RawValue) => RawValue): RawValue =>
-  mapField(service, 'volumes', (volumes) => mapItems(volumes, (volume) => mapField(volume, 'bind', change)));
+const convertBinds = (model: RawValue, spelled: boolean): RawValue =>
+  mapMounts(model, (mount) => mapField(mount, 'bind', (bind) => swapCreateHostPath(bind, spelled)));
 
 /**
  * Converts a bind's `create_host_path` to the other Compose version, which writes the key only if its value is
@@ -49,17 +38,11 @@ const mapBinds = (service: RawValue, change: (bind: RawValue) => RawValue): RawV
  */
 function swapCreateHostPath(bind: RawValue, spelled: boolean): RawValue {
   const current = getRawField(bind, CREATE_HOST_PATH);
-  if (current?.kind === 'scalar') return current.raw === String(spelled) ? bind : withoutField(bind, CREATE_HOST_PATH);
+  if (current?.kind === 'scalar')
+    return current.raw === String(spelled) ? bind : withoutFields(bind, [CREATE_HOST_PATH]);
   const entries = getRawEntries(bind);
-  const added: RawEntry = {
-    key: CREATE_HOST_PATH,
-    rawKey: JSON.stringify(CREATE_HOST_PATH),
-    value: { kind: 'scalar', raw: String(spelled) },
-  };
+  const added = rawEntry(CREATE_HOST_PATH, { kind: 'scalar', raw: String(spelled) });
   // The key order is hashed, and Compose writes only `recursive` after this key.
   const next = entries.findIndex(({ key }) => key === 'recursive');
   return { kind: 'object', entries: entries.toSpliced(next < 0 ? entries.length : next, 0, added) };
 }
-
-const withoutField = (value: RawValue, name: string): RawValue =>
-  value.kind === 'object' ? { kind: 'object', entries: value.entries.filter(({ key }) => key !== name) } : value;

@@ -9,8 +9,10 @@ import {
   parseRawJson,
   type RawEntry,
   type RawValue,
+  rawEntry,
   rawString,
   stringifyRawJson,
+  withoutFields,
 } from './raw-json.ts';
 
 /** Increase this when the same text hashes differently. The applied state is then updated without a deploy. */
@@ -50,13 +52,13 @@ export function hashRawProject(project: RawValue): Hashes {
   if (project.kind !== 'object') {
     throw new Fault('COMPOSE_FAILED', 'the output of docker compose config is not a JSON object');
   }
-  const services = new Map<string, ServiceHash>();
-  for (const { key, value } of getRawEntries(getRawField(project, 'services'))) services.set(key, hashService(value));
-  const networks = new Map<string, string>();
-  for (const { key, value } of getRawEntries(getRawField(project, 'networks'))) networks.set(key, hashNetwork(value));
-  const volumes = new Map<string, string>();
-  for (const { key, value } of getRawEntries(getRawField(project, 'volumes'))) volumes.set(key, hashVolume(value));
-  return { services, networks, volumes };
+  const hashSection = <Hash>(section: string, hash: (value: RawValue) => Hash): ReadonlyMap<string, Hash> =>
+    new Map(getRawEntries(getRawField(project, section)).map(({ key, value }) => [key, hash(value)]));
+  return {
+    services: hashSection('services', hashService),
+    networks: hashSection('networks', hashNetwork),
+    volumes: hashSection('volumes', hashVolume),
+  };
 }
 
 /**
@@ -95,11 +97,6 @@ function hashService(service: RawValue): ServiceHash {
   let needsIds = false;
   for (const entry of getRawEntries(service)) {
     if (UNHASHED_FIELDS.has(entry.key)) continue;
-    if (entry.key === 'deploy' && entry.value.kind === 'object') {
-      const kept = entry.value.entries.filter((inner) => inner.key !== 'replicas');
-      entries.push({ ...entry, value: { kind: 'object', entries: kept } });
-      continue;
-    }
     if (NAMESPACE_FIELDS.has(entry.key)) {
       const parent = parseNamespaceParent(entry.value);
       if (parent !== null) parents.add(parent);
@@ -112,7 +109,7 @@ function hashService(service: RawValue): ServiceHash {
         if (source !== null) needsIds = true;
       }
     }
-    entries.push(entry);
+    entries.push(entry.key === 'deploy' ? { ...entry, value: withoutFields(entry.value, ['replicas']) } : entry);
   }
   const text = unescapeDollars(stringifyRawJson({ kind: 'object', entries }));
   const found = { hash: sha256Hex(text), text, needsIds: needsIds || parents.size > 0, parents: [...parents] };
@@ -136,11 +133,7 @@ function hashVolume(volume: RawValue): string {
   }
   const rest = entries.filter((entry) => entry.key !== 'driver');
   const after = rest.findIndex((entry) => entry.key === 'name') + 1;
-  const filled = [
-    ...rest.slice(0, after),
-    { key: 'driver', rawKey: '"driver"', value: rawString('local') },
-    ...rest.slice(after),
-  ];
+  const filled = rest.toSpliced(after, 0, rawEntry('driver', rawString('local')));
   return sha256Hex(unescapeDollars(stringifyRawJson({ kind: 'object', entries: filled })));
 }
 

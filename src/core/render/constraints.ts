@@ -2,27 +2,24 @@
 import {
   getRawEntries,
   getRawField,
-  mapEntries,
-  mapField,
+  mapSection,
   parseRawJson,
   type RawValue,
+  rawEntry,
   stringifyRawJson,
 } from './raw-json.ts';
 
 function setField(object: RawValue | undefined, [key, ...rest]: readonly string[], leaf: RawValue): RawValue {
   if (key === undefined) return leaf;
-  const value = setField((object && getRawField(object, key)) ?? undefined, rest, leaf);
+  const value = setField(getRawField(object, key), rest, leaf);
   const others = getRawEntries(object).filter((entry) => entry.key !== key);
-  return { kind: 'object', entries: [...others, { key, rawKey: JSON.stringify(key), value }] };
+  return { kind: 'object', entries: [...others, rawEntry(key, value)] };
 }
 
 export function replaceConstraints(text: string, constraints: Readonly<Record<string, readonly string[]>>): string {
-  const project = mapField(parseRawJson(text), 'services', (all) =>
-    mapEntries(all, (service) => {
-      if (!Object.hasOwn(constraints, service.key)) return service;
-      const list = parseRawJson(JSON.stringify(constraints[service.key]));
-      return { ...service, value: setField(service.value, ['deploy', 'placement', 'constraints'], list) };
-    }),
-  );
+  const project = mapSection(parseRawJson(text), 'services', (service, name) => {
+    if (!Object.hasOwn(constraints, name)) return service;
+    return setField(service, ['deploy', 'placement', 'constraints'], parseRawJson(JSON.stringify(constraints[name])));
+  });
   return stringifyRawJson(project);
 }

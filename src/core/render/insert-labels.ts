@@ -4,11 +4,10 @@
 import {
   getRawEntries,
   getRawField,
-  mapEntries,
-  mapField,
+  mapSection,
   parseRawJson,
-  type RawEntry,
   type RawValue,
+  rawEntry,
   stringifyRawJson,
 } from './raw-json.ts';
 
@@ -31,11 +30,7 @@ export function insertLabels(output: string, override: string): string | null {
     if (!merged) return null;
     labeled.set(name, merged);
   }
-  return stringifyRawJson(
-    mapField(project, 'services', (services) =>
-      mapEntries(services, (service) => ({ ...service, value: labeled.get(service.key) ?? service.value })),
-    ),
-  );
+  return stringifyRawJson(mapSection(project, 'services', (service, name) => labeled.get(name) ?? service));
 }
 
 function addLabels(service: RawValue | undefined, added: RawValue | undefined): RawValue | null {
@@ -46,6 +41,6 @@ function addLabels(service: RawValue | undefined, added: RawValue | undefined): 
   if (previous < 0) return null;
   const byKey = new Map([...existing, ...getRawEntries(added)].map((label) => [label.key, label]));
   const entries = [...byKey.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-  const labels: RawEntry = { key: 'labels', rawKey: '"labels"', value: { kind: 'object', entries } };
+  const labels = rawEntry('labels', { kind: 'object', entries });
   return { kind: 'object', entries: fields.toSpliced(previous + 1, 0, labels) };
 }

@@ -5,7 +5,7 @@ import { LABELS } from '../state/labels.ts';
 import { hashProject } from './config-hash.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
 import type { ProjectContext } from './project-context.ts';
-import { getRawEntries, getRawField, parseRawJson, stringifyRawJson, toJs } from './raw-json.ts';
+import { getRawField, parseRawJson, stringifyRawJson, toJs, withoutFields } from './raw-json.ts';
 
 const filterRecreating = (mounts: readonly MountedContent[]): readonly MountedContent[] =>
   mounts.filter((mount) => mount.onChange.kind === 'recreate');
@@ -49,9 +49,8 @@ export function extractEnvironment(text: string): { text: string; environment: R
   const project = parseRawJson(text);
   const variables = getRawField(project, ENVIRONMENT_KEY);
   if (variables === undefined) return { text, environment: {} };
-  const rest = getRawEntries(project).filter(({ key }) => key !== ENVIRONMENT_KEY);
   return {
-    text: stringifyRawJson({ kind: 'object', entries: rest }),
+    text: stringifyRawJson(withoutFields(project, [ENVIRONMENT_KEY])),
     environment: toJs(variables) as Readonly<Record<string, string>>,
   };
 }

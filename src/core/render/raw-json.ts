@@ -123,6 +123,14 @@ export function getRawEntries(value: RawValue | undefined): readonly RawEntry[] 
   return value?.kind === 'object' ? value.entries : [];
 }
 
+/** Returns a field as a plain JavaScript value, or undefined if it is absent. */
+export function readRawField(value: RawValue, key: string): unknown {
+  const field = getRawField(value, key);
+  return field && toJs(field);
+}
+
+export const rawEntry = (key: string, value: RawValue): RawEntry => ({ key, rawKey: JSON.stringify(key), value });
+
 export function rawString(value: string): RawValue {
   return { kind: 'scalar', raw: JSON.stringify(value) };
 }
@@ -144,3 +152,18 @@ export const mapItems = (value: RawValue, change: (item: RawValue) => RawValue):
 
 export const mapField = (value: RawValue, key: string, change: (field: RawValue) => RawValue): RawValue =>
   mapEntries(value, (entry) => (entry.key === key ? { ...entry, value: change(entry.value) } : entry));
+
+/** Changes each value of the map `section`, such as the `services` of a project or the `labels` of a service. */
+export const mapSection = (
+  owner: RawValue,
+  section: string,
+  change: (value: RawValue, key: string) => RawValue,
+): RawValue =>
+  mapField(owner, section, (all) => mapEntries(all, (entry) => ({ ...entry, value: change(entry.value, entry.key) })));
+
+/** Changes each entry in the `volumes` of a project's services. */
+export const mapMounts = (project: RawValue, change: (mount: RawValue) => RawValue): RawValue =>
+  mapSection(project, 'services', (service) => mapField(service, 'volumes', (mounts) => mapItems(mounts, change)));
+
+export const withoutFields = (value: RawValue, keys: readonly string[]): RawValue =>
+  value.kind === 'object' ? { kind: 'object', entries: value.entries.filter(({ key }) => !keys.includes(key)) } : value;

@@ -5,7 +5,7 @@
 import type { DesiredService } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import { hashRawProject } from './config-hash.ts';
-import { mapEntries, mapField, type RawValue } from './raw-json.ts';
+import { mapField, mapSection, type RawValue } from './raw-json.ts';
 
 /** These labels stand for inputs of the container, such as its mounted files, or tie a Swarm service to its stack. */
 export const isInputLabel = (key: string): boolean =>
@@ -25,11 +25,8 @@ function withoutLabels(definition: RawValue): RawValue {
 
 /** Returns the config hashes that the services of Compose's output would have without their labels, by name. */
 export function hashWithoutLabels(project: RawValue): ReadonlyMap<string, string> {
-  const stripped = mapField(project, 'services', (services) =>
-    mapEntries(services, (service) => ({
-      ...service,
-      value: mapField(withoutLabels(service.value), 'deploy', withoutLabels),
-    })),
+  const stripped = mapSection(project, 'services', (service) =>
+    mapField(withoutLabels(service), 'deploy', withoutLabels),
   );
   return new Map([...hashRawProject(stripped).services].map(([name, { hash }]) => [name, hash]));
 }

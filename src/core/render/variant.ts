@@ -7,15 +7,16 @@ import type { Isolation } from './isolation.ts';
 import type { OnlyServices } from './only-services.ts';
 import type { PrivateData } from './private-data.ts';
 import {
-  getRawEntries,
-  getRawField,
-  mapEntries,
   mapField,
+  mapMounts,
+  mapSection,
   parseRawJson,
   type RawValue,
   rawString,
+  readRawField,
   stringifyRawJson,
   toJs,
+  withoutFields,
 } from './raw-json.ts';
 
 /**
@@ -96,17 +97,10 @@ export interface Variant {
 export function withoutPorts(text: string, { ports = {}, isolated = false }: Variant): string | null {
   const services = new Set(Object.keys(ports));
   if (services.size === 0 && !isolated) return null;
-  const isDropped = (key: string, service: string): boolean =>
-    (key === 'ports' && (isolated || services.has(service))) || (key === 'container_name' && isolated);
-  const project = mapField(parseRawJson(text), 'services', (all) =>
-    mapEntries(all, (service) => ({
-      ...service,
-      value: {
-        kind: 'object',
-        entries: getRawEntries(service.value).filter(({ key }) => !isDropped(key, service.key)),
-      },
-    })),
-  );
+  const project = mapSection(parseRawJson(text), 'services', (service, name) => {
+    if (isolated) return withoutFields(service, ['ports', 'container_name']);
+    return services.has(name) ? withoutFields(service, ['ports']) : service;
+  });
   return stringifyRawJson(isolated ? withoutAddresses(project) : project);
 }
 
@@ -115,20 +109,11 @@ export function withoutPorts(text: string, { ports = {}, isolated = false }: Var
  * container.
  */
 function withoutAddresses(project: RawValue): RawValue {
-  const dropFromEach = (map: RawValue, keys: readonly string[]): RawValue =>
-    mapEntries(map, (entry) =>
-      entry.value.kind === 'object'
-        ? { ...entry, value: { kind: 'object', entries: entry.value.entries.filter(({ key }) => !keys.includes(key)) } }
-        : entry,
-    );
-  const withoutSubnets = mapField(project, 'networks', (networks) => dropFromEach(networks, ['ipam']));
-  return mapField(withoutSubnets, 'services', (services) =>
-    mapEntries(dropFromEach(services, ['mac_address']), (service) => ({
-      ...service,
-      value: mapField(service.value, 'networks', (networks) =>
-        dropFromEach(networks, ['ipv4_address', 'ipv6_address', 'mac_address']),
-      ),
-    })),
+  const withoutSubnets = mapSection(project, 'networks', (network) => withoutFields(network, ['ipam']));
+  return mapSection(withoutSubnets, 'services', (service) =>
+    mapSection(withoutFields(service, ['mac_address']), 'networks', (attachment) =>
+      withoutFields(attachment, ['ipv4_address', 'ipv6_address', 'mac_address']),
+    ),
   );
 }
 
@@ -162,25 +147,12 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
   const sources = new Map(
     Object.entries(folders).map(([path, to]) => [`${treeDir}/${path}`, to.startsWith('/') ? to : `${treeDir}/${to}`]),
   );
-  let project = mapField(parseRawJson(text), 'volumes', (all) =>
-    mapEntries(all, (volume) => {
-      const name = Object.hasOwn(volumes, volume.key) ? volumes[volume.key] : undefined;
-      return name === undefined || isRedeclared(volume.value, generation.declared?.[volume.key])
-        ? volume
-        : { ...volume, value: mapField(volume.value, 'name', () => rawString(name)) };
-    }),
-  );
-  project = mapField(project, 'services', (all) =>
-    mapEntries(all, (service) => ({
-      ...service,
-      value: mapField(service.value, 'volumes', (mounts) =>
-        mounts.kind !== 'array'
-          ? mounts
-          : { kind: 'array', items: mounts.items.map((mount) => relocateBind(mount, sources)) },
-      ),
-    })),
-  );
-  return stringifyRawJson(project);
+  const project = mapSection(parseRawJson(text), 'volumes', (volume, key) => {
+    const name = Object.hasOwn(volumes, key) ? volumes[key] : undefined;
+    if (name === undefined || isRedeclared(volume, generation.declared?.[key])) return volume;
+    return mapField(volume, 'name', () => rawString(name));
+  });
+  return stringifyRawJson(mapMounts(project, (mount) => relocateBind(mount, sources)));
 }
 
 function isRedeclared(volume: RawValue, declared: string | undefined): boolean {
@@ -189,10 +161,9 @@ function isRedeclared(volume: RawValue, declared: string | undefined): boolean {
 }
 
 function relocateBind(mount: RawValue, sources: ReadonlyMap<string, string>): RawValue {
-  const type = getRawField(mount, 'type');
-  const source = getRawField(mount, 'source');
-  if (!type || !source || toJs(type) !== 'bind') return mount;
+  const source = readRawField(mount, 'source');
+  if (source === undefined || readRawField(mount, 'type') !== 'bind') return mount;
   // Compose keeps the trailing slash of an absolute path.
-  const to = sources.get(cleanPath(String(toJs(source))));
+  const to = sources.get(cleanPath(String(source)));
   return to === undefined ? mount : mapField(mount, 'source', () => rawString(to));
 }

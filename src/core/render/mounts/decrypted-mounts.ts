@@ -5,11 +5,11 @@ import type { ContainerJob } from '../../hook/job.ts';
 import {
   getRawEntries,
   getRawField,
-  mapEntries,
   mapField,
+  mapSection,
   parseRawJson,
-  type RawEntry,
   type RawValue,
+  rawEntry,
   stringifyRawJson,
   toJs,
 } from '../raw-json.ts';
@@ -34,23 +34,18 @@ export interface DecryptedMounts {
 export const jobVolumesKey = ({ service, volumes }: ContainerJob): string => JSON.stringify([service, volumes]);
 
 const string = (text: string): RawValue => ({ kind: 'scalar', raw: `"${escapeGoJson(text).replaceAll('$', '$$$$')}"` });
-const entry = (key: string, value: RawValue): RawEntry => ({ key, rawKey: JSON.stringify(key), value });
 
 export function withDecryptedMounts(model: string, mounts: DecryptedMounts): string {
   if (mounts.binds.length + mounts.secrets.size + mounts.configs.size === 0) return model;
-  let project = mapField(parseRawJson(model), 'services', (services) =>
-    mapEntries(services, (service) => {
-      const binds = mounts.binds.filter((bind) => bind.service === service.key);
-      return { ...service, value: mapField(service.value, 'volumes', (volumes) => rewriteVolumes(volumes, binds)) };
-    }),
-  );
+  let project = mapSection(parseRawJson(model), 'services', (service, name) => {
+    const binds = mounts.binds.filter((bind) => bind.service === name);
+    return mapField(service, 'volumes', (volumes) => rewriteVolumes(volumes, binds));
+  });
   for (const section of ['secrets', 'configs'] as const)
-    project = mapField(project, section, (definitions) =>
-      mapEntries(definitions, (definition) => {
-        const path = mounts[section].get(definition.key);
-        return path ? { ...definition, value: mapField(definition.value, 'file', () => string(path)) } : definition;
-      }),
-    );
+    project = mapSection(project, section, (definition, key) => {
+      const path = mounts[section].get(key);
+      return path ? mapField(definition, 'file', () => string(path)) : definition;
+    });
   return stringifyRawJson(project);
 }
 
@@ -61,10 +56,10 @@ function rewriteVolumes(volumes: RawValue, binds: readonly DecryptedBind[]): Raw
     const declaredTarget = unescapeDollars(String(toJs(getRawField(declared, 'target') ?? string(''))));
     for (const { source, target } of binds.filter((bind) => bind.declaredTarget === declaredTarget)) {
       const entries = [
-        entry('type', string('bind')),
-        entry('source', string(source)),
-        entry('target', string(target)),
-        entry('read_only', { kind: 'scalar', raw: 'true' }),
+        rawEntry('type', string('bind')),
+        rawEntry('source', string(source)),
+        rawEntry('target', string(target)),
+        rawEntry('read_only', { kind: 'scalar', raw: 'true' }),
         // This carries over SELinux labelling.
         ...getRawEntries(declared).filter(({ key }) => key === 'bind'),
       ];

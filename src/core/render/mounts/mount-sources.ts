@@ -1,6 +1,14 @@
 // Finds and rewrites the host paths that a resolved project mounts. Compose's spelling is kept, because it is hashed.
 import { type ComposeProject, listMounts } from '../../compose/project.ts';
-import { getRawField, parseRawJson, type RawValue, stringifyRawJson, toJs } from '../raw-json.ts';
+import {
+  mapField,
+  mapMounts,
+  mapSection,
+  parseRawJson,
+  type RawValue,
+  readRawField,
+  stringifyRawJson,
+} from '../raw-json.ts';
 import { escapeGoJson } from '../secrets/token.ts';
 
 export interface MountSource {
@@ -27,34 +35,22 @@ export function listMountSources(project: ComposeProject): readonly MountSource[
 export function rewriteMountSources(text: string, relocate: (source: MountSource) => string | undefined): string {
   let isChanged = false;
   const rewrite = (owner: RawValue, key: string, kind: MountSource['kind'], isWritable: boolean): RawValue => {
-    const path = readField(owner, key);
+    const path = readRawField(owner, key);
     if (typeof path !== 'string' || !path.startsWith('/')) return owner;
     const target = relocate({ kind, path: path.replaceAll('$$', '$'), isWritable });
     if (target === undefined) return owner;
     isChanged = true;
-    return mapAt(owner, [key], () => ({ kind: 'scalar', raw: `"${escapeGoJson(target).replaceAll('$', '$$$$')}"` }));
+    return mapField(owner, key, () => ({ kind: 'scalar', raw: `"${escapeGoJson(target).replaceAll('$', '$$$$')}"` }));
   };
-  let project = mapAt(parseRawJson(text), ['services', '*', 'volumes', '*'], (mount) =>
-    readField(mount, 'type') === 'bind' ? rewrite(mount, 'source', 'bind', !readField(mount, 'read_only')) : mount,
+  let project = mapMounts(parseRawJson(text), (mount) =>
+    readRawField(mount, 'type') === 'bind'
+      ? rewrite(mount, 'source', 'bind', !readRawField(mount, 'read_only'))
+      : mount,
   );
-  project = mapAt(project, ['volumes', '*', 'driver_opts'], (options) => rewrite(options, 'device', 'device', true));
-  project = mapAt(project, ['secrets', '*'], (secret) => rewrite(secret, 'file', 'secret', false));
-  project = mapAt(project, ['configs', '*'], (config) => rewrite(config, 'file', 'config', false));
+  project = mapSection(project, 'volumes', (volume) =>
+    mapField(volume, 'driver_opts', (options) => rewrite(options, 'device', 'device', true)),
+  );
+  project = mapSection(project, 'secrets', (secret) => rewrite(secret, 'file', 'secret', false));
+  project = mapSection(project, 'configs', (config) => rewrite(config, 'file', 'config', false));
   return isChanged ? stringifyRawJson(project) : text;
-}
-
-function readField(owner: RawValue, key: string): unknown {
-  const field = getRawField(owner, key);
-  return field && toJs(field);
-}
-
-/** Replaces the values at a path of keys, in which `*` matches every key or item. */
-function mapAt(value: RawValue, [key, ...rest]: readonly string[], change: (value: RawValue) => RawValue): RawValue {
-  if (key === undefined) return change(value);
-  if (value.kind === 'scalar') return value;
-  if (value.kind === 'array') return { kind: 'array', items: value.items.map((item) => mapAt(item, rest, change)) };
-  const entries = value.entries.map((entry) =>
-    key === '*' || key === entry.key ? { ...entry, value: mapAt(entry.value, rest, change) } : entry,
-  );
-  return { kind: 'object', entries };
 }

@@ -3,7 +3,7 @@ import { listServiceFiles, parseEscapedProject } from '../../compose/project.ts'
 import { LABELS } from '../../state/labels.ts';
 import { digestParts, getInjectedContent } from '../content-digests.ts';
 import type { ProjectContext } from '../project-context.ts';
-import { mapEntries, mapField, parseRawJson, rawString, stringifyRawJson } from '../raw-json.ts';
+import { mapSection, parseRawJson, rawString, stringifyRawJson } from '../raw-json.ts';
 import { escapeGoJson, findTokens, replaceTokens } from './token.ts';
 
 /**
@@ -58,18 +58,12 @@ function rehashLabels(
 
 /** Changes the values of existing service labels. It adds no labels. */
 function withLabels(text: string, labels: ReadonlyMap<string, Readonly<Record<string, string>>>): string {
-  const project = mapField(parseRawJson(text), 'services', (all) =>
-    mapEntries(all, (service) => {
-      const replacements = labels.get(service.key);
-      if (!replacements) return service;
-      const value = mapField(service.value, 'labels', (found) =>
-        mapEntries(found, (label) => {
-          const replacement = Object.hasOwn(replacements, label.key) ? replacements[label.key] : undefined;
-          return replacement === undefined ? label : { ...label, value: rawString(replacement) };
-        }),
-      );
-      return { ...service, value };
-    }),
-  );
+  const project = mapSection(parseRawJson(text), 'services', (service, name) => {
+    const replacements = labels.get(name) ?? {};
+    return mapSection(service, 'labels', (label, key) => {
+      const replacement = Object.hasOwn(replacements, key) ? replacements[key] : undefined;
+      return replacement === undefined ? label : rawString(replacement);
+    });
+  });
   return stringifyRawJson(project);
 }
