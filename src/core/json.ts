@@ -30,12 +30,18 @@ export const asList = (value: unknown): readonly unknown[] => [value ?? []].flat
 export const getAt = (value: unknown, path: readonly (string | number)[]): unknown =>
   path.reduce((parent, key) => (typeof parent === 'object' ? (parent as UnknownMap | null)?.[key] : undefined), value);
 
+/** Keeps the keys and their order. */
+export const mapValues = <From, To>(
+  map: Readonly<Record<string, From>>,
+  change: (value: From, key: string) => To,
+): Record<string, To> => Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
+
 /** Returns a deep copy with every string value replaced. Keys and the structure stay as they are. */
 export function mapStrings<T>(value: T, replace: (text: string) => string): T {
   if (typeof value === 'string') return replace(value) as T;
   if (Array.isArray(value)) return value.map((item) => mapStrings(item, replace)) as T;
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, mapStrings(item, replace)])) as T;
+  return mapValues(value as UnknownMap, (item) => mapStrings(item, replace)) as T;
 }
 
 /** Unlike `asMap`, this keeps a list, whose keys are its indexes. */

@@ -1,4 +1,6 @@
 // Applies defaults to a validated `<name>.job.yaml`. Secrets remain placeholders until the job runs.
+
+import { mapValues, type UnknownMap } from '../json.ts';
 import { parseDuration } from '../spec/duration.ts';
 import type { Job as Declared } from '../spec/kinds/job.ts';
 import { splitCommand } from './split-command.ts';
@@ -82,21 +84,14 @@ export function toHttpCall(call: NonNullable<Declared['http']>): HttpCall {
   };
 }
 
-export const normalizeJobEnvironment = (
-  declared: Readonly<Record<string, unknown>> | undefined,
-): Record<string, string> =>
-  Object.fromEntries(
-    Object.entries(declared ?? {}).map(([name, value]) => [
-      name,
-      value === null || value === undefined ? '' : String(value),
-    ]),
-  );
+export const normalizeJobEnvironment = (declared: Readonly<UnknownMap> = {}): Record<string, string> =>
+  mapValues(declared, (value) => String(value ?? ''));
 
 /** Expects a document that has passed schema and semantic validation. */
 export function toJobSpec(name: string, declared: Declared): JobSpec {
   const common: JobCommon = {
     name,
-    timeoutMs: parseOptionalDuration(declared.timeout),
+    timeoutMs: parseDuration(declared.timeout ?? ''),
     retries: declared.retries ?? null,
     environment: normalizeJobEnvironment(declared.environment),
     ...(declared.start_dependencies === false ? { startsDependencies: false } : {}),
@@ -131,10 +126,6 @@ export function toJobSpec(name: string, declared: Declared): JobSpec {
     networks: declared.networks ?? null,
     volumes: declared.volumes ?? null,
     deleteAfter: { success: policy.includes('succeeded'), failure: policy.includes('failed') },
-    ttlMs: parseOptionalDuration(declared.ttl),
+    ttlMs: parseDuration(declared.ttl ?? ''),
   };
-}
-
-function parseOptionalDuration(text: string | undefined): number | null {
-  return text === undefined ? null : parseDuration(text);
 }

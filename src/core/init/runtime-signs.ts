@@ -1,6 +1,6 @@
 // Weighs what a project's files say about the runtime that they are written for. Compose ignores Swarm's keys and Swarm
 // ignores most of Compose's, so files collect stray keys of either kind.
-import { asMap } from '../json.ts';
+import { asMap, mapValues } from '../json.ts';
 import { basename } from '../spec/repository-path.ts';
 import { PROJECT_KEYS, RefusedKey } from '../swarm/translate/key-table.ts';
 import { findSwarmOnlyKeys } from '../swarm/translate/swarm-only-keys.ts';
@@ -37,11 +37,8 @@ export function weighRuntimeSigns(compose: ComposeFiles, files: readonly string[
 
 function listSwarmKeys(document: YamlMap): readonly (readonly (string | number)[])[] {
   // Unlike Compose's output, a file may have null in place of a map.
-  const services = Object.entries(asMap(document.services)).map(([name, service]) => [
-    name,
-    { deploy: asMap(asMap(service).deploy) },
-  ]);
-  return findSwarmOnlyKeys({ ...document, services: Object.fromEntries(services) }).map(({ path }) => path);
+  const services = mapValues(asMap(document.services), (service) => ({ deploy: asMap(asMap(service).deploy) }));
+  return findSwarmOnlyKeys({ ...document, services }).map(({ path }) => path);
 }
 
 function weighComposeSigns(documents: readonly YamlMap[]): number {

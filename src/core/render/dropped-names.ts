@@ -1,6 +1,8 @@
 // Lets a copy of a stack run beside its original, whose containers have the names that `container_name` asks for.
 import { parseEscapedProject } from '../compose/project.ts';
+import { mapValues } from '../json.ts';
 import type { Desired } from '../state/desired.ts';
+import { withAliases } from './container-aliases.ts';
 
 /** Compose puts the project's name before that of a network, unless the file names it. A copy would join a named one. */
 const isOwnNetwork = (project: string, network: { readonly name?: string; readonly external?: unknown }): boolean =>
@@ -22,7 +24,7 @@ export function dropContainerNames(text: string, names: readonly string[]): stri
     reference.replace(/^container:([^:]+)/, (whole, name: string) =>
       owners.has(name) ? `${prefix}${owners.get(name)}` : whole,
     );
-  const services = Object.entries(project.services).map(([key, declared]) => {
+  const services = mapValues(project.services, (declared) => {
     const { network_mode: mode, pid, ipc, volumes_from: volumesFrom } = declared;
     const redirected = {
       ...declared,
@@ -32,17 +34,14 @@ export function dropContainerNames(text: string, names: readonly string[]): stri
       ...(volumesFrom && { volumes_from: volumesFrom.map((source) => redirect(source, '')) }),
     };
     const { container_name: alias, ...service } = redirected;
-    if (alias === undefined || !owners.has(alias)) return [key, redirected];
-    if (mode) return [key, service];
-    const attachments = Object.entries(service.networks ?? { default: null }).map(([network, attachment]) => [
-      network,
-      isOwnNetwork(project.name ?? '', project.networks?.[network] ?? {})
-        ? { ...attachment, aliases: [...new Set([...(attachment?.aliases ?? []), alias])] }
-        : attachment,
-    ]);
-    return [key, { ...service, networks: Object.fromEntries(attachments) }];
+    if (alias === undefined || !owners.has(alias)) return redirected;
+    if (mode) return service;
+    const networks = mapValues(service.networks ?? { default: null }, (attachment, key) =>
+      isOwnNetwork(project.name ?? '', project.networks?.[key] ?? {}) ? withAliases(attachment, [alias]) : attachment,
+    );
+    return { ...service, networks };
   });
-  return JSON.stringify({ ...project, services: Object.fromEntries(services) });
+  return JSON.stringify({ ...project, services });
 }
 
 /**

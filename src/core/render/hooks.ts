@@ -3,7 +3,7 @@
 import { findProgram, flattenActions, type HookAction } from '../hook/action.ts';
 import { type HttpCall, type JobSpec, toJobSpec } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
-import { isMap } from '../json.ts';
+import { isMap, mapValues } from '../json.ts';
 import { type Diagnostic, type Place, sortDiagnostics } from '../spec/diagnostic.ts';
 import { WITHOUT_CONTROLS } from '../spec/kinds/common.ts';
 import { type Action, checkHookUrl, type HookPhase } from '../spec/kinds/hooks.ts';
@@ -164,7 +164,5 @@ function renderCall(call: YamlMap, renderValue: RenderValue): YamlMap {
 }
 
 function renderMap(map: YamlMap, renderValue: RenderValue): YamlMap {
-  return Object.fromEntries(
-    Object.entries(map).map(([name, value]) => [name, typeof value === 'string' ? renderValue(value, name) : value]),
-  );
+  return mapValues(map, (value, name) => (typeof value === 'string' ? renderValue(value, name) : value));
 }

@@ -7,7 +7,9 @@ import {
   getResourceName,
   parseEscapedProject,
 } from '../compose/project.ts';
+import { mapValues } from '../json.ts';
 import { getProjectName } from '../state/stack-id.ts';
+import { withAliases } from './container-aliases.ts';
 import { digestParts } from './content-digests.ts';
 
 /** It is stored in synthetic commits and archives, so its properties must not change. */
@@ -47,29 +49,23 @@ export function isolateProject(text: string, isolation: Isolation, isSwarm: bool
   const declared = parseEscapedProject(text);
   // A service that loses its `network_mode` needs the default network. Compose drops that network if nothing uses it.
   const project: ComposeProject = { ...declared, networks: { default: {}, ...declared.networks } };
-  const networks = Object.fromEntries(
-    Object.keys(project.networks ?? {}).map((key) => [key, replaceNetwork(project, key, isolation)]),
-  );
+  const networks = mapValues(project.networks ?? {}, (_, key) => replaceNetwork(project, key, isolation));
   const original = getProjectName(isolation.original);
-  const services = Object.entries(project.services).map(([name, declaredService]) => {
+  const services = mapValues(project.services, (declaredService, name) => {
     const service = dropRouting(leaveForeignNamespace(project, declaredService));
-    if (service.network_mode) return [name, service];
+    if (service.network_mode) return service;
     const liveNames = [service.container_name ?? [], isSwarm ? `${original}_${name}` : `${original}-${name}-1`].flat();
-    const attachments = Object.entries(service.networks ?? { default: null }).map(([key, attachment]) => {
+    const attachments = mapValues(service.networks ?? { default: null }, (attachment, key) => {
       // On a network of others, the original's names must not lead to the copy.
       const liveName = getResourceName(project, 'networks', key);
-      if (isolation.joined[liveName] === liveName) return [key, attachment];
-      const aliases = [...new Set([...(attachment?.aliases ?? []), ...liveNames])];
-      return [key, networks[key] ? { aliases } : { ...attachment, aliases }];
+      if (isolation.joined[liveName] === liveName) return attachment;
+      const aliased = withAliases(attachment, liveNames);
+      return networks[key] ? { aliases: aliased.aliases } : aliased;
     });
-    return [name, { ...service, networks: Object.fromEntries(attachments) }];
+    return { ...service, networks: attachments };
   });
   const replaced = Object.entries(networks).filter(([, network]) => network !== null);
-  return JSON.stringify({
-    ...project,
-    services: Object.fromEntries(services),
-    networks: { ...project.networks, ...Object.fromEntries(replaced) },
-  });
+  return JSON.stringify({ ...project, services, networks: { ...project.networks, ...Object.fromEntries(replaced) } });
 }
 
 /** Returns null if the network stays as it is declared. A replacement has no fixed subnet, which the original holds. */

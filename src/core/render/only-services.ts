@@ -2,6 +2,7 @@
 // stack.
 import { type ComposeProject, type ComposeService, parseEscapedProject } from '../compose/project.ts';
 import { withoutInitScripts } from '../databases/init-scripts.ts';
+import { mapValues } from '../json.ts';
 
 export interface OnlyServices {
   /** The services to keep. Their dependencies are kept too. */
@@ -19,11 +20,6 @@ export function withDependencies({ services }: ComposeProject, names: readonly s
   for (const name of found) for (const other of Object.keys(services[name]?.depends_on ?? {})) found.add(other);
   return [...found].filter((name) => Object.hasOwn(services, name));
 }
-
-const mapValues = <Value>(
-  map: Readonly<Record<string, Value>> | undefined,
-  change: (value: Value, key: string) => unknown,
-) => Object.fromEntries(Object.entries(map ?? {}).map(([key, value]) => [key, change(value, key)]));
 
 /**
  * Networks and volumes get the project's own names. On a shared network, live clients would find the copy under the
@@ -47,10 +43,10 @@ export function keepServices(text: string, only: OnlyServices): string {
   return JSON.stringify({
     ...project,
     services: Object.fromEntries(names.map((name) => [name, detach(project.services[name], name)])),
-    networks: mapValues(project.networks, (network, key) =>
+    networks: mapValues(project.networks ?? {}, (network, key) =>
       network?.internal && !network.external ? { ...network, name: `${project.name}_${key}` } : {},
     ),
-    volumes: mapValues(project.volumes, (volume, key) =>
+    volumes: mapValues(project.volumes ?? {}, (volume, key) =>
       volume?.external ? volume : { ...volume, name: `${project.name}_${key}` },
     ),
   });

@@ -12,7 +12,7 @@ import { normalizeImageTag } from '../diff/observed-index.ts';
 import { listHostAccess } from '../host-access/compose-access.ts';
 import { type Boundary, describeHostAccess } from '../host-access/host-access.ts';
 import type { Fields } from '../host-access/key-rules.ts';
-import { asFields, asList } from '../json.ts';
+import { asFields, asList, mapValues } from '../json.ts';
 import { isStrictlyWithin } from '../paths.ts';
 import type { Sandbox } from '../state/desired.ts';
 import { getProjectName } from '../state/stack-id.ts';
@@ -95,7 +95,7 @@ const without = (fields: unknown, keys: readonly string[]): Fields =>
   Object.fromEntries(Object.entries(asFields(fields)).filter(([key]) => !keys.includes(key)));
 
 const mapFields = (fields: unknown, map: (value: Fields, key: string) => unknown): Fields =>
-  Object.fromEntries(Object.entries(asFields(fields)).map(([key, value]) => [key, map(asFields(value), key)]));
+  mapValues(asFields(fields), (value, key) => map(asFields(value), key));
 
 /** `text` is the output of `docker compose config`. Whatever `listHostAccess` reports is removed. */
 export const sandboxProject = (text: string, input: SandboxInput): SandboxedProject =>
@@ -190,13 +190,11 @@ class ProjectSandbox {
   #listLiveNames(section: 'networks' | 'volumes'): Readonly<Record<string, string>> {
     const { project } = this.#boundary;
     const original = getProjectName(this.#input.imitation?.original ?? project);
-    const resources: [string, ComposeResource | null][] = Object.entries(this.#model[section] ?? {});
-    return Object.fromEntries(
-      resources.map(([key, resource]) => {
-        const { name = `${project}_${key}` } = resource ?? {};
-        return [key, name === `${project}_${key}` ? `${original}_${key}` : name];
-      }),
-    );
+    const resources: Readonly<Record<string, ComposeResource | null>> = this.#model[section] ?? {};
+    return mapValues(resources, (resource, key) => {
+      const { name = `${project}_${key}` } = resource ?? {};
+      return name === `${project}_${key}` ? `${original}_${key}` : name;
+    });
   }
 
   /**
@@ -260,12 +258,12 @@ class ProjectSandbox {
   }
 
   #listFiles(section: 'configs' | 'secrets'): Fields {
-    const entries = Object.entries(
-      mapFields(this.#model[section], (entry) =>
-        entry.file ? { ...entry, file: this.#findCopiedFile(entry.file) ?? entry.file } : entry,
-      ),
+    const files = mapFields(this.#model[section], (entry) =>
+      entry.file ? { ...entry, file: this.#findCopiedFile(entry.file) ?? entry.file } : entry,
     );
-    return Object.fromEntries(entries.filter(([key, file]) => this.#allows({ [section]: { [key]: file } })));
+    return Object.fromEntries(
+      Object.entries(files).filter(([key, file]) => this.#allows({ [section]: { [key]: file } })),
+    );
   }
 
   #listNetworks(): Fields {
@@ -370,7 +368,8 @@ class ProjectSandbox {
       `docker-image://${this.#nameImage(base)}`,
     ]);
     const { context, dockerfile, additional_contexts: others } = build;
-    const contexts = { ...Object.fromEntries(bases), ...mapValues(others, (other) => this.#renameContext(other)) };
+    const renamed = mapValues(asFields(others), (other) => this.#renameContext(String(other)));
+    const contexts = { ...Object.fromEntries(bases), ...renamed };
     return {
       ...this.#dropAccess(without(build, [...BUILD_INPUTS, 'tags', 'cache_to']), (fields) =>
         toModel({ build: fields }),
@@ -387,9 +386,6 @@ class ProjectSandbox {
     return own ? `docker-image://${own}` : context;
   }
 }
-
-const mapValues = (fields: unknown, map: (value: string) => string): Fields =>
-  Object.fromEntries(Object.entries(asFields(fields)).map(([key, value]) => [key, map(String(value))]));
 
 /** A raw socket could send the host frames without having a route to it. */
 function withoutRawSockets({ cap_add: added, cap_drop: dropped }: Fields): Fields {

@@ -2,6 +2,7 @@
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
 
 import { type ComposeResource, parseEscapedProject } from '../compose/project.ts';
+import { mapValues } from '../json.ts';
 import { cleanPath } from '../storage/location.ts';
 import type { Isolation } from './isolation.ts';
 import type { OnlyServices } from './only-services.ts';
@@ -130,9 +131,7 @@ export function buildPortsOverride(text: string, { ports = {}, isolated = false,
     return [{ ...only, published: published[0] }];
   };
   return JSON.stringify({
-    services: Object.fromEntries(
-      Object.entries(ports).map(([service, published]) => [service, { ports: buildPorts(service, published) }]),
-    ),
+    services: mapValues(ports, (published, service) => ({ ports: buildPorts(service, published) })),
   });
 }
 

@@ -1,5 +1,6 @@
 // Replaces the values in a service spec that may be secrets with salted digests.
 
+import { isMap, mapValues } from '../json.ts';
 import { mayBeSecret } from '../render/desired.ts';
 import { buildWordPattern } from '../render/secrets/private-values.ts';
 import { STORED_AS_DIGEST } from '../render/secrets/secret-names.ts';
@@ -26,9 +27,6 @@ const PLAIN_FIELDS: ReadonlySet<string> = new Set([
 /** The maps whose keys the user chooses. */
 const USER_MAPS: ReadonlySet<string> = new Set(['Labels', 'Options', 'DriverOpts', 'Sysctls']);
 
-const mapValues = (object: object, change: (key: string, value: unknown) => unknown): object =>
-  Object.fromEntries(Object.entries(object).map(([key, value]) => [key, change(key, value)]));
-
 export function maskSpec(spec: ServiceSpec, { salt, secretValues, maskedValues }: Masking): ServiceSpec {
   const words = buildWordPattern(maskedValues);
   // A value that only looks like a mask is masked too, so that every mask in the result is a real one.
@@ -44,9 +42,9 @@ export function maskSpec(spec: ServiceSpec, { salt, secretValues, maskedValues }
       return text === null ? name : `${name}=${mask(text, STORED_AS_DIGEST.field.test(name))}`;
     }
     if (Array.isArray(value)) return value.map((item) => walk(field, item));
-    if (typeof value !== 'object' || value === null) return value;
-    if (!USER_MAPS.has(field)) return mapValues(value, walk);
-    return mapValues(value, (key, text) =>
+    if (!isMap(value)) return value;
+    if (!USER_MAPS.has(field)) return mapValues(value, (child, key) => walk(key, child));
+    return mapValues(value, (text, key) =>
       key === NAMESPACE_LABEL ? text : mask(String(text), field !== 'Labels' && STORED_AS_DIGEST.field.test(key)),
     );
   };

@@ -1,20 +1,19 @@
 // Gives a rendered app the Swarm settings with which it behaves as it does on Compose. What the template sets is kept.
 
-import { asList, asMap, type UnknownMap } from '../../json.ts';
+import { asList, asMap, mapValues, type UnknownMap } from '../../json.ts';
 import type { VolumeOwner } from '../../state/desired.ts';
 
 /** Does not validate: whatever has an unexpected type is left for Compose to report. */
 export function adaptToSwarm(project: UnknownMap, owners: readonly VolumeOwner[]): UnknownMap {
-  const services = Object.entries(asMap(project.services)).map(([name, service]) => [
-    name,
+  const services = mapValues(asMap(project.services), (service) =>
     withDeploy(withTmpfsMounts(withoutCopies(asMap(service), owners)), project),
-  ]);
+  );
   const network = asMap(asMap(project.networks).default);
   // Consumers join the default network, and those on Compose can do so only if it is attachable.
   const networks = network.external
     ? project.networks
     : { ...asMap(project.networks), default: { attachable: true, ...network } };
-  return { ...project, services: Object.fromEntries(services), networks };
+  return { ...project, services, networks };
 }
 
 const getSource = (mount: unknown): unknown => (typeof mount === 'string' ? mount.split(':')[0] : asMap(mount).source);

@@ -1,6 +1,6 @@
 // Renders an app stack into one Compose file. Secrets become tokens, and errors are returned as diagnostics.
 
-import { isMap } from '../../json.ts';
+import { isMap, mapStrings, type UnknownMap } from '../../json.ts';
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../../spec/diagnostic.ts';
 import type { AppSpec } from '../../spec/kinds/app.ts';
 import { checkBackupReferences } from '../../spec/kinds/backup.ts';
@@ -42,8 +42,6 @@ export interface RenderedApp {
   readonly extensions: Readonly<Record<string, Extension>>;
   readonly diagnostics: readonly Diagnostic[];
 }
-
-type YamlMap = Record<string, unknown>;
 
 /** Collects diagnostics about one stack. */
 class DiagnosticCollector {
@@ -91,7 +89,7 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
   const names = Object.keys(services);
   const owners: VolumeOwner[] = [];
   const extensions: Record<string, Extension> = {};
-  const renderedServices: YamlMap = {};
+  const renderedServices: UnknownMap = {};
   for (const [name, value] of Object.entries(services)) {
     if (!isMap(value)) {
       collector.error(
@@ -132,18 +130,18 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
 
   for (const ports of [spec.ports ?? {}, stack.ports])
     for (const [name, published] of Object.entries(ports)) {
-      const service = renderedServices[name] as YamlMap;
+      const service = renderedServices[name] as UnknownMap;
       service.ports = [...(Array.isArray(service.ports) ? service.ports : []), ...published];
     }
   for (const [name, count] of Object.entries(stack.replicas)) {
-    const service = renderedServices[name] as YamlMap;
+    const service = renderedServices[name] as UnknownMap;
     service.deploy = { ...(isMap(service.deploy) ? service.deploy : {}), replicas: count };
     if (service.scale !== undefined) service.scale = count;
   }
   const { name: _project, ...rest } = project;
   const file = { ...rest, services: renderedServices };
   const adapted = stack.runtime === 'swarm' ? adaptToSwarm(file, merged.owners) : file;
-  const text = stringifyDocument(tokenizeLiteralRefs(adapted, stack, tokenizer));
+  const text = stringifyDocument(mapStrings(adapted, (value) => tokenizeLiteralRef(value, stack, tokenizer)));
   const used = new Set(findTokens(text));
   return {
     text,
@@ -157,10 +155,10 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
 /** Renders the template, and parses the result. Returns null after reporting why that is no Compose file. */
 function renderProject(
   app: LoadedApp,
-  context: Readonly<YamlMap>,
+  context: Readonly<UnknownMap>,
   template: Place,
   collector: DiagnosticCollector,
-): (YamlMap & { services: YamlMap }) | null {
+): (UnknownMap & { services: UnknownMap }) | null {
   const rendered = renderTemplate(app.template.text, context);
   if ('error' in rendered) {
     const line = app.template.text.split('\n')[rendered.line - 1]?.trim() ?? '';
@@ -215,20 +213,10 @@ export function readAppBackup(app: LoadedApp): Checked<'Backup'> | null {
   return checked;
 }
 
-/** Tokenizes the secret references that the template contains literally, as a whole value or after `NAME=`. */
-function tokenizeLiteralRefs(value: unknown, stack: LoadedStack, tokenizer: SecretTokenizer): unknown {
-  if (typeof value === 'string') {
-    const assigned = /^([A-Za-z_][A-Za-z0-9_]*=)(ref\+.+)$/s.exec(value);
-    if (assigned)
-      return `${assigned[1]}${tokenizeSecret(assigned[2] ?? '', '', stack, stack, tokenizer) ?? assigned[2]}`;
-    return value.startsWith('ref+') ? (tokenizeSecret(value, '', stack, stack, tokenizer) ?? value) : value;
-  }
-  if (Array.isArray(value)) return value.map((item) => tokenizeLiteralRefs(item, stack, tokenizer));
-  if (isMap(value))
-    return Object.fromEntries(
-      Object.entries(value).map(([key, item]) => [key, tokenizeLiteralRefs(item, stack, tokenizer)]),
-    );
-  return value;
+/** Tokenizes a secret reference that the template contains literally, as a whole value or after `NAME=`. */
+function tokenizeLiteralRef(value: string, stack: LoadedStack, tokenizer: SecretTokenizer): string {
+  const [, assignment = '', ref] = /^([A-Za-z_][A-Za-z0-9_]*=)?(ref\+.+)$/s.exec(value) ?? [];
+  return ref === undefined ? value : assignment + (tokenizeSecret(ref, '', stack, stack, tokenizer) ?? ref);
 }
 
 function listContextNames(context: Readonly<Record<string, unknown>>): string[] {

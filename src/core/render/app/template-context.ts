@@ -1,4 +1,6 @@
 // Builds the values that an app template can use: stack, app, vars, plugs and version. Secrets appear only as tokens.
+
+import { isMap, mapValues } from '../../json.ts';
 import type { AppSpec } from '../../spec/kinds/app.ts';
 import type { LoadedStack } from '../../spec/loaded.ts';
 import { isSecretScheme, type MintPolicy, parseMint, parseRef } from '../../spec/ref.ts';
@@ -96,13 +98,8 @@ export function tokenizeValue(
     );
   if (Array.isArray(value))
     return value.map((item, index) => tokenizeValue(item, `${name}.${index}`, owner, reader, tokenizer));
-  if (typeof value === 'object' && value !== null)
-    return Object.fromEntries(
-      Object.entries(value).map(([key, item]) => [
-        key,
-        tokenizeValue(item, `${name}.${key}`, owner, reader, tokenizer),
-      ]),
-    );
+  if (isMap(value))
+    return mapValues(value, (item, key) => tokenizeValue(item, `${name}.${key}`, owner, reader, tokenizer));
   return value;
 }
 
@@ -126,9 +123,7 @@ export function buildTemplateContext(
   if (stack.layout.kind !== 'app') throw new Error(`the stack ${stack.name} has no app to render`);
   const { app } = stack.layout;
   const spec = app.spec as unknown as AppSpec;
-  const vars = Object.fromEntries(
-    Object.entries(stack.vars).map(([name, value]) => [name, tokenizeValue(value, name, stack, reader, tokenizer)]),
-  );
+  const vars = mapValues(stack.vars, (value, name) => tokenizeValue(value, name, stack, reader, tokenizer));
   const plugs: Record<string, unknown> = {};
   for (const [plug, declaration] of Object.entries(spec.plugs ?? {})) {
     const provider = stack.integrate[plug];

@@ -1,5 +1,6 @@
 // The state that all steps of one load share, and cached access to Windlass's own documents.
 
+import { mapValues } from '../../json.ts';
 import { getProjectName } from '../../state/stack-id.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import type { Kind } from '../kinds/registry.ts';
@@ -130,10 +131,7 @@ export class LoadContext {
   }
 
   #withStoreRefs(vars: Variables['values']): Variables['values'] {
-    const { secretSchemes } = this.input;
-    return Object.fromEntries(
-      Object.entries(vars).map(([name, value]) => [name, toStoreRef(value, secretSchemes) ?? value]),
-    );
+    return mapValues(vars, (value) => toStoreRef(value, this.input.secretSchemes) ?? value);
   }
 }
 

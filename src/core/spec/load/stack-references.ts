@@ -1,4 +1,6 @@
 // Finds the stacks that a name in `dependsOn`, `integrate` or `groups` refers to.
+
+import { mapValues } from '../../json.ts';
 import { LOCAL_NODE } from '../../state/placement.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../state/stack-id.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
@@ -49,9 +51,7 @@ export class StackReferences {
         diagnostics.push(stackAmbiguous(written, found, document.place(['dependsOn', index])));
       return found.length === 0 ? [written] : found;
     });
-    const integrate = Object.fromEntries(
-      Object.entries(doc?.integrate ?? {}).map(([plug, written]) => [plug, this.#find(written, node)[0] ?? written]),
-    );
+    const integrate = mapValues(doc?.integrate ?? {}, (written) => this.#find(written, node)[0] ?? written);
     return { group: doc?.group ?? this.#findGroup(name, diagnostics), integrate, dependsOn, diagnostics };
   }
 
