@@ -22,6 +22,21 @@ export interface Diagnostic {
   readonly stack?: string;
 }
 
+export const createError = (
+  code: string,
+  place: Place,
+  summary: string,
+  detail?: string,
+  help?: string,
+): Diagnostic => ({
+  severity: 'error',
+  code,
+  summary,
+  ...(detail === undefined ? {} : { detail }),
+  ...(help === undefined ? {} : { help }),
+  place,
+});
+
 const byPlace = (a: Diagnostic, b: Diagnostic): number => {
   const [x, y] = [a.place, b.place];
   if (!x || !y) return x ? 1 : y ? -1 : 0;
@@ -50,15 +65,8 @@ export const hasErrors = (diagnostics: readonly Diagnostic[]): boolean =>
 
 /** Sorts by file, line and column. Diagnostics without a position come first. */
 export function sortDiagnosticsByPosition(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
-  return [...diagnostics].sort(
-    (a, b) =>
-      compare(a.place?.file ?? '', b.place?.file ?? '') ||
-      (a.place?.line ?? 0) - (b.place?.line ?? 0) ||
-      (a.place?.column ?? 0) - (b.place?.column ?? 0),
-  );
+  return diagnostics.toSorted(byPlace);
 }
-
-const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Formats the first error with its position, followed by the number of further errors. */
 export function summarizeDiagnostics(diagnostics: readonly Diagnostic[]): string {

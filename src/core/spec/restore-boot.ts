@@ -19,46 +19,17 @@ interface BootFacts {
   readonly hasReplay?: boolean;
 }
 
-/** The first match wins. A database rebuilt from a dump needs a second, clean boot, so unclear cases boot twice. */
-const BOOT_RULES: readonly {
-  readonly when: (facts: BootFacts) => boolean;
-  readonly kind: BootKind;
-  readonly why: string;
-}[] = [
-  {
-    when: ({ hasReplay }) => hasReplay === true,
-    kind: 'double',
-    why: 'its dumps are replayed before the application starts',
-  },
-  {
-    when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === true,
-    kind: 'single',
-    why: 'backup.yaml says `singleBoot: true`',
-  },
-  {
-    when: ({ backup }) => backup?.['x-windlass-restore']?.singleBoot === false,
-    kind: 'double',
-    why: 'backup.yaml says `singleBoot: false`',
-  },
-  {
-    when: ({ backup }) => (backup?.restore ?? []).length > 0,
-    kind: 'double',
-    why: 'its `restore` jobs rebuild data, which needs a clean boot afterwards',
-  },
-  {
-    when: ({ hasRestoreHook }) => hasRestoreHook,
-    kind: 'double',
-    why: 'a `pre_restore` hook may rebuild data, which needs a clean boot afterwards',
-  },
-  {
-    when: ({ backup }) => (backup?.dump ?? []).length > 0,
-    kind: 'double',
-    why: 'it makes dumps without a `restore` job, so what replays them is not known',
-  },
-  { when: () => true, kind: 'single', why: 'its data is files in volumes: no job rebuilds any' },
-];
-
-export function chooseBootMode(facts: BootFacts): Boot {
-  const { kind, why } = BOOT_RULES.find((rule) => rule.when(facts))!;
-  return { kind, why };
+/**  A database rebuilt from a dump needs a second, clean boot, so unclear cases boot twice. */
+export function chooseBootMode({ backup, hasRestoreHook, hasReplay }: BootFacts): Boot {
+  const singleBoot = backup?.['x-windlass-restore']?.singleBoot;
+  if (hasReplay) return { kind: 'double', why: 'its dumps are replayed before the application starts' };
+  if (singleBoot === true) return { kind: 'single', why: 'backup.yaml says `singleBoot: true`' };
+  if (singleBoot === false) return { kind: 'double', why: 'backup.yaml says `singleBoot: false`' };
+  if (backup?.restore?.length)
+    return { kind: 'double', why: 'its `restore` jobs rebuild data, which needs a clean boot afterwards' };
+  if (hasRestoreHook)
+    return { kind: 'double', why: 'a `pre_restore` hook may rebuild data, which needs a clean boot afterwards' };
+  if (backup?.dump?.length)
+    return { kind: 'double', why: 'it makes dumps without a `restore` job, so what replays them is not known' };
+  return { kind: 'single', why: 'its data is files in volumes: no job rebuilds any' };
 }

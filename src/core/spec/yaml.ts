@@ -13,7 +13,7 @@ import {
   parseAllDocuments,
   stringify,
 } from 'yaml';
-import type { Diagnostic, Place } from './diagnostic.ts';
+import { createError, type Diagnostic, type Place } from './diagnostic.ts';
 
 export const MAX_TEXT_BYTES = 1024 * 1024;
 const MAX_DEPTH = 100;
@@ -154,15 +154,8 @@ class YamlReader {
       if (own.has(key)) this.duplicates.push({ key, node: pair.key as Item });
       own.set(key, this.read(pair.value as Item));
     }
-    const value: Record<string, unknown> = {};
-    for (const entries of [merged, own])
-      for (const [key, item] of entries) {
-        // Assigning to `__proto__` would set the prototype.
-        if (key === '__proto__')
-          Object.defineProperty(value, key, { value: item, enumerable: true, writable: true, configurable: true });
-        else value[key] = item;
-      }
-    return value;
+    // Unlike an assignment, this does not take the key `__proto__` for the prototype.
+    return Object.fromEntries([...merged, ...own]);
   }
 
   #mergeSources(node: Item): Item[] {
@@ -211,17 +204,6 @@ function locate(doc: Doc, path: Path, part: 'key' | 'value'): number {
   return offset;
 }
 
-function createParsed(file: string, lines: LineCounter, doc: Doc, value: unknown): Parsed {
-  return {
-    file,
-    value,
-    place(path, part = 'value') {
-      const { line, col } = lines.linePos(locate(doc, path, part));
-      return { file, line, column: col };
-    },
-  };
-}
-
 /** Causes of a syntax error that are hard to see in its line, and that the parser's message does not name. */
 const TYPING_MISTAKES = [
   { pattern: /^ *\t/, help: 'indent with spaces instead of tabs' },
@@ -241,15 +223,7 @@ const withLfLineEnds = (text: string): string => (hasCrLineEnds(text) ? text.rep
 function parse(file: string, written: string, maxDocuments: number): { parsed: Parsed[]; diagnostics: Diagnostic[] } {
   const text = withLfLineEnds(written);
   const diagnostics: Diagnostic[] = [];
-  const error = (code: string, place: Place, summary: string, detail?: string, help?: string) =>
-    diagnostics.push({
-      severity: 'error',
-      code,
-      summary,
-      ...(detail === undefined ? {} : { detail }),
-      ...(help === undefined ? {} : { help }),
-      place,
-    });
+  const error = (...parts: Parameters<typeof createError>) => diagnostics.push(createError(...parts));
   const wholeFile: Place = { file, line: 0, column: 0 };
   if (Buffer.byteLength(text) > MAX_TEXT_BYTES) {
     error('TEXT_TOO_LARGE', wholeFile, `${file} is too large`, `at most ${MAX_TEXT_BYTES} bytes are read`);
@@ -317,7 +291,7 @@ function parse(file: string, written: string, maxDocuments: number): { parsed: P
           'expected each key once in a map',
           'remove one of them',
         );
-      parsed.push(createParsed(file, lines, doc, value));
+      parsed.push({ file, value, place: (path, part = 'value') => toPlace(locate(doc, path, part)) });
     } catch (thrown) {
       if (thrown instanceof RangeError) tooDeep();
       else if (thrown instanceof YamlError)
@@ -333,20 +307,10 @@ export function parseDocument(file: string, text: string): ParseResult {
   const { parsed, diagnostics } = parse(file, text, 1);
   const first = parsed[0];
   if (diagnostics.length > 0) return { parsed: null, diagnostics };
-  if (!first)
-    return {
-      parsed: null,
-      diagnostics: [
-        {
-          severity: 'error',
-          code: 'DOCUMENT_EMPTY',
-          summary: 'the document is empty',
-          detail: 'expected a map that starts with `apiVersion` and `kind`',
-          place: { file, line: 1, column: 1 },
-        },
-      ],
-    };
-  return { parsed: first, diagnostics };
+  if (first) return { parsed: first, diagnostics };
+  const detail = 'expected a map that starts with `apiVersion` and `kind`';
+  const empty = createError('DOCUMENT_EMPTY', { file, line: 1, column: 1 }, 'the document is empty', detail);
+  return { parsed: null, diagnostics: [empty] };
 }
 
 /** The numbers and booleans in the map at `path` as they are written, where YAML loses the spelling: `1.10`, `0022`, `True`. */

@@ -1,5 +1,5 @@
 // The schema of hook phases and actions.
-import { type Static, Type } from 'typebox';
+import { type Static, type TObject, Type } from 'typebox';
 import { getErrorMessage } from '../../fault.ts';
 import { splitCommand } from '../../hook/split-command.ts';
 import { RUNTIME_SCHEMES } from '../ref.ts';
@@ -227,17 +227,10 @@ type SimpleAction = {
 }[keyof typeof simpleActions];
 export type Action = SimpleAction | IfAction;
 
-export interface IfAction {
+export interface IfAction extends Readonly<Static<TObject<typeof commonFields>>> {
   readonly if: Static<typeof Condition>;
   readonly then: readonly Action[];
   readonly else?: readonly Action[];
-  readonly name?: string;
-  readonly timeout?: string;
-  readonly on_failure?: 'abort' | 'continue';
-  readonly weight?: number;
-  readonly retries?: number;
-  readonly once?: 'revision';
-  readonly always?: boolean;
 }
 
 // `then` and `else` contain actions, so the schema is recursive and its type is declared manually.

@@ -2,7 +2,7 @@
 
 import { checkReplayJobs } from '../../hook/replay-jobs.ts';
 import { readAppBackup } from '../../render/app/render-app.ts';
-import type { Diagnostic, Place } from '../diagnostic.ts';
+import { createError, type Diagnostic } from '../diagnostic.ts';
 import { asFirstReleased, readHashedJobs } from '../former-apps.ts';
 import type { AppSpec } from '../kinds/app.ts';
 import { hasDumpJobs } from '../kinds/backup.ts';
@@ -19,9 +19,8 @@ import { checkSettings, digestSource, type StackSettings } from './settings.ts';
 
 const reporter =
   (diagnostics: Diagnostic[]) =>
-  (code: string, place: Place, summary: string, detail: string, more: { help?: string } = {}): void => {
-    diagnostics.push({ severity: 'error', code, summary, detail, ...more, place });
-  };
+  (...parts: Parameters<typeof createError>): void =>
+    void diagnostics.push(createError(...parts));
 
 export function buildAppStack(
   ctx: LoadContext,
@@ -51,7 +50,7 @@ export function buildAppStack(
       document.place(['app'], 'key'),
       `the stack names the app \`${doc.app}\` and has a Compose project beside it`,
       'expected one of the two',
-      { help: `remove \`app\`, or ${project.layout.files[0] ?? 'the Compose file'}` },
+      `remove \`app\`, or ${project.layout.files[0] ?? 'the Compose file'}`,
     );
     return {
       ...broken,
@@ -65,7 +64,7 @@ export function buildAppStack(
         document.place([key], 'key'),
         `\`${key}\` cannot be combined with \`app\``,
         'it applies to plain Compose projects only',
-        { help: `remove \`${key}\`` },
+        `remove \`${key}\``,
       );
   const entry = apps.use(doc.app);
   if (!entry) {
@@ -74,7 +73,7 @@ export function buildAppStack(
       document.place(['app']),
       `unknown app \`${doc.app}\``,
       `expected one of ${formatNameList(apps.names)}`,
-      didYouMean(doc.app, apps.names),
+      didYouMean(doc.app, apps.names).help,
     );
     return broken;
   }
@@ -153,7 +152,7 @@ function resolveVars(
         document.place(['vars', key], 'key'),
         `the app \`${appName}\` has no variable \`${key}\``,
         `expected one of ${formatNameList(known)}`,
-        didYouMean(key, known),
+        didYouMean(key, known).help,
       );
   const own = getVariables(document);
   const vars: Record<string, unknown> = {};
@@ -169,20 +168,11 @@ function resolveVars(
         document.place(['vars']),
         `the variable \`${key}\` is missing`,
         `the app \`${appName}\` needs it${declaration.description ? `: ${declaration.description}` : ''}`,
-        {
-          help: `write \`vars: { ${key}: … }\``,
-        },
+        `write \`vars: { ${key}: … }\``,
       );
     if (!source || value === null) continue;
     const problem = checkVarValue(key, declaration, value);
-    if (problem)
-      error(
-        'VAR_INVALID',
-        source.place(key),
-        problem.summary,
-        problem.detail,
-        problem.help === undefined ? {} : { help: problem.help },
-      );
+    if (problem) error('VAR_INVALID', source.place(key), problem.summary, problem.detail, problem.help);
     else if (declaration.secret && !isIndirect(value))
       diagnostics.push({
         severity: 'warning',
@@ -209,7 +199,7 @@ function checkPlugs(appName: string, spec: AppSpec, document: Document<'Stack'>)
         document.place(['integrate', plug], 'key'),
         `the app \`${appName}\` has no plug \`${plug}\``,
         `expected one of ${formatNameList(known)}`,
-        didYouMean(plug, known),
+        didYouMean(plug, known).help,
       );
     }
   for (const [plug, wanted] of Object.entries(plugs))
@@ -219,9 +209,7 @@ function checkPlugs(appName: string, spec: AppSpec, document: Document<'Stack'>)
         document.place(['integrate']),
         `the plug \`${plug}\` is not integrated`,
         `the app \`${appName}\` needs a stack that provides \`${wanted.interface}\``,
-        {
-          help: `write \`integrate: { ${plug}: STACK }\``,
-        },
+        `write \`integrate: { ${plug}: STACK }\``,
       );
   return diagnostics;
 }

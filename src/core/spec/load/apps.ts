@@ -1,7 +1,6 @@
 // The apps that stacks can use: the repository's own, then the bundled ones.
 
 import type { Diagnostic } from '../diagnostic.ts';
-import { checkText } from '../validate/check-document.ts';
 import { batchReads, type Reading } from './batch-reads.ts';
 import { type CatalogApp, listBundledApps, listFleetApps, readBundledApp, readFleetApp } from './catalog.ts';
 import type { LoadContext } from './context.ts';
@@ -41,7 +40,7 @@ export class Apps {
     const { bundled } = this.#ctx.input;
     const key = `bundled app ${name}`;
     const cached = this.#ctx.getCached<{ readonly bundled: unknown; readonly app: CatalogApp }>(key);
-    const app = cached?.bundled === bundled ? cached.app : readBundledApp(bundled, name, checkText);
+    const app = cached?.bundled === bundled ? cached.app : readBundledApp(bundled, name);
     this.#ctx.cacheIfReadable(key, { bundled, app }, app.diagnostics);
     return app;
   }
@@ -49,7 +48,7 @@ export class Apps {
   *#readFleetApp(name: string): Reading<void> {
     const ctx = this.#ctx;
     const key = `app ${name} ${ctx.tree.identity(`apps/${name}`)}`;
-    const app = ctx.getCached<CatalogApp>(key) ?? (yield* readFleetApp(ctx.tree, name, checkText));
+    const app = ctx.getCached<CatalogApp>(key) ?? (yield* readFleetApp(ctx.tree, name));
     ctx.cacheIfReadable(key, app, app.diagnostics);
     this.#apps.set(name, app);
   }

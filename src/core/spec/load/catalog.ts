@@ -8,11 +8,10 @@ import { matchGlobs } from '../glob.ts';
 import type { AppSpec } from '../kinds/app.ts';
 import { checkBackupReferences } from '../kinds/backup.ts';
 import type { Job } from '../kinds/job.ts';
-import type { Kind } from '../kinds/registry.ts';
 import type { LoadedApp, LoadRequest, Text } from '../loaded.ts';
 import { basename, join } from '../repository-path.ts';
 import { checkVarDeclarations } from '../validate/app-vars.ts';
-import type { Checked } from '../validate/check-document.ts';
+import { checkText } from '../validate/check-document.ts';
 import { checkHookActions, checkJobName, JOB_SUFFIX } from '../validate/check-hooks.ts';
 import { inspectTreeEntries } from '../validate/unsafe-entries.ts';
 import type { Reading } from './batch-reads.ts';
@@ -31,18 +30,16 @@ export interface CatalogApp {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-export type CheckDocument = <K extends Kind>(kind: K, file: string, text: string) => Checked<K>;
-
 /** Parses each `NAME.job.yaml` in `texts` and returns the jobs by name. */
-export function readJobs(
-  texts: ReadonlyMap<string, string>,
-  check: CheckDocument,
-): { readonly jobs: ReadonlyMap<string, Job>; readonly diagnostics: readonly Diagnostic[] } {
+export function readJobs(texts: ReadonlyMap<string, string>): {
+  readonly jobs: ReadonlyMap<string, Job>;
+  readonly diagnostics: readonly Diagnostic[];
+} {
   const jobs = new Map<string, Job>();
   const diagnostics: Diagnostic[] = [];
   for (const [path, text] of texts) {
     if (!path.endsWith(JOB_SUFFIX)) continue;
-    const checked = check('Job', path, text);
+    const checked = checkText('Job', path, text);
     diagnostics.push(...checked.diagnostics);
     const name = basename(path).slice(0, -JOB_SUFFIX.length);
     if (!checked.value) continue;
@@ -64,12 +61,12 @@ interface Sources extends Pick<LoadedApp, 'former'> {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
+function assembleApp(sources: Sources): CatalogApp {
   const { name, directory } = sources;
   const file = join(directory, 'app.yaml');
-  const checked = check('App', file, sources.spec);
+  const checked = checkText('App', file, sources.spec);
   const jobTexts = new Map(Object.entries(sources.texts).map(([path, text]) => [join(directory, path), text]));
-  const { jobs, diagnostics: jobErrors } = readJobs(jobTexts, check);
+  const { jobs, diagnostics: jobErrors } = readJobs(jobTexts);
   const declared = new Set(
     Object.keys(sources.texts)
       .filter((path) => path.endsWith(JOB_SUFFIX))
@@ -79,7 +76,7 @@ function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
     ...sources.diagnostics,
     ...checked.diagnostics,
     ...jobErrors,
-    ...readBackup(sources, [...declared], check),
+    ...readBackup(sources, [...declared]),
   ];
   const spec = checked.value;
   if (spec) {
@@ -134,11 +131,10 @@ function assembleApp(sources: Sources, check: CheckDocument): CatalogApp {
 function readBackup(
   { directory, texts }: Pick<Sources, 'directory' | 'texts'>,
   jobs: readonly string[],
-  check: CheckDocument,
 ): readonly Diagnostic[] {
   const text = texts['backup.yaml'];
   if (text === undefined) return [];
-  const checked = check('Backup', join(directory, 'backup.yaml'), text);
+  const checked = checkText('Backup', join(directory, 'backup.yaml'), text);
   return checked.value === null
     ? checked.diagnostics
     : [...checked.diagnostics, ...checkBackupReferences(checked.value, { jobs, services: null }, checked.place)];
@@ -150,7 +146,7 @@ export const listFleetApps = (tree: Tree): readonly string[] =>
     .map(basename);
 
 /** Reads the app in `apps/NAME` of the repository. */
-export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): Reading<CatalogApp> {
+export function* readFleetApp(tree: Tree, name: string): Reading<CatalogApp> {
   const directory = `apps/${name}`;
   const template = findComposeFile(tree, directory);
   const entries = tree.below(directory);
@@ -187,30 +183,23 @@ export function* readFleetApp(tree: Tree, name: string, check: CheckDocument): R
     });
   if (spec === null)
     return { name, app: null, spec: null, files: [], jobs: new Map(), diagnostics: sortDiagnostics(diagnostics) };
-  return assembleApp(
-    {
-      name,
-      origin: 'fleet',
-      directory,
-      spec,
-      template: template !== null && templateText !== null ? { path: template, text: templateText } : null,
-      texts,
-      entries: files,
-      diagnostics,
-    },
-    check,
-  );
+  return assembleApp({
+    name,
+    origin: 'fleet',
+    directory,
+    spec,
+    template: template !== null && templateText !== null ? { path: template, text: templateText } : null,
+    texts,
+    entries: files,
+    diagnostics,
+  });
 }
 
 export const listBundledApps = (bundled: Readonly<Record<string, string>>): readonly string[] =>
   Object.keys(bundled).flatMap((path) => (/^[^/]+\/app\.yaml$/.test(path) ? [path.slice(0, path.indexOf('/'))] : []));
 
 /** Reads an app that ships with Windlass. Its files have no git object IDs, so they are kept as text. */
-export function readBundledApp(
-  bundled: Readonly<Record<string, string>>,
-  name: string,
-  check: CheckDocument,
-): CatalogApp {
+export function readBundledApp(bundled: Readonly<Record<string, string>>, name: string): CatalogApp {
   const directory = `apps/${name}`;
   const texts: Record<string, string> = {};
   const former: Record<string, string>[] = [];
@@ -221,18 +210,15 @@ export function readBundledApp(
     else former[Number(version) - 1] = { ...former[Number(version) - 1], [file]: text };
   }
   const template = bundled[`${name}/compose.yaml`];
-  return assembleApp(
-    {
-      name,
-      origin: 'bundled',
-      directory,
-      spec: bundled[`${name}/app.yaml`] ?? '',
-      template: template === undefined ? null : { path: `${directory}/compose.yaml`, text: template },
-      texts,
-      former: former.filter(Boolean),
-      entries: [],
-      diagnostics: [],
-    },
-    check,
-  );
+  return assembleApp({
+    name,
+    origin: 'bundled',
+    directory,
+    spec: bundled[`${name}/app.yaml`] ?? '',
+    template: template === undefined ? null : { path: `${directory}/compose.yaml`, text: template },
+    texts,
+    former: former.filter(Boolean),
+    entries: [],
+    diagnostics: [],
+  });
 }

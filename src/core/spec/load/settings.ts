@@ -1,10 +1,10 @@
 // Resolves and checks the settings that app stacks and plain Compose stacks share.
 
-import { createHash } from 'node:crypto';
+import { sha256Hex } from '../../archive/canonical-json.ts';
 import { isHostName } from '../../ask/candidates.ts';
-import { type DeployWindow, isFreeze, selectWindows, validateWindow } from '../../status/deploy-window.ts';
+import { type DeployWindow, isFreeze, isTimezone, selectWindows, validateWindow } from '../../status/deploy-window.ts';
 import type { Schedule } from '../../status/schedule.ts';
-import type { Diagnostic, Place } from '../diagnostic.ts';
+import { createError, type Diagnostic, type Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
 import { checkBackupReferences } from '../kinds/backup.ts';
 import type { Fleet } from '../kinds/fleet.ts';
@@ -17,42 +17,11 @@ import type { Path } from '../yaml.ts';
 /** Part of every stack's `sourceDigest`. Raise it when the loader starts to read the same input differently. */
 const DIGEST_VERSION = 1;
 
-export type StackSettings = Pick<
-  LoadedStack,
-  | 'group'
-  | 'integrate'
-  | 'dependsOn'
-  | 'ports'
-  | 'replicas'
-  | 'node'
-  | 'previousCopy'
-  | 'runtime'
-  | 'suspend'
-  | 'drift'
-  | 'prune'
-  | 'adopt'
-  | 'onFailure'
-  | 'onDataLeft'
-  | 'safeUpdates'
-  | 'acceptsInconclusive'
-  | 'firstBackupAfterMs'
-  | 'healStoppedAfterMs'
-  | 'oneShotAttempts'
-  | 'repeatsMigrations'
-  | 'imageSchedule'
-  | 'onlyNotifiesOfImages'
-  | 'timeoutMs'
-  | 'windows'
-  | 'backup'
-  | 'databases'
-  | 'ask'
->;
+export type StackSettings = ReturnType<typeof resolveSettings> &
+  Pick<LoadedStack, 'group' | 'integrate' | 'dependsOn' | 'node' | 'previousCopy'>;
 
 /** The settings that do not depend on the node or on other stacks. */
-export function resolveSettings(
-  doc: Stack | null,
-  fleet: Fleet | null,
-): Omit<StackSettings, 'group' | 'integrate' | 'dependsOn' | 'node'> {
+export function resolveSettings(doc: Stack | null, fleet: Fleet | null) {
   const defaults = fleet?.defaults ?? {};
   const setting = <K extends keyof NonNullable<Fleet['defaults']>>(key: K) => doc?.[key] ?? defaults[key];
   const timeout = setting('timeout');
@@ -88,7 +57,7 @@ export function resolveSettings(
     backup: doc?.backup ?? null,
     ...(doc?.databases && { databases: doc.databases }),
     ...(doc?.ask && { ask: doc.ask }),
-  };
+  } satisfies Partial<LoadedStack>;
 }
 
 /** Checks what the schema cannot express. */
@@ -155,40 +124,17 @@ export const checkWindows = (windows: Stack['windows'], locate: (path: Path) => 
     const problem = unknownZone.length > 0 ? null : validateWindow(parsed);
     if (problem === null) return unknownZone;
     const help = 'write a window such as `{ allow: "0 22 * * *", duration: 4h }`, or the same with `deny`';
-    return [
-      {
-        severity: 'error',
-        code: 'SPEC_INVALID',
-        summary: 'invalid deploy window',
-        detail: problem,
-        help,
-        place: locate([index]),
-      },
-    ];
+    return [createError('SPEC_INVALID', locate([index]), 'invalid deploy window', problem, help)];
   });
 
 function checkTimezone(zone: string | undefined, place: Place): Diagnostic[] {
-  if (zone === undefined) return [];
-  try {
-    new Intl.DateTimeFormat('en', { timeZone: zone });
-    return [];
-  } catch {
-    return [
-      {
-        severity: 'error',
-        code: 'TIMEZONE_UNKNOWN',
-        summary: `unknown time zone ${JSON.stringify(zone)}`,
-        detail: 'expected a name such as Europe/Berlin or UTC',
-        place,
-      },
-    ];
-  }
+  if (zone === undefined || isTimezone(zone)) return [];
+  const summary = `unknown time zone ${JSON.stringify(zone)}`;
+  return [createError('TIMEZONE_UNKNOWN', place, summary, 'expected a name such as Europe/Berlin or UTC')];
 }
 
 export function digestSource(parts: readonly unknown[]): string {
-  return createHash('sha256')
-    .update(JSON.stringify([DIGEST_VERSION, ...parts]))
-    .digest('hex');
+  return sha256Hex(JSON.stringify([DIGEST_VERSION, ...parts]));
 }
 
 /** A port in the short syntax that names an address other than "all". */

@@ -52,33 +52,18 @@ export function checkVarValue(
       ...(quote && !declared.secret ? { help: `write it in quotes: "${String(value)}"` } : {}),
     };
   }
-  if (declared.enum && !declared.enum.some((allowed) => allowed === value))
-    return {
-      summary: `wrong value for the variable \`${name}\``,
-      detail: `expected one of ${declared.enum.map(String).join(', ')}; ${found}`,
-    };
-  if (
-    declared.pattern !== undefined &&
-    typeof value === 'string' &&
-    !new RegExp(`^(?:${declared.pattern})$`, 'u').test(value)
-  )
-    return {
-      summary: `wrong value for the variable \`${name}\``,
-      detail: `expected text that matches ${declared.pattern}; ${found}`,
-    };
-  if (typeof value === 'number') {
-    if (declared.minimum !== undefined && value < declared.minimum)
-      return {
-        summary: `wrong value for the variable \`${name}\``,
-        detail: `expected at least ${declared.minimum}; ${found}`,
-      };
-    if (declared.maximum !== undefined && value > declared.maximum)
-      return {
-        summary: `wrong value for the variable \`${name}\``,
-        detail: `expected at most ${declared.maximum}; ${found}`,
-      };
-  }
-  return null;
+  const expected = findUnmetRule(declared, value);
+  if (expected === null) return null;
+  return { summary: `wrong value for the variable \`${name}\``, detail: `expected ${expected}; ${found}` };
+}
+
+function findUnmetRule({ enum: allowed, pattern, minimum, maximum }: Var, value: unknown): string | null {
+  if (allowed && !allowed.some((other) => other === value)) return `one of ${allowed.map(String).join(', ')}`;
+  if (pattern !== undefined && typeof value === 'string' && !new RegExp(`^(?:${pattern})$`, 'u').test(value))
+    return `text that matches ${pattern}`;
+  if (typeof value !== 'number') return null;
+  if (minimum !== undefined && value < minimum) return `at least ${minimum}`;
+  return maximum !== undefined && value > maximum ? `at most ${maximum}` : null;
 }
 
 /** Validates the patterns and defaults of an app's variable declarations. */

@@ -174,16 +174,11 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
   // The schema does not apply to another kind or version, so further errors would be noise.
   if (headerErrors.length > 0)
     return { value: null, raw: parsed.value, place, diagnostics: sortDiagnostics(headerErrors) };
-  const problems = checkSchema(kind, parsed);
+  const schemaErrors = checkSchema(kind, parsed);
   const refErrors = checkRefs(parsed);
   // A reference error is more specific than a schema error at the same position, and replaces it.
   const refPlaces = new Set(refErrors.map((diagnostic) => JSON.stringify(diagnostic.place)));
-  problems.splice(
-    0,
-    problems.length,
-    ...problems.filter((diagnostic) => !refPlaces.has(JSON.stringify(diagnostic.place))),
-    ...refErrors,
-  );
+  const problems = [...schemaErrors.filter(({ place }) => !refPlaces.has(JSON.stringify(place))), ...refErrors];
   if (problems.length === 0 && kind === 'Job')
     for (const { key, summary, help, index } of checkJobDocument(parsed.value as DocumentByKind['Job']))
       problems.push({

@@ -1,6 +1,6 @@
 // Turns ajv errors into diagnostics with the expected value, the actual value and a suggestion.
 import type { ErrorObject } from 'ajv/dist/2020.js';
-import type { Diagnostic } from '../diagnostic.ts';
+import { createError, type Diagnostic, type Place } from '../diagnostic.ts';
 import { Duration, Timeout } from '../kinds/common.ts';
 import { ACTIONS } from '../kinds/hooks.ts';
 import { didYouMean, findClosestMatch, formatNameList } from '../suggest.ts';
@@ -105,14 +105,8 @@ function hasSingleVerb(choice: ErrorObject): boolean {
   return Object.keys(data).filter((key) => (ACTIONS as readonly string[]).includes(key)).length === 1;
 }
 
-const createError = (summary: string, detail: string, place: Diagnostic['place'], help?: string): Diagnostic => ({
-  severity: 'error',
-  code: 'SPEC_INVALID',
-  summary,
-  detail,
-  ...(help === undefined ? {} : { help }),
-  ...(place ? { place } : {}),
-});
+const invalid = (summary: string, detail: string, place: Place, help?: string): Diagnostic =>
+  createError('SPEC_INVALID', place, summary, detail, help);
 
 export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnostic {
   const path = parsePointer(error.instancePath);
@@ -122,19 +116,19 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
   const expected = schema.description;
   const name = path.length === 0 ? 'the document' : `\`${formatPath(path)}\``;
   const wrongValue = (detail: string, help?: string): Diagnostic =>
-    createError(`wrong value for ${name}`, `${detail}; ${found}`, parsed.place(path), help);
+    invalid(`wrong value for ${name}`, `${detail}; ${found}`, parsed.place(path), help);
   switch (error.keyword) {
     case 'additionalProperties': {
       const key = String(error.params.additionalProperty);
       const known = Object.keys(schema.properties ?? {});
       if ((ACTIONS as readonly string[]).includes(key) && isActionSchema(schema))
-        return createError(
+        return invalid(
           `several actions in one item: \`${key}\` and \`${ACTIONS.find((verb) => known.includes(verb))}\``,
           'expected one action in each item of the list',
           parsed.place([...path, key], 'key'),
           'put each action in its own list item',
         );
-      return createError(
+      return invalid(
         `unknown key \`${key}\`${location}`,
         `expected one of ${formatNameList(known)}`,
         parsed.place([...path, key], 'key'),
@@ -144,7 +138,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
     case 'required': {
       const key = String(error.params.missingProperty);
       const property = schema.properties?.[key] as Schema | undefined;
-      return createError(
+      return invalid(
         `\`${key}\` is missing${location}`,
         `expected \`${key}\`${property?.description ? `: ${property.description}` : ''}`,
         parsed.place(path),
@@ -152,7 +146,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
       );
     }
     case 'propertyNames':
-      return createError(
+      return invalid(
         `\`${error.params.propertyName}\`${location} is not a valid name`,
         `expected ${(error.schema as Schema | undefined)?.description ?? 'another name'}`,
         parsed.place([...path, String(error.params.propertyName)], 'key'),
@@ -167,7 +161,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
     case 'type': {
       const types = [error.params.type as string | string[]].flat();
       const wanted = types.map((type) => TYPES[type] ?? type).join(' or ');
-      return createError(
+      return invalid(
         `wrong type for ${name}`,
         `expected ${wanted}${expected && !expected.startsWith(wanted) ? ` (${expected})` : ''}; ${found}`,
         parsed.place(path),
@@ -186,7 +180,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
     case 'maxProperties':
     case 'minItems':
     case 'maxItems':
-      return createError(
+      return invalid(
         `wrong number of entries in ${name}`,
         `expected ${expected ? `${expected}, ` : ''}${(error.message ?? '').replace(/^must NOT have/, 'not')}`,
         parsed.place(path),
@@ -195,7 +189,7 @@ export function describeSchemaError(error: ErrorObject, parsed: Parsed): Diagnos
     case 'maximum':
       return wrongValue(`expected ${expected ?? 'a number'}, ${(error.message ?? '').replace(/^must be/, 'which is')}`);
     case 'uniqueItems':
-      return createError(`duplicate item in ${name}`, 'expected each item once', parsed.place(path));
+      return invalid(`duplicate item in ${name}`, 'expected each item once', parsed.place(path));
     default:
       return wrongValue(error.message ?? error.keyword);
   }
@@ -228,7 +222,7 @@ function describeWrongAction(
     const isQuoted = ACTIONS.some((verb) => new RegExp(`^${verb}\\s*:\\s`).test(text));
     const isSwitch = ['rehearse', 'backup', 'halt', 'wait-healthy'].includes(text);
     const suggestion = isQuoted ? text : isSwitch ? `${text}: true` : `job: ${text}`;
-    return createError(
+    return invalid(
       `an action cannot be a plain string: ${formatShortValue(data)}`,
       `expected a map such as \`${suggestion}\``,
       parsed.place(path),
@@ -241,7 +235,7 @@ function describeWrongAction(
   const unknown = keys.find((key) => !known.has(key));
   const expected = `expected one of ${formatNameList([...ACTIONS])}`;
   if (unknown !== undefined)
-    return createError(
+    return invalid(
       `unknown action \`${unknown}\``,
       expected,
       parsed.place([...path, unknown], 'key'),
@@ -251,8 +245,8 @@ function describeWrongAction(
   const missing = branches
     .find((branch) => verb !== undefined && verb in (branch.properties ?? {}))
     ?.required?.find((key) => !keys.includes(key));
-  if (missing === undefined) return createError('the list item has no action', expected, parsed.place(path));
-  return createError(
+  if (missing === undefined) return invalid('the list item has no action', expected, parsed.place(path));
+  return invalid(
     `\`${missing}\` is missing in the \`${verb}\` action`,
     `expected \`${missing}\`: a list of actions`,
     parsed.place(path),

@@ -1,7 +1,7 @@
 // Finds git tree entries that are unsafe to check out: escaping links, submodules, `.git` aliases and case collisions.
 import { isWithin } from '../../paths.ts';
 import type { TreeEntry } from '../../state/listing.ts';
-import type { Diagnostic } from '../diagnostic.ts';
+import { createError, type Diagnostic } from '../diagnostic.ts';
 import type { Reading } from '../load/batch-reads.ts';
 import type { LoadRequest, Text, UnusableEntry } from '../loaded.ts';
 import { dirname, resolvePath } from '../repository-path.ts';
@@ -9,14 +9,8 @@ import { dirname, resolvePath } from '../repository-path.ts';
 const MAX_REFUSALS = 20;
 const MAX_LINK_BYTES = 4096;
 
-const refuse = (path: string, summary: string, detail: string, help: string): Diagnostic => ({
-  severity: 'error',
-  code: 'TREE_REFUSED',
-  summary,
-  detail,
-  help,
-  place: { file: path, line: 0, column: 0 },
-});
+const refuse = (path: string, summary: string, detail: string, help: string): Diagnostic =>
+  createError('TREE_REFUSED', { file: path, line: 0, column: 0 }, summary, detail, help);
 
 const quoted = (path: string): string => JSON.stringify(path);
 
