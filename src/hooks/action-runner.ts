@@ -212,7 +212,6 @@ export class ActionRunner {
         clock,
         ms: killMs,
         graceMs: killMs,
-        signal: new AbortController().signal,
         work: (signal) =>
           retryDuringOutage(this.#session, signal, () => stopLeftover(this.#session, action, attempt, signal)),
       });
@@ -336,7 +335,6 @@ export class ActionRunner {
       clock,
       ms: killMs,
       graceMs: killMs,
-      signal: new AbortController().signal,
       work: (signal) => ports.removeJob(name, signal),
     }).catch((error: unknown) => this.#session.note(`cannot remove job container ${name}: ${getErrorMessage(error)}`));
   }

@@ -18,8 +18,8 @@ export class StillRunningError extends Fault {
 export interface DeadlineInput<T> {
   readonly clock: Clock;
   readonly ms: number;
-  /** Cancels the work before its deadline. */
-  readonly signal: AbortSignal;
+  /** Cancels the work before its deadline. Cleanup has none, so that it goes on after a cancellation. */
+  readonly signal?: AbortSignal;
   /** How long the work may take to stop after it is aborted. */
   readonly graceMs: number;
   readonly work: (signal: AbortSignal) => Promise<T>;
@@ -30,7 +30,7 @@ export interface DeadlineInput<T> {
  * stop within the grace period.
  */
 export async function withDeadline<T>(input: DeadlineInput<T>): Promise<T> {
-  const { clock, signal, graceMs } = input;
+  const { clock, signal = new AbortController().signal, graceMs } = input;
   signal.throwIfAborted();
   const workController = new AbortController();
   const timerController = new AbortController();

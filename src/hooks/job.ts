@@ -94,7 +94,6 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Acti
       clock,
       ms: LOG_DRAIN_MS,
       graceMs: LOG_DRAIN_MS,
-      signal: new AbortController().signal,
       work: (drainSignal) => retryDuringOutage(ctx, drainSignal, () => ports.watchJob(name, onLine, drainSignal)),
     });
     return toCommandOutcome(exitCode, log);
@@ -114,7 +113,6 @@ async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promis
       clock,
       ms: killMs,
       graceMs: killMs / 4,
-      signal: new AbortController().signal,
       work: (signal) => retryDuringOutage(ctx, signal, () => kill(signal)),
     });
   } catch (error) {

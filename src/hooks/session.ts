@@ -102,7 +102,7 @@ export class HookSession {
   /** Cleanup has a deadline of its own, and goes on when the run is cancelled. */
   cleanUp<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { restoreMs: ms, killMs: graceMs } = this.limits;
-    return withDeadline({ clock: this.clock, ms, graceMs, signal: new AbortController().signal, work });
+    return withDeadline({ clock: this.clock, ms, graceMs, work });
   }
 
   note(line: string): void {

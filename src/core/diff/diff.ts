@@ -1,7 +1,7 @@
 // Compares a stack's desired, observed and applied state. Plan, deploy, heal and verify all use this one pure
 // comparison, so the diff is empty after a successful apply.
 
-import { createHash } from 'node:crypto';
+import { sha256Hex } from '../archive/canonical-json.ts';
 import { formatUnset } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { sortParentsFirst } from '../state/start-order.ts';
@@ -162,7 +162,5 @@ function digestObserved(
   const images = desired.services.map(
     (service) => (selection?.pins[service.name] ?? findObservedImage(index, service.image))?.id ?? '',
   );
-  return createHash('sha256')
-    .update(JSON.stringify([seen, images]))
-    .digest('hex');
+  return sha256Hex(JSON.stringify([seen, images]));
 }

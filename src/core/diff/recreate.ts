@@ -27,9 +27,10 @@ export function findRecreateReason(
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
   const imageChange = findImageChange(context, service, container);
   if (imageChange) return imageChange;
+  const finished = isFinished(context, service, container, before);
   const links = listBridgeLinks(service);
   const providers = [...service.parents, ...links];
-  if (providers.length > 0 && !isFinished(context, service, container, before)) {
+  if (providers.length > 0 && !finished) {
     const parent = providers.find((name) => recreated.has(name));
     if (parent) return { cause: 'parent-recreated', detail: parent };
     const removedParent =
@@ -38,10 +39,9 @@ export function findRecreateReason(
     if (removedParent) return { cause: 'parent-gone', detail: removedParent };
   }
   const external = service.strangers?.find((name) => isExternalReplaced(index, container, name));
-  if (external && !isFinished(context, service, container, before))
-    return { cause: 'stranger-replaced', detail: external };
+  if (external && !finished) return { cause: 'stranger-replaced', detail: external };
   const provider = findChangedMountProvider(index, service, container);
-  if (provider && !isFinished(context, service, container, before)) {
+  if (provider && !finished) {
     // Release 0.1.0 left such a container as it was, and upgrading Windlass must not recreate it.
     const isFromRelease = context.applied !== null && context.applied.desired.versionlessDigest === undefined;
     if (!isFromRelease) return { cause: 'shared-mounts-changed', detail: provider };
@@ -52,15 +52,13 @@ export function findRecreateReason(
   const changedNetwork = service.networks.find((network) => networkDiff.changed.has(network.name));
   if (changedNetwork) return { cause: 'network-changed', detail: changedNetwork.name };
   const altered = service.networks.find((network) => networkDiff.altered.has(network.name));
-  if (altered && !isFinished(context, service, container, before))
-    return { cause: 'network-altered', detail: altered.name };
+  if (altered && !finished) return { cause: 'network-altered', detail: altered.name };
   const lost = service.networks.find((network) => !networkDiff.idByName.has(network.name));
-  if (lost && !isFinished(context, service, container, before)) return { cause: 'network-missing', detail: lost.name };
+  if (lost && !finished) return { cause: 'network-missing', detail: lost.name };
   const detached = listBrokenAttachments(context, service, container).find(({ network }) =>
     hasFixedMacAddress(context.desired, service, network.name),
   );
-  if (detached && !isFinished(context, service, container, before))
-    return { cause: detached.cause, detail: detached.detail };
+  if (detached && !finished) return { cause: detached.cause, detail: detached.detail };
   const mounted = new Set(container.mounts.filter((mount) => mount.kind === 'volume').map((mount) => mount.name));
   const volume = service.volumes.find((name) => !mounted.has(name));
   if (volume) return { cause: 'volume-missing', detail: volume };

@@ -1,5 +1,6 @@
 // Defines the stored state of a hook run, which lets it resume after a crash. It contains no secret values.
-import { createHash } from 'node:crypto';
+
+import { sha256Hex } from '../archive/canonical-json.ts';
 import type { Fault } from '../fault.ts';
 import { type ActionKind, findCommand, flattenActions, type HookAction } from './action.ts';
 import type { Ending, HookChart, HookOutcome } from './chart.ts';
@@ -180,17 +181,13 @@ export function runKey(run: ActionRun): string {
 
 /** Builds the key that records a `once` action. It is the same for every attempt at the phase. */
 export function actionKey(run: Pick<HookRun, 'stack' | 'phase'>, action: HookAction): string {
-  return [run.stack, run.phase, action.id, hashJson(action)].join('/');
+  return [run.stack, run.phase, action.id, sha256Hex(JSON.stringify(action))].join('/');
 }
 
 /** Builds a container name that is unique to the controller, run, action and attempt. */
 export function jobContainerName(run: ActionRun, action: HookAction, attempt: number): string {
   const name = action.kind === 'job' ? action.job.name : action.kind;
   const identity = [runKey(run), action.id, attempt, run.home, ...(run.instance === undefined ? [] : [run.instance])];
-  const digest = hashJson(identity).slice(0, 12);
+  const digest = sha256Hex(JSON.stringify(identity)).slice(0, 12);
   return `${run.project}-${run.phase}-${name}-${digest}`.replace(/[^A-Za-z0-9_.-]/g, '-').slice(0, 200);
-}
-
-function hashJson(value: unknown): string {
-  return createHash('sha256').update(JSON.stringify(value)).digest('hex');
 }

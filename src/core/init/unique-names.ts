@@ -23,9 +23,7 @@ interface NamedProjects {
 }
 
 export function assignUniqueNames(found: readonly Project[]): NamedProjects {
-  const byNode = [...new Set(found.map(({ node }) => node))].map((node) =>
-    assignNamesOnNode(found.filter((project) => project.node === node)),
-  );
+  const byNode = [...Map.groupBy(found, ({ node }) => node).values()].map(assignNamesOnNode);
   return {
     projects: byNode.flatMap(({ projects }) => projects),
     duplicates: byNode.flatMap(({ duplicates }) => duplicates),

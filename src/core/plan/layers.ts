@@ -5,26 +5,17 @@ export type Edges = ReadonlyMap<string, readonly string[]>;
 
 /** Returns the shortest cycle that starts at `name`, or null if there is none. */
 export function findCycleThrough(name: string, edges: Pick<Edges, 'get' | 'has'>): readonly string[] | null {
-  const cameFrom = new Map<string, string>();
-  let frontier = [name];
-  while (frontier.length > 0) {
-    const next: string[] = [];
-    for (const from of frontier)
-      for (const to of [...(edges.get(from) ?? [])].sort()) {
-        if (to === name) {
-          const cycle = [from];
-          for (let current = from; current !== name; ) {
-            current = cameFrom.get(current) ?? name;
-            cycle.unshift(current);
-          }
-          return cycle;
-        }
-        if (cameFrom.has(to) || !edges.has(to)) continue;
-        cameFrom.set(to, from);
-        next.push(to);
+  // The search is breadth first, because the loop also visits the keys that it adds to the map.
+  const cameFrom = new Map([[name, name]]);
+  for (const from of cameFrom.keys())
+    for (const to of [...(edges.get(from) ?? [])].sort()) {
+      if (to === name) {
+        const cycle = [from];
+        while (cycle[0] !== name) cycle.unshift(cameFrom.get(cycle[0]!)!);
+        return cycle;
       }
-    frontier = next;
-  }
+      if (!cameFrom.has(to) && edges.has(to)) cameFrom.set(to, from);
+    }
   return null;
 }
 

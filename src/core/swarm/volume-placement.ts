@@ -8,11 +8,8 @@ import { isWithin } from '../paths.ts';
 import { cleanPath, isHostResource, isNetworkFileSystem } from '../storage/location.ts';
 import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from './constraints.ts';
 import type { Mount, ObservedSwarm, ServiceSpec, SwarmNode, SwarmTask, TaskSpec } from './objects.ts';
+import { hasEnded } from './stack-objects.ts';
 import { getDataNodeId, toStartedSpec } from './stopped.ts';
-
-const ENDED_STATES = new Set(['complete', 'shutdown', 'failed', 'rejected', 'orphaned', 'remove']);
-
-export const hasTaskEnded = ({ Status }: SwarmTask): boolean => ENDED_STATES.has(Status.State);
 
 export const isSchedulable = ({ Spec, Status }: SwarmNode): boolean =>
   Status.State === 'ready' && Spec.Availability === 'active';
@@ -107,7 +104,7 @@ export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlaceme
   const tasks = swarm.tasks.filter(
     ({ ServiceID, Spec }) => users.some(({ ID }) => ID === ServiceID) && mountsVolume(Spec, name),
   );
-  const running = findNodes(tasks.filter((task) => task.DesiredState === 'running' && !hasTaskEnded(task)));
+  const running = findNodes(tasks.filter((task) => task.DesiredState === 'running' && !hasEnded(task)));
   const pins = users.map(({ Spec }) => findPinnedNode(swarm.nodes, listDeclaredConstraints(Spec)));
   const stopped = swarm.nodes.filter(({ ID }) =>
     users.some(({ Spec }, index) => pins[index] === null && getDataNodeId(Spec) === ID),

@@ -6,12 +6,11 @@ import type { Quiesce } from '../../../../core/spec/kinds/backup.ts';
 import { getProjectName } from '../../../../core/state/stack-id.ts';
 import { findPinnedNode, listConstraints, toNodeConstraint } from '../../../../core/swarm/constraints.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService, SwarmTask } from '../../../../core/swarm/objects.ts';
-import { getServiceKey, listStackServices } from '../../../../core/swarm/stack-objects.ts';
+import { getServiceKey, hasEnded, listStackServices } from '../../../../core/swarm/stack-objects.ts';
 import { isStoppedSpec, toStartedSpec, toStoppedSpec, withConstraints } from '../../../../core/swarm/stopped.ts';
 import {
   classifyVolume,
   formatNodes,
-  hasTaskEnded,
   listBindMounts,
   listVolumeMounts,
 } from '../../../../core/swarm/volume-placement.ts';
@@ -39,7 +38,7 @@ function listActiveServices(swarm: ObservedSwarm, project: string): readonly Swa
   return listStackServices(swarm, project).filter(({ ID, Spec }) => {
     const isOneShot = isJob(Spec) || /^(none|on-failure)$/.test(Spec.TaskTemplate.RestartPolicy?.Condition ?? '');
     // Scaling a finished one-shot down and up would run it again.
-    return (!isOneShot && !isStoppedSpec(Spec)) || listTasks(swarm, ID).some((task) => !hasTaskEnded(task));
+    return (!isOneShot && !isStoppedSpec(Spec)) || listTasks(swarm, ID).some((task) => !hasEnded(task));
   });
 }
 
@@ -51,7 +50,7 @@ function choosePin(swarm: ObservedSwarm, { ID, Spec }: SwarmService): string | u
   const [mount] = listVolumeMounts(Spec.TaskTemplate).filter((mount) => /^(local|plugin)$/.test(classifyVolume(mount)));
   const hasData = mount !== undefined || listBindMounts(Spec.TaskTemplate).some(({ ReadOnly }) => !ReadOnly);
   if (!hasData || Spec.Mode?.Global || findPinnedNode(swarm.nodes, listConstraints(Spec))) return undefined;
-  const tasks = listTasks(swarm, ID).filter((task) => task.DesiredState !== 'shutdown' && !hasTaskEnded(task));
+  const tasks = listTasks(swarm, ID).filter((task) => task.DesiredState !== 'shutdown' && !hasEnded(task));
   const nodes = swarm.nodes.filter((node) => tasks.some(({ NodeID }) => NodeID === node.ID));
   if (nodes.length <= 1) return nodes[0] && toNodeConstraint(nodes[0].ID);
   if (!mount) return undefined;
@@ -199,7 +198,7 @@ async function waitUntilBack(
     for (const { ID, Spec } of waiting) {
       backSinceMs = clock.nowMs();
       const tasks = listTasks(swarm, ID).filter((task) => !earlier.has(task.ID));
-      for (const task of tasks) if (hasTaskEnded(task)) failures.set(task.ID, task);
+      for (const task of tasks) if (hasEnded(task)) failures.set(task.ID, task);
       const failed = [...failures.values()].filter(({ ServiceID }) => ServiceID === ID);
       if (failed.length < MAX_FAILED_TASKS && clock.nowMs() < untilMs) continue;
       const error = [...failed.toReversed(), ...tasks].find(({ Status }) => Status.Err)?.Status.Err;

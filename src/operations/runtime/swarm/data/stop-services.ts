@@ -2,9 +2,8 @@
 
 import { Fault } from '../../../../core/fault.ts';
 import type { ServiceSpec, SwarmService, SwarmTask } from '../../../../core/swarm/objects.ts';
-import { isLive, listStackServices } from '../../../../core/swarm/stack-objects.ts';
+import { hasEnded as hasTaskEnded, isLive, listStackServices } from '../../../../core/swarm/stack-objects.ts';
 import { toStoppedSpec } from '../../../../core/swarm/stopped.ts';
-import { hasTaskEnded } from '../../../../core/swarm/volume-placement.ts';
 import type { OperationContext } from '../../../context.ts';
 import { listClusterEngines } from '../cluster-nodes.ts';
 import { updateService } from '../update-service.ts';
