@@ -47,3 +47,6 @@ export function mapStrings<T>(value: T, replace: (text: string) => string): T {
 /** Unlike `asMap`, this keeps a list, whose keys are its indexes. */
 export const asFields = (value: unknown): Readonly<UnknownMap> =>
   typeof value === 'object' && value !== null ? (value as UnknownMap) : {};
+
+export const omitUndefined = <T extends object>(fields: T): { [Key in keyof T]?: Exclude<T[Key], undefined> } =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never;

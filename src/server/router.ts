@@ -47,11 +47,10 @@ export function createRouter(context: ServerContext, access: Access, options: Ro
   const checks = [requireCaller(access), limitBody(limits.bodyBytes), compress({ encoding: 'gzip' })] as const;
   router.use('/api/*', ...checks);
   router.use('/metrics', ...checks);
-  for (const mount of MOUNTS) mount(router, context);
+  for (const mount of [mountMetrics, mountWebhook, mountApi]) mount(router, context);
   options.mount?.(router, context);
   mountDashboard(router, options.dashboardDirectory);
   return router;
 }
 
 /** Lists the routes. Below /api/ and for /metrics, the router first checks the caller, role, origin and limits. */
-const MOUNTS: readonly ((router: Router, context: ServerContext) => void)[] = [mountMetrics, mountWebhook, mountApi];

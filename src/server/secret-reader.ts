@@ -1,4 +1,6 @@
 // Reads a token or webhook secret. A file is read again for each request, so that a rotation needs no restart.
+
+import { shareNext } from '../core/async/concurrency.ts';
 import { getErrorMessage } from '../core/fault.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import type { SecretSource } from './settings.ts';
@@ -65,18 +67,7 @@ export function createSecretReader(
     if (current.problem !== undefined) refuse(current.problem);
     values = current.text === undefined ? [] : parse(current.text);
   };
-  // Callers share the next read. One that has already started could miss a change from before their request.
-  let running = Promise.resolve();
-  let next: Promise<void> | null = null;
-  const refresh = (): Promise<void> => {
-    next ??= running.then(() => {
-      next = null;
-      return read();
-    });
-    running = next;
-    return next;
-  };
-  return { list: () => values, refresh };
+  return { list: () => values, refresh: shareNext(read) };
 }
 
 interface Content {

@@ -1,5 +1,6 @@
 // Keeps the redacted JSON of every stack's summary, so that many clients share one computation and get only the changes.
 import { setImmediate } from 'node:timers/promises';
+import { shareNext } from '../../core/async/concurrency.ts';
 import { redactJson } from '../../core/redact-json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
@@ -44,9 +45,7 @@ export class SummaryCache {
   readonly #listeners = new Set<(changes: SummaryChanges) => void>();
   #eventSeq = 0;
   #changeCounter = -1;
-  #running: Promise<unknown> = Promise.resolve();
-  /** The refresh that has not started yet. Later callers join it, so none gets a result from before its call. */
-  #next: Promise<void> | null = null;
+  readonly refresh = shareNext(() => this.#update());
 
   constructor(ctx: OperationContext) {
     this.#ctx = ctx;
@@ -68,16 +67,6 @@ export class SummaryCache {
   subscribe(listener: (changes: SummaryChanges) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
-  }
-
-  refresh(): Promise<void> {
-    if (this.#next) return this.#next;
-    this.#next = this.#running.then(() => {
-      this.#next = null;
-      return this.#update();
-    });
-    this.#running = this.#next.catch(() => {});
-    return this.#next;
   }
 
   async #update(): Promise<void> {

@@ -108,3 +108,17 @@ export function sharePending<Result>(call: () => Promise<Result>): () => Promise
     return pending;
   };
 }
+
+/** Returns a function whose callers share the next call. One in progress could miss a change from before their request. */
+export function shareNext(call: () => Promise<void>): () => Promise<void> {
+  let running: Promise<unknown> = Promise.resolve();
+  let next: Promise<void> | null = null;
+  return () => {
+    next ??= running.then(() => {
+      next = null;
+      return call();
+    });
+    running = next.catch(() => {});
+    return next;
+  };
+}
