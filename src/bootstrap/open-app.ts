@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Flags, type OpenedApp, type RequiredResources, textFlag } from '../cli/command.ts';
 import { getErrorMessage } from '../core/fault.ts';
+import { omitUndefined } from '../core/json.ts';
 import { describeUnencrypted } from '../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import { SudoNeededError, UsageError } from '../core/usage-error.ts';
@@ -103,9 +104,7 @@ export async function openApp(
         warn(`warning: commands in other folders may need --config: ${getErrorMessage(error)}`);
       }
     },
-    ...(pollMs === undefined ? {} : { pollMs }),
-    ...(intervalMs === undefined ? {} : { intervalMs }),
-    ...(schedule === undefined ? {} : { schedule }),
+    ...omitUndefined({ pollMs, intervalMs, schedule }),
     async close() {
       await backUpChanges?.();
       await deps.close();

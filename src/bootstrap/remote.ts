@@ -6,6 +6,7 @@ import { redactor } from '../adapters/process/redact.ts';
 import { connectServices } from '../app/remote/remote-services.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { ServerOptions } from '../cli/command.ts';
+import { omitUndefined } from '../core/json.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { readVersion } from './package-files.ts';
 
@@ -21,13 +22,7 @@ export async function connectToServer(options: ServerOptions): Promise<SharedSer
   if (ca !== undefined) checkCertificate(ca, url);
   if (url.protocol === 'http:' && !LOOPBACK.test(url.hostname))
     warn(`warning: the token is sent to ${url.host} without encryption; use https://`);
-  const endpoint: ApiEndpoint = {
-    address,
-    url,
-    token,
-    ...(socketPath === undefined ? {} : { socketPath }),
-    ...(ca === undefined ? {} : { ca }),
-  };
+  const endpoint: ApiEndpoint = { address, url, token, ...omitUndefined({ socketPath, ca }) };
   return connectServices(createApiConnection(endpoint), new RealClock(), readVersion(), stop);
 }
 

@@ -7,6 +7,7 @@ import { parseDuration } from '../../core/spec/duration.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { ArchiveOptions, DependencyOptions } from '../options.ts';
+import { resolvePaths } from './paths.ts';
 
 export function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {
   const {
@@ -71,12 +72,9 @@ function parseUploadLimit(text: string, replica: string): number {
   );
 }
 
-/** Like all paths in windlass.yaml, these are relative to the working directory. */
 function parseStore(store: ArchiveStoreConfig, field: string): StoreLocation {
-  const paths = ['directory', 'caFile', 'credentialsFile', 'sshKeyFile', 'knownHostsFile'] as const;
-  const absolute = Object.fromEntries(
-    paths.flatMap((key) => (store[key] === undefined ? [] : [[key, resolve(store[key])]])),
-  );
+  const { directory, caFile, credentialsFile, sshKeyFile, knownHostsFile } = store;
+  const absolute = resolvePaths({ directory, caFile, credentialsFile, sshKeyFile, knownHostsFile });
   const place = parseStoreLocation({ ...store, ...absolute }, field);
   if ('error' in place) throw new UsageError(`windlass.yaml: ${place.error}`);
   if (field !== 'archives' && place.kind === 'dir' && place.directory === null)
@@ -95,7 +93,7 @@ function parseRestic({
   return {
     repository: isFolder ? resolve(repository) : repository,
     passwordFile: resolve(passwordFile),
-    ...(environmentFile === undefined ? {} : { environmentFile: resolve(environmentFile) }),
+    ...resolvePaths({ environmentFile }),
     ...(retired && { isRetired: true }),
   };
 }

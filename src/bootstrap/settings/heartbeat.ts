@@ -1,9 +1,9 @@
-// Validates and parses `heartbeat` in windlass.yaml.
-import { resolve } from 'node:path';
+import { omitUndefined } from '../../core/json.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseOptionalDuration } from './duration.ts';
+import { resolvePaths } from './paths.ts';
 
 const INTERVAL_MS = 30_000;
 const MIN_INTERVAL_MS = 1_000;
@@ -12,14 +12,8 @@ const MAX_INTERVAL_MS = 24 * 60 * 60_000;
 export function parseHeartbeat(config: Controller | null): Pick<DependencyOptions, 'heartbeat'> {
   if (!config?.heartbeat) return {};
   const { url, urlFile, caFile, interval } = config.heartbeat;
-  return {
-    heartbeat: {
-      ...(url === undefined ? {} : { url }),
-      ...(urlFile === undefined ? {} : { urlFile: resolve(urlFile) }),
-      ...(caFile === undefined ? {} : { caFile: resolve(caFile) }),
-      intervalMs: parseOptionalDuration(interval) ?? INTERVAL_MS,
-    },
-  };
+  const intervalMs = parseOptionalDuration(interval) ?? INTERVAL_MS;
+  return { heartbeat: { ...omitUndefined({ url }), ...resolvePaths({ urlFile, caFile }), intervalMs } };
 }
 
 /** Reports what the schema cannot. */

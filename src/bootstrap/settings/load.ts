@@ -3,6 +3,7 @@
 import { resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag } from '../../cli/command.ts';
 import { resolveForgeAddress } from '../../core/forge/address.ts';
+import { omitUndefined } from '../../core/json.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { type DeployWindow, validateWindow } from '../../core/status/deploy-window.ts';
 import type { ZonedSchedule } from '../../core/status/schedule.ts';
@@ -60,17 +61,12 @@ export async function loadSettings(
     api: config?.api,
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
     ...(sourceOverride === undefined || sourceOverride === declared?.url
-      ? { ...parseAccess(declared), ...parseForge(declared) }
+      ? { ...parseAccess(declared), ...parseForge(declared), ...parseStatus(declared) }
       : {}),
-    ...(sourceOverride === undefined || sourceOverride === declared?.url ? parseStatus(declared) : {}),
     ...parseEngine(textFlag(flags, 'host'), config),
-    ...(settleMs === undefined ? {} : { settleMs }),
-    ...(concurrency === undefined ? {} : { concurrency }),
-    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+    ...omitUndefined({ settleMs, concurrency, timeoutMs, pollMs, intervalMs }),
     windows: windows.map(parseWindow),
     ...(pruneLimit === undefined ? {} : { pruneLimit: pruneLimit / 100 }),
-    ...(pollMs === undefined ? {} : { pollMs }),
-    ...(intervalMs === undefined ? {} : { intervalMs }),
     ...parseReconcileSchedule(config),
     nodes: parseNodes(config),
     ...parseTrust(config),

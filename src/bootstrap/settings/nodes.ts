@@ -1,10 +1,12 @@
 // Parses the node settings of windlass.yaml.
 import { resolve } from 'node:path';
+import { omitUndefined } from '../../core/json.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { parseSshAddress, SSH_ADDRESS_FORMAT } from '../../core/spec/ssh-address.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions, NodeOptions } from '../options.ts';
+import { resolvePaths } from './paths.ts';
 
 type NodeConfig = NonNullable<Controller['nodes']>[string];
 
@@ -59,12 +61,8 @@ function parseNodeOptions(name: string, node: NodeConfig): NodeOptions {
     if (node[key] !== undefined && host?.startsWith('ssh://') === false)
       refuse(`.${key} requires an ssh:// address`, `change ${setting}.host, or remove ${key}`);
   return {
-    ...(host === undefined ? {} : { host }),
-    ...(context === undefined ? {} : { context }),
-    ...(tlsDirectory === undefined ? {} : { tlsDirectory: resolve(tlsDirectory) }),
-    ...(sshKeyFile === undefined ? {} : { sshKeyFile: resolve(sshKeyFile) }),
-    ...(knownHostsFile === undefined ? {} : { knownHostsFile: resolve(knownHostsFile) }),
-    ...(helperImage === undefined ? {} : { helperImage }),
+    ...omitUndefined({ host, context, helperImage }),
+    ...resolvePaths({ tlsDirectory, sshKeyFile, knownHostsFile }),
     ...(overlay === undefined || isThisHost(name, node) ? {} : { overlay: resolve(overlay) }),
   };
 }

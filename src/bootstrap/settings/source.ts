@@ -2,10 +2,12 @@
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { omitUndefined } from '../../core/json.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { locateRepository } from '../../core/submodules/prefixes.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
+import { resolvePaths } from './paths.ts';
 
 type SourceAccess = NonNullable<DependencyOptions['access']>;
 
@@ -87,10 +89,6 @@ function findPrefixProblem(prefix: string, access: SourceAccess): string | null 
   return access.username && !access.passwordFile ? 'username needs a passwordFile next to it' : null;
 }
 
-function resolveAccess(source: SourceAccess): SourceAccess {
-  const { username } = source;
-  const files = (['passwordFile', 'sshKeyFile', 'knownHostsFile', 'caFile'] as const).flatMap((key) =>
-    source[key] === undefined ? [] : [[key, resolve(source[key])]],
-  );
-  return { ...(username === undefined ? {} : { username }), ...Object.fromEntries(files) };
+function resolveAccess({ username, passwordFile, sshKeyFile, knownHostsFile, caFile }: SourceAccess): SourceAccess {
+  return { ...omitUndefined({ username }), ...resolvePaths({ passwordFile, sshKeyFile, knownHostsFile, caFile }) };
 }

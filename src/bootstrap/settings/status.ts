@@ -1,8 +1,8 @@
-// Parses `sources[].status`, which turns on the publishing of the status document.
-import { resolve } from 'node:path';
+import { omitUndefined } from '../../core/json.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
+import { resolvePaths } from './paths.ts';
 import { resolveAddress } from './source.ts';
 
 export function parseStatus(
@@ -19,11 +19,5 @@ export function parseStatus(
   if (passwordFile !== undefined && !isHttp) refuse('passwordFile needs an http or https source URL');
   if (sshKeyFile !== undefined && !isSsh) refuse('sshKeyFile needs an ssh source URL');
   if (username !== undefined && passwordFile === undefined) refuse('username needs a passwordFile next to it');
-  return {
-    status: {
-      ...(username === undefined ? {} : { username }),
-      ...(passwordFile === undefined ? {} : { passwordFile: resolve(passwordFile) }),
-      ...(sshKeyFile === undefined ? {} : { sshKeyFile: resolve(sshKeyFile) }),
-    },
-  };
+  return { status: { ...omitUndefined({ username }), ...resolvePaths({ passwordFile, sshKeyFile }) } };
 }
