@@ -26,11 +26,20 @@ import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 
 const MAX_SEARCHED_EVENTS = 20;
-const DEPLOY_WARNINGS: Readonly<Record<string, string>> = {
-  HoldEnded: 'hold ended',
-  PortExposed: 'a port is open on every address',
-  TablesShrank: 'an update removes rows',
-  UpdateUnrehearsed: 'an update goes on without a verdict',
+/** The events that are passed on as warnings. */
+const WARNINGS: Readonly<Record<string, { readonly topic: string; readonly summary: string }>> = {
+  HoldEnded: { topic: 'deploy', summary: 'hold ended' },
+  PortExposed: { topic: 'deploy', summary: 'a port is open on every address' },
+  TablesShrank: { topic: 'deploy', summary: 'an update removes rows' },
+  UpdateUnrehearsed: { topic: 'deploy', summary: 'an update goes on without a verdict' },
+  RetentionTightened: { topic: 'backup', summary: 'fewer backups will be kept' },
+  DumpReplaced: { topic: 'backup', summary: 'backups now stop a database' },
+  DumpUnproven: { topic: 'backup', summary: 'a dump is unproven' },
+  ImageFilesHidden: { topic: 'image', summary: 'a volume hides new files' },
+  FilesKeepOwner: { topic: 'data', summary: 'files keep their old owner' },
+  DataEmptied: { topic: 'data', summary: 'a backup found data gone' },
+  DataVanished: { topic: 'data', summary: 'data has vanished' },
+  VolumeLeft: { topic: 'data', summary: 'data left behind' },
 };
 const IMAGE_NOTICES: Readonly<Record<string, string>> = {
   ImageAvailable: 'update available',
@@ -176,11 +185,10 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('rollback ended'), level: 'info', topic: 'deploy' },
         coveredBy: [keys[0]],
       });
-    const warning = DEPLOY_WARNINGS[reason];
-    if (warning) notices.push({ content: { ...describe(warning), level: 'warning', topic: 'deploy' }, coveredBy: [] });
-    if (reason === 'RetentionTightened')
+    const warning = WARNINGS[reason];
+    if (warning)
       notices.push({
-        content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },
+        content: { ...describe(warning.summary), level: 'warning', topic: warning.topic },
         coveredBy: [],
       });
     if (reason === 'ClockJumped' && level === 'warning')
@@ -195,29 +203,6 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describeStack(stack, image), reason, message, level, topic: 'image' },
         coveredBy: [],
       });
-    if (reason === 'ImageFilesHidden')
-      notices.push({
-        content: { ...describe('a volume hides new files'), level: 'warning', topic: 'image' },
-        coveredBy: [],
-      });
-    if (reason === 'FilesKeepOwner')
-      notices.push({
-        content: { ...describe('files keep their old owner'), level: 'warning', topic: 'data' },
-        coveredBy: [],
-      });
-    if (reason === 'DataEmptied')
-      notices.push({
-        content: { ...describe('a backup found data gone'), level: 'warning', topic: 'data' },
-        coveredBy: [],
-      });
-    if (reason === 'DumpReplaced' || reason === 'DumpUnproven') {
-      const summary = reason === 'DumpReplaced' ? 'backups now stop a database' : 'a dump is unproven';
-      notices.push({ content: { ...describe(summary), level: 'warning', topic: 'backup' }, coveredBy: [] });
-    }
-    if (reason === 'DataVanished')
-      notices.push({ content: { ...describe('data has vanished'), level: 'warning', topic: 'data' }, coveredBy: [] });
-    if (reason === 'VolumeLeft')
-      notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // Each retry of the removal repeats the event.
     if (reason === 'UninstallFailed')
       findings.set(keys[1], failing({ ...describe('removal failed'), level: 'error', topic: 'prune' }));

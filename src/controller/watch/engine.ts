@@ -24,15 +24,10 @@ export async function watchEngine(
   while (!signal.aborted) {
     try {
       const stream = engine.events(signal)[Symbol.asyncIterator]();
-      let first = true;
-      for (;;) {
-        const pending = stream.next();
-        if (first) {
-          first = false;
-          listener.onConnect();
-        }
-        const { done, value } = await pending;
-        if (done) break;
+      const first = stream.next();
+      listener.onConnect();
+      for (let next = await first; !next.done; next = await stream.next()) {
+        const { value } = next;
         failures = 0;
         // Network, volume and image events name no project. A resync finds the stacks that they affect.
         const isContainerEvent = value.kind === 'container';
@@ -48,10 +43,6 @@ export async function watchEngine(
     }
     if (signal.aborted) return;
     failures++;
-    try {
-      await clock.sleep(Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** Math.min(failures - 1, 4)), signal, true);
-    } catch {
-      return;
-    }
+    await clock.sleep(Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** Math.min(failures - 1, 4)), signal, true).catch(() => {});
   }
 }

@@ -1,4 +1,6 @@
 // Turns webhook deliveries into fetches: at most one runs and one follows, however many deliveries arrive.
+
+import { raceAbort } from '../../core/async/race.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Clock } from '../../ports/clock.ts';
 
@@ -15,12 +17,7 @@ export class WebhookInbox {
 
   /** Resolves if a delivery has arrived since the last `clear`, or when the signal aborts. */
   async wait(signal: AbortSignal): Promise<void> {
-    if (signal.aborted) return;
-    const { promise, resolve } = this.#arrival;
-    const onAbort = (): void => resolve();
-    signal.addEventListener('abort', onAbort, { once: true });
-    await promise;
-    signal.removeEventListener('abort', onAbort);
+    await raceAbort(this.#arrival.promise, signal).catch(() => {});
   }
 
   clear(): void {
