@@ -43,7 +43,9 @@ export async function updateIdleStatuses(
   const byNode = Map.groupBy(untouched, ({ name }) => getNodeName(name));
   await Promise.all(
     [...byNode].map(([node, stacks]) =>
-      orMarkUnknown(ctx, stacks, view.snapshot, updateIdleOnNode(ctx.forNode(node), { ...view, held }, stacks)),
+      updateIdleOnNode(ctx.forNode(node), { ...view, held }, stacks).catch((error) =>
+        markUnknown(ctx, stacks, view.snapshot, error),
+      ),
     ),
   );
 }
@@ -63,24 +65,7 @@ async function updateIdleOnNode(
   }
 }
 
-/**
- * Awaits `observing`. If the node was lost, it marks the status of its stacks as unknown and returns null, so that the
- * run goes on for the other nodes.
- */
-async function orMarkUnknown<T>(
-  ctx: OperationContext,
-  stacks: readonly EvaluatedStack[],
-  newest: FleetSnapshot,
-  observing: Promise<T>,
-): Promise<T | null> {
-  try {
-    return await observing;
-  } catch (error) {
-    markUnknown(ctx, stacks, newest, error);
-    return null;
-  }
-}
-
+/** If the node was lost, marks the status of its stacks as unknown, so that the run goes on for the other nodes. */
 function markUnknown(
   ctx: OperationContext,
   stacks: readonly EvaluatedStack[],
@@ -119,7 +104,9 @@ export async function updateWaitingStatuses(
     );
     if (!planned || provider === undefined) continue;
     waiting.add(name);
-    const evaluated = await orMarkUnknown(ctx, [planned], planned.snapshot, observeAgain(ctx, planned));
+    const evaluated = await observeAgain(ctx, planned).catch((error) =>
+      markUnknown(ctx, [planned], planned.snapshot, error),
+    );
     if (evaluated) updateStatus(ctx, evaluated.name, evaluated, planned.snapshot, { kind: 'waiting', provider });
   }
 }

@@ -3,6 +3,7 @@
 
 import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
+import { omitUndefined } from '../../core/json.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import type { ArchiveDescription } from '../backups/list.ts';
@@ -82,8 +83,7 @@ const decodeStack = (stack: StackOutline<FaultJson>): StackOutline =>
 
 const encodeWaiting = ({ kind, provider, nextOpenMs }: Waiting): Waiting => ({
   kind,
-  ...(provider === undefined ? {} : { provider }),
-  ...(nextOpenMs === undefined ? {} : { nextOpenMs }),
+  ...omitUndefined({ provider, nextOpenMs }),
 });
 
 export function encodePlanDetails({ view, steps, hasWork }: SharedPlanDetails): PlanDetailsJson {

@@ -118,22 +118,10 @@ export async function listRequests(
   for (const id of new Set([...trust.ledger.snapshots().map((request) => request.id), ...evaluations.keys()]))
     if (only === undefined || only === id) await add(id, evaluations.get(id) ?? null);
   for (const { id, evaluation } of trust.misnamed)
-    if (only === undefined || only === id)
-      views.set(id, { id, snapshot: null, evaluation, claimed: null, discards: null, items: [], said: [] });
+    if (only === undefined || only === id) views.set(id, toBareView(id, evaluation));
   for (const { id, pullRequest } of only === undefined ? listProposedRequests(ctx.deps) : []) {
     const evaluation = (await findUnmerged(ctx, merged, id))?.requests[0]?.evaluation;
-    if (evaluation)
-      views.set(id, {
-        id,
-        snapshot: null,
-        evaluation,
-        claimed: null,
-        discards: null,
-        items: [],
-        said: [],
-        isUnmerged: true,
-        pullRequest,
-      });
+    if (evaluation) views.set(id, { ...toBareView(id, evaluation), isUnmerged: true, pullRequest });
   }
   const queried = only === undefined ? undefined : views.get(only);
   const account = queried && (await findAccount(ctx, queried));
@@ -183,4 +171,8 @@ async function findOmissions(ctx: OperationContext, request: SignedRequest): Pro
 async function readStoredDiscards(ctx: OperationContext, id: string): Promise<readonly Discard[] | null> {
   const { getStoredDiscards } = await import('../../operations/requests/request-discards.ts');
   return getStoredDiscards(ctx.deps, id);
+}
+
+function toBareView(id: string, evaluation: RequestEvaluation): RequestView {
+  return { id, snapshot: null, evaluation, claimed: null, discards: null, items: [], said: [] };
 }

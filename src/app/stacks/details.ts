@@ -2,6 +2,7 @@
 
 import type { BlindSpot } from '../../core/ask/blind-spots.ts';
 import { Fault } from '../../core/fault.ts';
+import { omitUndefined } from '../../core/json.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { FLEET, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
@@ -35,18 +36,7 @@ import type { StackInput } from '../call.ts';
 import { planResume } from './holds.ts';
 import { requireStack } from './lookup.ts';
 import { listStackServices, type ServiceStatus } from './services.ts';
-import {
-  identifyStack,
-  listStackIds,
-  type StackFilter,
-  type StackSummary,
-  summarizeStacks,
-  withActivities,
-  withJobs,
-  withLeftBehind,
-  withUnsetVariables,
-  withUpdates,
-} from './status.ts';
+import { identifyStack, listStackIds, type StackFilter, type StackSummary, summarizeStacks } from './status.ts';
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 'hasData'> {
@@ -141,7 +131,8 @@ export async function getStack(
   const [rehearsed] = listRehearsals(ctx.deps, name);
   const applied = store.applied(name);
   const startHold = readStartHold(ctx.deps, name);
-  const { restoredFrom, restoredVersions } = listed;
+  const { restoredFrom, restoredVersions, request, protection } = listed;
+  const { leftBehind, unsetVariables, availableUpdates, droppedIncludes, jobs, activities } = listed;
   // A slow fetch or a full queue delays every stack.
   const steps = [...(listed.steps ?? []), ...((name !== FLEET && listCurrentSteps(ctx.deps).get(FLEET)) || [])];
   const attempt = store.attempt(name);
@@ -153,20 +144,13 @@ export async function getStack(
     summary,
     conditions: listed.conditions,
     applied: withoutExactValues(applied),
-    ...(restoredFrom && { restoredFrom }),
-    ...(restoredVersions && { restoredVersions }),
+    ...omitUndefined({ restoredFrom, restoredVersions }),
     attempt,
     holds: listed.holds,
     ...(isResumable && { resume: await planResume(ctx, { stack: name }) }),
-    ...withLeftBehind(listed.leftBehind),
-    ...withUnsetVariables(listed.unsetVariables),
-    ...withUpdates(listed.availableUpdates),
-    ...(listed.droppedIncludes && { droppedIncludes: listed.droppedIncludes }),
-    ...withJobs(listed.jobs),
-    ...withActivities(listed.activities),
+    ...omitUndefined({ leftBehind, unsetVariables, availableUpdates, droppedIncludes, jobs, activities }),
     ...(steps.length > 0 && { steps }),
-    ...(listed.request && { request: listed.request }),
-    ...(listed.protection && { protection: listed.protection }),
+    ...omitUndefined({ request, protection }),
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
     ...(healthCheck === undefined ? {} : { healthCheck }),

@@ -8,6 +8,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { formatLossyRestart, type RestartOptions } from '../../operations/lifecycle/recreate.ts';
 import { scaleStack } from '../../operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
+import { getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { withRunningSecrets } from '../../operations/restore/partial/running-secrets.ts';
 import type { LifecycleAction } from '../../operations/runtime/control-types.ts';
 import type { ScaledService } from '../../operations/runtime/stack-runtime.ts';
@@ -91,8 +92,7 @@ export async function scaleServices(
     stack,
     (await createPlan(ctx, [stack], { followsLocalTags: false })).evaluations,
   );
-  const evaluated =
-    evaluation.kind === 'evaluated' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
+  const evaluated = getEvaluatedStack(evaluation);
   const swarm = evaluated?.index.observed.swarm;
   const shrinking = Object.entries(replicas).filter(([key, count]) => {
     const service = swarm && findService(swarm, getProjectName(stack), key);

@@ -158,11 +158,13 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     ...describeRestoredVersions(ctx, name, conditions.get(name) ?? []),
     ...(steps.has(name) && !requests.get(name)?.detail && { steps: steps.get(name)! }),
     ...describeBackups(ctx, name),
-    ...withJobs(listJobStatuses(ctx.deps, name)),
-    ...withActivities(listRunningWork(ctx.deps, name)),
-    ...withLeftBehind(listDataNotices(ctx.deps, name)),
-    ...withUnsetVariables(listUnsetVariables(ctx.deps, name)),
-    ...withUpdates(listAvailableUpdates(ctx.deps, name)),
+    ...omitEmptyLists({
+      jobs: listJobStatuses(ctx.deps, name),
+      activities: listRunningWork(ctx.deps, name),
+      leftBehind: listDataNotices(ctx.deps, name),
+      unsetVariables: listUnsetVariables(ctx.deps, name),
+      availableUpdates: listAvailableUpdates(ctx.deps, name),
+    }),
     ...(dropped.has(name) && { droppedIncludes: dropped.get(name)!.map(reportDroppedInclude) }),
   });
   return names.map((name) => {
@@ -181,17 +183,8 @@ function reportDroppedInclude(dropped: DroppedInclude): { readonly file: string;
   return { file: dropped.file, message };
 }
 
-export const withUpdates = (availableUpdates: readonly AvailableUpdate[] = []) =>
-  availableUpdates.length > 0 ? { availableUpdates } : {};
-
-export const withActivities = (activities: readonly Activity[] = []) => (activities.length > 0 ? { activities } : {});
-
-export const withUnsetVariables = (unsetVariables: readonly string[] = []) =>
-  unsetVariables.length > 0 ? { unsetVariables } : {};
-
-export const withJobs = (jobs: readonly JobStatus[] = []) => (jobs.length > 0 ? { jobs } : {});
-
-export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftBehind.length > 0 ? { leftBehind } : {});
+const omitEmptyLists = <Lists extends Record<string, readonly unknown[]>>(lists: Lists): Partial<Lists> =>
+  Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) as Partial<Lists>;
 
 function describeVersion(
   { deps: { store, state } }: OperationContext,

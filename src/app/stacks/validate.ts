@@ -99,9 +99,9 @@ export async function collectDiagnostics(ctx: OperationContext): Promise<{
   readonly diagnostics: readonly Diagnostic[];
   readonly faults: readonly Fault[];
 }> {
-  const { snapshot, diagnostics: declared } = await validateDeclarations(ctx);
+  const snapshot = await fetchFleet(ctx);
+  const diagnostics = await validateDeclarations(ctx, snapshot);
   const { lacksHost = false } = ctx.deps.settings;
-  const diagnostics = [...declared];
   const isDormant = (name = ''): boolean => findDormantHold(ctx.deps, snapshot.fleet, name) !== null;
   const faults: Fault[] = [];
   const claimants: { name: string; resolved: { desired: Desired } }[] = [];
@@ -163,11 +163,7 @@ function checkUpdateConfigs({ name, place }: LoadedStack, desired: Desired): rea
 }
 
 /** Checks the documents without resolving the stacks through Compose. */
-async function validateDeclarations(ctx: OperationContext): Promise<{
-  readonly snapshot: FleetSnapshot;
-  readonly diagnostics: readonly Diagnostic[];
-}> {
-  const snapshot = await fetchFleet(ctx);
+async function validateDeclarations(ctx: OperationContext, snapshot: FleetSnapshot): Promise<Diagnostic[]> {
   const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics, ...warnAboutRootGrants(ctx.deps.settings)];
   for (const broken of snapshot.fleet.broken.values()) diagnostics.push(...broken);
   for (const stack of snapshot.fleet.stacks.values()) {
@@ -178,5 +174,5 @@ async function validateDeclarations(ctx: OperationContext): Promise<{
     const { checkTrustDocuments } = await import('../../operations/trust/check-documents.ts');
     diagnostics.push(...(await checkTrustDocuments(ctx.deps, (snapshot.listing.own ?? snapshot.listing).entries)));
   }
-  return { snapshot, diagnostics };
+  return diagnostics;
 }

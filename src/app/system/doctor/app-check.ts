@@ -32,7 +32,7 @@ export async function checkApps(ctx: OperationContext, tip: string, signal: Abor
       const { stack, snapshot } = await loadStackAtRevision(ctx, applied.revision, name);
       const { desired } = await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal);
       const says = 'waits for a corrected template';
-      if (desired.hasFormerTemplate) results.push({ check, ok: true, warning: true, says, help: HELP });
+      if (desired.hasFormerTemplate) results.push(toWarning(check, says, HELP));
     } catch (error) {
       results.push({ ...toFailedCheck(check, error, ''), ok: true, warning: true });
     }

@@ -15,7 +15,7 @@ import { getProtection } from '../../../operations/protection/protection.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { FleetSnapshot } from '../../../operations/source/fleet-reader.ts';
 import { listInventory } from '../../../state/inventory.ts';
-import { type CheckResult, toWarning } from './check-result.ts';
+import { type CheckResult, toPass, toWarning } from './check-result.ts';
 
 const CHECK = 'backups';
 
@@ -37,13 +37,13 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
   });
   const count = protections.filter(({ state }) => state === 'ok').length;
   if (results.length === 0 && count > 0)
-    results.push({ check: CHECK, ok: true, says: `the data of ${plural(count, 'stack')} is backed up`, help: '' });
+    results.push(toPass(CHECK, `the data of ${plural(count, 'stack')} is backed up`));
   // A stack without backups has opted out of them, or is already told to run `protect`.
   const backedUp = protections.filter(({ state }) => state !== 'off' && state !== 'never');
   for (const stack of names) {
     const spot = readBlindSpot(deps.state, stack, snapshot?.fleet.stacks.get(stack));
     if (!spot) continue;
-    results.push({ check: 'answers', ok: true, warning: true, says: `${stack}: ${spot.message}`, help: spot.help });
+    results.push(toWarning('answers', `${stack}: ${spot.message}`, spot.help));
   }
   for (const { stack, state } of protections)
     if (state !== 'off') results.push(...(await checkAbsoluteFiles(ctx, snapshot?.fleet.stacks.get(stack))));

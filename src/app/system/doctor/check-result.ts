@@ -23,6 +23,8 @@ export interface CheckResult {
   readonly help: string;
 }
 
+export const toPass = (check: string, says: string): CheckResult => ({ check, ok: true, says, help: '' });
+
 export const toWarning = (check: string, says: string, help: string): CheckResult => ({
   check,
   ok: true,

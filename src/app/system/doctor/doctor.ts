@@ -20,6 +20,8 @@ import {
   STATE_HELP,
   STATUS_CHECK,
   toFailedCheck,
+  toPass,
+  toWarning,
 } from './check-result.ts';
 import { checkArchiveDates } from './date-check.ts';
 import { checkEncryption } from './encryption-check.ts';
@@ -40,7 +42,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   const results: CheckResult[] = [];
   const check = async (name: string, help: string, run: () => string | Promise<string>): Promise<void> => {
     try {
-      results.push({ check: name, ok: true, says: await run(), help: '' });
+      results.push(toPass(name, await run()));
     } catch (error) {
       results.push(toFailedCheck(name, error, help));
     }
@@ -134,13 +136,6 @@ async function checkStatus(deps: Dependencies, writer: StatusWriter, signal: Abo
     return { check: STATUS_CHECK, ok: false, says, help: `${ACCESS_HELP}, then run \`windlass reconcile --all\`` };
   }
   const says = `${target}; ${pushed === null ? 'not published yet' : `published ${formatAge(nowMs - pushed.atMs)} ago`}`;
-  if (pushed !== null && nowMs - pushed.atMs <= STATUS_STALE_MS)
-    return { check: STATUS_CHECK, ok: true, says, help: '' };
-  return {
-    check: STATUS_CHECK,
-    ok: true,
-    warning: true,
-    says,
-    help: 'start the controller, or run `windlass run --once`',
-  };
+  if (pushed !== null && nowMs - pushed.atMs <= STATUS_STALE_MS) return toPass(STATUS_CHECK, says);
+  return toWarning(STATUS_CHECK, says, 'start the controller, or run `windlass run --once`');
 }

@@ -1,7 +1,7 @@
 // Reports whether each remote archive store is encrypted, and to whom.
 import { plural } from '../../../core/plural.ts';
 import type { ArchiveBackend, StoreEncryption } from '../../../ports/archive-backend.ts';
-import { type CheckResult, toFailedCheck } from './check-result.ts';
+import { type CheckResult, toFailedCheck, toPass, toWarning } from './check-result.ts';
 
 const CHECK = 'encryption';
 
@@ -26,14 +26,9 @@ async function checkStore(
   recipients: readonly string[],
 ): Promise<CheckResult> {
   const store = replica === null ? 'the main store' : `replica ${replica}`;
-  const warn = (says: string, help: string): CheckResult => ({ check: CHECK, ok: true, warning: true, says, help });
+  const warn = (says: string, help: string): CheckResult => toWarning(CHECK, says, help);
   if (encryption === null)
-    return {
-      check: CHECK,
-      ok: true,
-      says: `${store} has \`encrypt: false\`, so its server can read the archived data`,
-      help: '',
-    };
+    return toPass(CHECK, `${store} has \`encrypt: false\`, so its server can read the archived data`);
   const found = await encryption.inspect();
   if (found === null) {
     const fill =
@@ -60,5 +55,5 @@ async function checkStore(
     recipients.length === 0
       ? ' only; keep a copy of it on another machine'
       : ` and ${plural(recipients.length, 'recipient')}`;
-  return { check: CHECK, ok: true, says: `${store} is encrypted to the controller's age key${others}`, help: '' };
+  return toPass(CHECK, `${store} is encrypted to the controller's age key${others}`);
 }

@@ -8,7 +8,7 @@ import { getHostname } from '../../../core/swarm/service-report.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
-import { type CheckResult, toFailedCheck } from './check-result.ts';
+import { type CheckResult, toFailedCheck, toPass, toWarning } from './check-result.ts';
 
 export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
   // The fleet shows whether `local` and a Swarm are needed. The `source` check reports an unreadable one.
@@ -26,9 +26,9 @@ async function checkNode(ctx: OperationContext, node: string, signal: AbortSigna
   try {
     const info = await ctx.forNode(node).deps.engine.info(signal);
     const says = `${info.version} (API ${info.apiVersion}) ${info.name}`;
-    if (!ctx.deps.nodeConnections?.get(node)?.isUnencrypted) return { check, ok: true, says, help: '' };
+    if (!ctx.deps.nodeConnections?.get(node)?.isUnencrypted) return toPass(check, says);
     const help = `use an ssh:// address, or set nodes.${node}.tlsDirectory`;
-    return { check, ok: true, warning: true, says: `${says}; ${describeUnencrypted(node)}`, help };
+    return toWarning(check, `${says}; ${describeUnencrypted(node)}`, help);
   } catch (error) {
     return toFailedCheck(check, error, '');
   }
@@ -43,9 +43,9 @@ async function checkSwarm(ctx: OperationContext, check: string): Promise<CheckRe
       .filter(({ Status, ManagerStatus }) => Status.State !== 'ready' || ManagerStatus?.Reachability === 'unreachable')
       .map(({ ID }) => getHostname(swarm, ID));
     const says = `${plural(swarm.nodes.length, 'node')}, ${plural(managers.length, 'manager')}`;
-    if (down.length === 0) return { check, ok: true, says, help: '' };
+    if (down.length === 0) return toPass(check, says);
     const help = 'bring those nodes back, or remove them with `docker node rm`';
-    return { check, ok: true, warning: true, says: `${says}; down: ${down.join(', ')}`, help };
+    return toWarning(check, `${says}; down: ${down.join(', ')}`, help);
   } catch (error) {
     return toFailedCheck(check, error, '');
   }

@@ -2,13 +2,13 @@
 import { isOlderVersion } from '../../../core/older-version.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import { findController } from '../controller-link.ts';
-import type { CheckResult } from './check-result.ts';
+import { type CheckResult, toWarning } from './check-result.ts';
 
 const HELP = 'run `systemctl restart windlass`, or restart the controller; the containers keep running';
 
 export function checkProgram(deps: Dependencies): readonly CheckResult[] {
   const says = describeOutdatedController(deps);
-  return says === null ? [] : [{ check: 'program', ok: true, warning: true, says, help: HELP }];
+  return says === null ? [] : [toWarning('program', says, HELP)];
 }
 
 /** Returns null if no controller runs, or if it is at least as new as this program. */

@@ -7,11 +7,11 @@ import { findUnfinishedRecovery } from '../../../operations/archive/replica-rete
 import type { OperationContext } from '../../../operations/context.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { Replica } from '../../../ports/archive-backend.ts';
-import type { CheckResult } from './check-result.ts';
+import { type CheckResult, toWarning } from './check-result.ts';
 
 const MONTH_MS = 30 * 86_400_000;
 
-const warn = (says: string, help: string): CheckResult => ({ check: 'retention', ok: true, warning: true, says, help });
+const warn = (says: string, help: string): CheckResult => toWarning('retention', says, help);
 
 /**
  * Returns no result for a replica whose old archives are removed as configured. `earlier` has the results of the

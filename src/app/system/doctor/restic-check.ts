@@ -10,7 +10,7 @@ import { describeResticNeed, listAllStores, listStacksInRestic } from '../../../
 import { describeResticObstacle, listDataNodes, tryResticOnNodes } from '../../../operations/archive/restic-nodes.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
-import type { CheckResult } from './check-result.ts';
+import { type CheckResult, toPass, toWarning } from './check-result.ts';
 
 const CHECK = 'restic';
 
@@ -48,7 +48,7 @@ export async function checkResticOnNodes(ctx: OperationContext, signal: AbortSig
   const working = tried.flatMap(([node, obstacle]) => (obstacle === null ? node : []));
   const says = `runs in the helper container on ${formatNameList(working)}`;
   return [
-    ...(working.length > 0 ? [{ check: CHECK, ok: true, says, help: '' }] : []),
+    ...(working.length > 0 ? [toPass(CHECK, says)] : []),
     ...tried.flatMap(([node, obstacle]) => (obstacle === null ? [] : reportObstacle(node, obstacle))),
   ];
 }
@@ -62,7 +62,7 @@ function reportObstacle(node: string, obstacle: string): CheckResult {
   }
   const says = `${problem}; backups there read all data each time, and a restore needs restic on another node`;
   const help = `set nodes.${node}.helperImage to an image with restic 0.18 or newer, or set \`backup.restic: []\` for its stacks`;
-  return { check: CHECK, ok: true, warning: true, says, help };
+  return toWarning(CHECK, says, help);
 }
 
 async function listUsers(ctx: OperationContext): Promise<readonly LoadedStack[]> {

@@ -7,7 +7,7 @@ import { parseDocument } from '../../../core/spec/yaml.ts';
 import type { Dependencies } from '../../../operations/dependencies.ts';
 import type { Installation } from '../../../ports/installation.ts';
 import { findController } from '../controller-link.ts';
-import { type CheckResult, SETTINGS_CHECK, toWarning } from './check-result.ts';
+import { type CheckResult, SETTINGS_CHECK, toPass, toWarning } from './check-result.ts';
 
 const warn = (says: string, help: string): CheckResult => toWarning(SETTINGS_CHECK, says, help);
 
@@ -56,8 +56,7 @@ function checkLoaded(installation: Installation, owner: string | undefined): Che
   const describe = (path: string | null): string => path ?? 'no windlass.yaml';
   const { settingsPath } = installation.layout;
   const loaded = owner === undefined ? null : installation.compareWithController(owner);
-  if (loaded === null || loaded.changed.length === 0)
-    return { check: SETTINGS_CHECK, ok: true, says: describe(settingsPath), help: '' };
+  if (loaded === null || loaded.changed.length === 0) return toPass(SETTINGS_CHECK, describe(settingsPath));
   if (loaded.settingsPath !== settingsPath)
     return warn(
       `this command uses ${describe(settingsPath)}, but the controller has loaded ${describe(loaded.settingsPath)}`,

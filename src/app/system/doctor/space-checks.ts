@@ -22,7 +22,7 @@ import {
   listUndoneWrites,
 } from '../../../state/undone-writes.ts';
 import { listDueSafetyArchives } from '../../../state/unfinished-restores.ts';
-import { type CheckResult, toWarning } from './check-result.ts';
+import { type CheckResult, toPass, toWarning } from './check-result.ts';
 
 /** From this size on, space that could be freed is a warning. */
 const NOTABLE_BYTES = 5 * 2 ** 30;
@@ -32,9 +32,7 @@ const MAX_STACKS_SHOWN = 5;
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 const toCost = (check: string, says: string, bytes: number, cure: string): CheckResult =>
-  bytes >= NOTABLE_BYTES
-    ? { check, ok: true, warning: true, says, help: cure }
-    : { check, ok: true, says: bytes > 0 ? `${says}; ${cure}` : says, help: '' };
+  bytes >= NOTABLE_BYTES ? toWarning(check, says, cure) : toPass(check, bytes > 0 ? `${says}; ${cure}` : says);
 
 const toUnknown = (check: string, subject: string, error: unknown): CheckResult =>
   toWarning(
@@ -176,7 +174,7 @@ async function checkRetainedData(ctx: OperationContext, signal: AbortSignal): Pr
     if (!isUndone && listDueSafetyArchives(ctx.deps).some(({ plan }) => plan.target === stack)) {
       const says = `${kind} ${name} has the last writes from before a restore of ${stack}, which no archive holds yet`;
       const help = 'do not delete it: the controller archives it, and `windlass events` shows any failure';
-      results.push({ check: 'old data', ok: true, warning: true, says, help });
+      results.push(toWarning('old data', says, help));
       continue;
     }
     const leftMs = untilMs - clock.nowMs();
