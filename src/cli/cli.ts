@@ -1,22 +1,21 @@
 // Runs one command line: finds the command, parses its flags and returns the exit code.
 
 import { parseArgs } from 'node:util';
-import type { Clone } from '../app/clone/clone-service.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import { oneLine } from '../core/escape-text.ts';
 import { getErrorMessage } from '../core/fault.ts';
-import type { Checkout } from '../core/init/checkout.ts';
+import { omitUndefined } from '../core/json.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { runWithCloneHint } from './clone-hint.ts';
 import {
   type Command,
   type CommandContext,
+  type CommandPorts,
   type Flag,
   type Flags,
   listCommandNames,
   type OpenedApp,
-  type RawObjectSource,
   type ServerOptions,
 } from './command.ts';
 import { EXIT } from './exit-codes.ts';
@@ -27,18 +26,10 @@ import { type Environment, readCredentials, selectServer } from './remote.ts';
 import { type AddressSources, resolveStackArguments } from './stack-arguments.ts';
 import { suggestCommand, suggestSubcommand } from './suggest-command.ts';
 
-export interface CliOptions extends AddressSources {
+export interface CliOptions extends AddressSources, CommandPorts {
   readonly io: Io;
   readonly argv: readonly string[];
-  readonly rawObjects?: () => Promise<RawObjectSource>;
-  readonly clone?: () => Promise<Clone>;
   readonly hasState?: (flags: Flags) => Promise<boolean>;
-  readonly connectForge?: CommandContext['connectForge'];
-  /** Lists and reads the files of the git checkout in `folder`. */
-  readonly checkout?: (folder: string) => Promise<Checkout>;
-  readonly surveyEngines?: CommandContext['surveyEngines'];
-  readonly newHost?: CommandContext['newHost'];
-  readonly setupHost?: CommandContext['setupHost'];
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   /** Supplies WINDLASS_SERVER and the credentials for it. */
   readonly env?: Environment;
@@ -86,7 +77,8 @@ async function runCommand(options: CliOptions): Promise<number> {
     // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
     const stop = command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]);
     const remote = server === null ? null : await connect(options, server, flags, stop);
-    const code = await runWithCloneHint(command, {
+    const { rawObjects, clone, connectForge, checkout, surveyEngines, newHost, setupHost } = options;
+    return await runWithCloneHint(command, {
       io,
       ...(await resolveStackArguments(command, { flags, args }, options, remote)),
       json: flags['output'] === 'json',
@@ -96,21 +88,14 @@ async function runCommand(options: CliOptions): Promise<number> {
       openApp: async (needs) => (await open(needs)).app,
       openServices: async (needs) => remote ?? (await open(needs)).app,
       isRemote: remote !== null,
-      ...(options.rawObjects ? { rawObjects: options.rawObjects } : {}),
-      ...(options.clone ? { clone: options.clone } : {}),
+      ...omitUndefined({ rawObjects, clone, connectForge, checkout, surveyEngines, newHost, setupHost }),
       hasState: async () => (await options.hasState?.(flags)) ?? false,
-      ...(options.connectForge ? { connectForge: options.connectForge } : {}),
-      ...(options.checkout ? { checkout: options.checkout } : {}),
-      ...(options.surveyEngines ? { surveyEngines: options.surveyEngines } : {}),
-      ...(options.newHost ? { newHost: options.newHost } : {}),
-      ...(options.setupHost ? { setupHost: options.setupHost } : {}),
       runCommand: (argv, env) => runCommand({ ...options, argv, env: { ...options.env, ...env } }),
       env: options.env ?? {},
       bundled: options.bundled ?? (async () => ({})),
       call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },
       stop,
     });
-    return code;
   } catch (error) {
     if (io.closed.aborted && !options.stop.aborted) return EXIT.done;
     const { reportError } = await import('./report-error.ts');

@@ -83,10 +83,23 @@ export interface NewHost {
   openRestoredHost(flags: Flags, restored: BootstrapResult, call: Call): Promise<RestoredHost>;
 }
 
-export interface CommandContext {
-  readonly env: Readonly<Record<string, string | undefined>>;
+/** The adapters that the program supplies for the commands that need more than the app. */
+export interface CommandPorts {
   readonly newHost?: () => Promise<NewHost>;
   readonly setupHost?: (flags: Flags, clone: Clone | null, signal: AbortSignal) => Promise<SetupHost>;
+  /** Loads the git object reader without opening a state directory. Absent if the caller provides no reader. */
+  readonly rawObjects?: () => Promise<RawObjectSource>;
+  /** Opens the clone that contains the current directory. Throws CLONE_REFUSED outside a git work tree. */
+  readonly clone?: () => Promise<Clone>;
+  readonly connectForge?: ConnectForge | undefined;
+  /** Lists and reads the files of the git checkout in `folder`. */
+  readonly checkout?: (folder: string) => Promise<Checkout>;
+  /** Asks every configured engine what it runs, without opening a state directory. */
+  readonly surveyEngines?: (flags: Flags, signal: AbortSignal) => Promise<readonly EngineSurvey[]>;
+}
+
+export interface CommandContext extends CommandPorts {
+  readonly env: Readonly<Record<string, string | undefined>>;
   /** Runs another command line in this process, with further variables, and returns its exit code. */
   runCommand(argv: readonly string[], env?: CommandContext['env']): Promise<number>;
   readonly io: Io;
@@ -106,17 +119,8 @@ export interface CommandContext {
   openServices(needs?: RequiredResources): Promise<SharedServices>;
   /** True with `--server` or WINDLASS_SERVER. */
   readonly isRemote: boolean;
-  /** Loads the git object reader without opening a state directory. Absent if the caller provides no reader. */
-  readonly rawObjects?: () => Promise<RawObjectSource>;
-  /** Opens the clone that contains the current directory. Throws CLONE_REFUSED outside a git work tree. */
-  readonly clone?: () => Promise<Clone>;
   /** Whether the state directory has been used. Unlike `open`, this creates nothing. */
   readonly hasState?: () => Promise<boolean>;
-  readonly connectForge?: ConnectForge;
-  /** Lists and reads the files of the git checkout in `folder`. */
-  readonly checkout?: (folder: string) => Promise<Checkout>;
-  /** Asks every configured engine what it runs, without opening a state directory. */
-  readonly surveyEngines?: (flags: Flags, signal: AbortSignal) => Promise<readonly EngineSurvey[]>;
   /** Reads the bundled app catalog, as file contents keyed by their path below `apps/`. */
   bundled(): Promise<Readonly<Record<string, string>>>;
   /** Aborts on the first termination signal: finish running work, but start no more. */

@@ -1,8 +1,10 @@
 // Terminal input and output: results go to stdout and messages to stderr, both with secrets redacted.
 import { createInterface } from 'node:readline/promises';
 import { styleText } from 'node:util';
+import { mapStrings } from '../core/json.ts';
 import type { Log, LogEntry } from '../core/status/log-entry.ts';
 import { type HiddenInput, readHidden } from './hidden-input.ts';
+import { formatTable } from './views/table.ts';
 
 export type Style = 'bold' | 'red' | 'green' | 'yellow' | 'dim' | 'cyan';
 
@@ -107,6 +109,10 @@ export class Io implements Painter {
     this.#write(this.#out, text);
   }
 
+  table(header: readonly string[], rows: readonly (readonly string[])[]): void {
+    this.print(formatTable(header, rows, this.width));
+  }
+
   json(value: unknown): void {
     this.#printJson(JSON.stringify(this.#redactDeep(value), null, 2));
   }
@@ -123,7 +129,7 @@ export class Io implements Painter {
 
   /** Writes a message to stderr. Only a structured log shows `fields`. */
   log(text: string, fields: Omit<LogEntry, 'message'> = { level: 'info' }): void {
-    if (this.#structuredLog) this.#structuredLog(this.#redactDeep({ ...fields, message: text }) as LogEntry);
+    if (this.#structuredLog) this.#structuredLog(this.#redactDeep({ ...fields, message: text }));
     else this.#write(this.#err, text);
   }
 
@@ -163,19 +169,14 @@ export class Io implements Painter {
   async ask(prompt: string, signal: AbortSignal): Promise<string | null> {
     if (signal.aborted || this.#in.readableEnded) return null;
     const readline = createInterface({ input: this.#in, output: this.#err });
-    const cancel = new AbortController();
-    const onAbort = (): void => cancel.abort();
-    signal.addEventListener('abort', onAbort, { once: true });
     try {
       return await new Promise<string | null>((resolve) => {
         const decline = (): void => resolve(null);
         readline.once('close', decline);
         readline.once('SIGINT', decline);
-        cancel.signal.addEventListener('abort', decline, { once: true });
-        readline.question(prompt, { signal: cancel.signal }).then((answer) => resolve(answer.trim()), decline);
+        readline.question(prompt, { signal }).then((answer) => resolve(answer.trim()), decline);
       });
     } finally {
-      signal.removeEventListener('abort', onAbort);
       readline.close();
     }
   }
@@ -193,11 +194,8 @@ export class Io implements Painter {
   }
 
   /** Redacts strings before JSON escaping, because an escaped secret would no longer match. */
-  #redactDeep(value: unknown): unknown {
-    if (typeof value === 'string') return this.#redact(value);
-    if (Array.isArray(value)) return value.map((item) => this.#redactDeep(item));
-    if (typeof value !== 'object' || value === null) return value;
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, this.#redactDeep(item)]));
+  #redactDeep<T>(value: T): T {
+    return mapStrings(value, this.#redact);
   }
 }
 

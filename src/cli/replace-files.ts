@@ -41,14 +41,10 @@ async function prepareFile(path: string, partial: string, { before, after }: Fil
   if (stats?.isSymbolicLink()) throw new Error('it is a symbolic link');
   if ((stats && (await readFile(path, 'utf8'))) !== before) throw new Error('it has changed meanwhile');
   const { uid, gid } = stats ?? (await stat(dirname(path)));
-  const file = await open(partial, 'wx', stats ? 0o600 : 0o666);
-  try {
-    const own = await file.stat();
-    if (process.getuid?.() === 0 && (own.uid !== uid || own.gid !== gid)) await file.chown(uid, gid);
-    if (stats) await file.chmod(stats.mode & 0o777);
-    await file.writeFile(after);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await using file = await open(partial, 'wx', stats ? 0o600 : 0o666);
+  const own = await file.stat();
+  if (process.getuid?.() === 0 && (own.uid !== uid || own.gid !== gid)) await file.chown(uid, gid);
+  if (stats) await file.chmod(stats.mode & 0o777);
+  await file.writeFile(after);
+  await file.sync();
 }

@@ -23,9 +23,11 @@ import { formatRevision } from '../../core/state/revision.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
-import type { Painter } from '../io.ts';
+import type { Painter, Style } from '../io.ts';
 import { formatDiagnostic } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
+
+const MARK_STYLES: Readonly<Record<string, Style>> = { '+': 'green', '-': 'red', '~': 'yellow', '!': 'red' };
 
 export function formatPlan(io: Painter, view: PlanOutline, { showsDigest = true } = {}): string {
   const lines: string[] = [
@@ -268,11 +270,7 @@ export function paintDiff(io: Painter, lines: readonly string[]): string[] {
     const text = line.replaceAll(/[\u0000-\u0008\u000a-\u001f\u007f-\u009f]/g, ' ');
     if (index === 0) return text.replace(/^[^:]+/, (name) => io.paint('bold', name));
     const mark = /^ {2}([+~!-]) /.exec(text)?.[1];
-    const style = { '+': 'green', '-': 'red', '~': 'yellow', '!': 'red' }[mark ?? ''] as
-      | 'green'
-      | 'red'
-      | 'yellow'
-      | undefined;
+    const style = MARK_STYLES[mark ?? ''];
     return style && mark ? `  ${io.paint(style, mark)}${text.slice(3)}` : text;
   });
 }

@@ -17,7 +17,6 @@ import { EXIT } from '../../exit-codes.ts';
 import { findPublishedArchives, PUBLISHED_FLAG } from '../../published.ts';
 import { formatSnapshots } from '../../views/archive-snapshots.ts';
 import { formatElapsed } from '../../views/status.ts';
-import { formatTable } from '../../views/table.ts';
 
 /** A replica may keep years of archives, which would push the list off the screen. */
 const MAX_NOTED_IDS = 10;
@@ -56,29 +55,26 @@ export const list: Command = {
     if (found.length === 0 && (!json || isUnknown)) io.log(emptyMessage);
     if (json) io.json(archives);
     else if (archives.length > 0)
-      io.print(
-        formatTable(
-          [
-            'ID',
-            'STACK',
-            'KIND',
-            'AGE',
-            'SIZE',
-            'TOOK',
-            'READ',
-            'VERIFIED',
-            ...(hasReplicas ? ['REPLICAS'] : []),
-            'COMMIT',
-            'REASON',
-          ],
-          archives.map((archive) => [
-            ...formatArchiveRow(archive, nowMs),
-            ...(hasReplicas ? [formatReplicas(archive)] : []),
-            archive.commit?.slice(0, 7) ?? '-',
-            archive.reason ?? '-',
-          ]),
-          io.width,
-        ),
+      io.table(
+        [
+          'ID',
+          'STACK',
+          'KIND',
+          'AGE',
+          'SIZE',
+          'TOOK',
+          'READ',
+          'VERIFIED',
+          ...(hasReplicas ? ['REPLICAS'] : []),
+          'COMMIT',
+          'REASON',
+        ],
+        archives.map((archive) => [
+          ...formatArchiveRow(archive, nowMs),
+          ...(hasReplicas ? [formatReplicas(archive)] : []),
+          archive.commit?.slice(0, 7) ?? '-',
+          archive.reason ?? '-',
+        ]),
       );
     if (!flags['all-stores']) for (const line of describeRemoved(found)) io.log(line);
     const failures = archives.flatMap(({ id, failedDrill }) =>

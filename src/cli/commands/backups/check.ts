@@ -7,7 +7,6 @@ import { formatSize } from '../../../core/size.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatTable } from '../../views/table.ts';
 
 export const checkStores: Command = {
   path: ['backups', 'check'],
@@ -34,7 +33,7 @@ export const checkStores: Command = {
       formatOutcome(result),
     ]);
     if (json) io.json(results);
-    else io.print(formatTable(['STORE', 'CHECKED', 'READ', 'RESULT'], rows, io.width));
+    else io.table(['STORE', 'CHECKED', 'READ', 'RESULT'], rows);
     for (const result of results)
       if (result.failure) io.log(`${nameStore(result)}: ${result.failure.code}: ${oneLine(result.failure.message)}`);
     if (results.some(({ damaged }) => damaged.length > 0))

@@ -4,7 +4,6 @@ import { listUncoveredMounts } from '../../../core/archive/coverage.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatTable } from '../../views/table.ts';
 
 export const coverage: Command = {
   path: ['backups', 'coverage'],
@@ -31,8 +30,7 @@ export const coverage: Command = {
     );
     if (json) io.json(results);
     else {
-      if (rows.length > 0)
-        io.print(formatTable(['STACK', 'SERVICE', 'MOUNT', 'STATUS', 'REASON', 'SOURCE'], rows, io.width));
+      if (rows.length > 0) io.table(['STACK', 'SERVICE', 'MOUNT', 'STATUS', 'REASON', 'SOURCE'], rows);
       else if (problems.length === 0) io.log('no writable mounts found');
       if (problems.length > 0) io.print(['', ...new Set(problems)].join('\n'));
     }

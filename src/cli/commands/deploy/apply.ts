@@ -3,6 +3,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
+import { parseJson } from '../../../core/json.ts';
 import { plural } from '../../../core/plural.ts';
 import { STACK_ADDRESS } from '../../../core/state/stack-address.ts';
 import { UsageError } from '../../../core/usage-error.ts';
@@ -142,20 +143,17 @@ async function readPlan(file: string): Promise<SavedPlan> {
       `cannot read the plan ${file}: ${getErrorMessage(error)}\n  help     create it with \`windlass plan --out ${file}\`, or pass a stack name to apply one stack`,
     );
   }
-  try {
-    const plan = JSON.parse(text) as SavedPlan;
-    if (
-      plan.windlass === 'plan' &&
-      plan.version === 1 &&
-      typeof plan.digest === 'string' &&
-      typeof plan.prune === 'string' &&
-      typeof plan.revision === 'string' &&
-      (plan.node === undefined || typeof plan.node === 'string') &&
-      Array.isArray(plan.stacks)
-    )
-      return plan;
-  } catch {
-    // Invalid JSON gets the same error as JSON of the wrong shape.
-  }
+  const plan = parseJson(text) as SavedPlan | null | undefined;
+  if (
+    plan?.windlass === 'plan' &&
+    plan.version === 1 &&
+    typeof plan.digest === 'string' &&
+    typeof plan.prune === 'string' &&
+    typeof plan.revision === 'string' &&
+    (plan.node === undefined || typeof plan.node === 'string') &&
+    Array.isArray(plan.stacks)
+  )
+    return plan;
+
   throw new UsageError(`${file} is not a plan saved by \`windlass plan --out\``);
 }

@@ -4,7 +4,6 @@ import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import { FORMER_FILE } from '../../../core/spec/former-apps.ts';
 import type { Command } from '../../command.ts';
-import { formatTable } from '../../views/table.ts';
 
 export const list: Command = {
   path: ['catalog', 'list'],
@@ -26,12 +25,9 @@ export const list: Command = {
       });
     if (json) io.json(apps);
     else
-      io.print(
-        formatTable(
-          ['APP', 'VERSION', 'DESCRIPTION'],
-          apps.map((app) => [app.name, app.version, app.description]),
-          io.width,
-        ),
+      io.table(
+        ['APP', 'VERSION', 'DESCRIPTION'],
+        apps.map((app) => [app.name, app.version, app.description]),
       );
     return 0;
   },

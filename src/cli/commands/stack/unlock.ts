@@ -2,7 +2,6 @@
 
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
-import { formatTable } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['unlock'],
@@ -25,12 +24,9 @@ export const command: Command = {
     if (json) io.json(leases);
     else if (leases.length === 0) io.log('nothing is locked');
     else
-      io.print(
-        formatTable(
-          ['LEASE', 'OWNER', 'STATE'],
-          leases.map((lease) => [lease.name, lease.owner, lease.state]),
-          io.width,
-        ),
+      io.table(
+        ['LEASE', 'OWNER', 'STATE'],
+        leases.map((lease) => [lease.name, lease.owner, lease.state]),
       );
     return 0;
   },

@@ -1,6 +1,5 @@
 // `windlass trace`: traces a container back to the commit that deployed it.
 import type { Command } from '../../command.ts';
-import { formatTable } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['trace'],
@@ -14,32 +13,29 @@ export const command: Command = {
     const hasTasks = traced.some(({ task }) => task !== undefined);
     if (json) io.json(traced);
     else
-      io.print(
-        formatTable(
-          [
-            'CONTAINER',
-            'SERVICE',
-            'STACK',
-            ...(hasTasks ? ['SWARM NODE'] : []),
-            'IMAGE',
-            'COMMIT',
-            'SIGNER',
-            'AUTHOR',
-            'SUBJECT',
-          ],
-          traced.map((entry) => [
-            entry.container,
-            entry.service,
-            entry.stack || '(unmanaged)',
-            ...(hasTasks ? [entry.swarmNode ?? '-'] : []),
-            entry.image,
-            (entry.restored ? entry.restored.commit : entry.revision)?.slice(0, 12) || '-',
-            entry.signer ?? '-',
-            entry.author || '-',
-            entry.subject,
-          ]),
-          io.width,
-        ),
+      io.table(
+        [
+          'CONTAINER',
+          'SERVICE',
+          'STACK',
+          ...(hasTasks ? ['SWARM NODE'] : []),
+          'IMAGE',
+          'COMMIT',
+          'SIGNER',
+          'AUTHOR',
+          'SUBJECT',
+        ],
+        traced.map((entry) => [
+          entry.container,
+          entry.service,
+          entry.stack || '(unmanaged)',
+          ...(hasTasks ? [entry.swarmNode ?? '-'] : []),
+          entry.image,
+          (entry.restored ? entry.restored.commit : entry.revision)?.slice(0, 12) || '-',
+          entry.signer ?? '-',
+          entry.author || '-',
+          entry.subject,
+        ]),
       );
     return 0;
   },

@@ -4,7 +4,6 @@ import { plural } from '../../../core/plural.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatTable } from '../../views/table.ts';
 
 const formatMinute = (ms: number): string => `${new Date(ms).toISOString().slice(0, 16)}Z`;
 
@@ -27,7 +26,7 @@ export const list: Command = {
         formatMinute(sinceMs),
         formatMinute(untilMs),
       ]);
-      io.print(formatTable(['NAME', 'KIND', 'SINCE', 'UNTIL'], rows, io.width));
+      io.table(['NAME', 'KIND', 'SINCE', 'UNTIL'], rows);
     }
     return EXIT.done;
   },

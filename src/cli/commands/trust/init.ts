@@ -1,5 +1,3 @@
-// `windlass trust init`: creates a fleet's first policy and trust anchor in the user's clone.
-import { readFile } from 'node:fs/promises';
 import { commitFirstPolicy, type FirstPolicyResult } from '../../../app/clone/first-policy.ts';
 import { findRemoteBranch } from '../../../app/clone/proposed-policy.ts';
 import { ANCHOR_PATH, ANCHOR_PATTERNS, formatAnchorBlock } from '../../../core/trust/anchor-hint.ts';
@@ -8,6 +6,7 @@ import { needsSelfApproval, parsePublicKeyFile, type StarterAdmin } from '../../
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, countFlag, type Flags, listFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { readBounded } from '../../read-bounded.ts';
 import { openCloneService, requireBranch } from '../../signing.ts';
 import { formatDetailRow } from '../../views/approval.ts';
 import { openTrustRemote, publishTrustChange, shortenBranch, trustPublishFlags } from './publish-trust.ts';
@@ -128,15 +127,7 @@ export async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]>
     const [, name = '', file = ''] = /^([^=]*)=(.+)$/.exec(input) ?? [];
     if (!ADMIN_NAME.test(name))
       throw new UsageError(`--admin takes NAME=KEY-FILE with a name such as anna or anna@example.org, not ${input}`);
-    let text: string;
-    try {
-      const bytes = await readFile(file);
-      if (bytes.length > MAX_KEY_BYTES) throw new UsageError(`${file} is too large for a public key`);
-      text = bytes.toString('utf8');
-    } catch (error) {
-      if (error instanceof UsageError) throw error;
-      throw new UsageError(`${file} cannot be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`);
-    }
+    const text = (await readBounded(file, MAX_KEY_BYTES, 'a public key')).toString('utf8');
     const parsed = parsePublicKeyFile(text);
     if ('error' in parsed)
       throw new UsageError(

@@ -98,22 +98,18 @@ async function readKeyFile(flag: string, file: string | undefined): Promise<Buff
 
 async function readRegularFile(file: string, maxBytes: number): Promise<Buffer> {
   // Without O_NONBLOCK, opening a pipe blocks until it has a writer.
-  const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK);
-  try {
-    const stats = await handle.stat();
-    if (!stats.isFile()) throw new Error('not a regular file');
-    if (stats.size > maxBytes) throw new Error(`larger than ${maxBytes / 1024 / 1024} MiB`);
-    const content = Buffer.alloc(stats.size);
-    let length = 0;
-    while (length < content.length) {
-      const { bytesRead } = await handle.read(content, length, content.length - length, length);
-      if (bytesRead === 0) break;
-      length += bytesRead;
-    }
-    return content.subarray(0, length);
-  } finally {
-    await handle.close();
+  await using handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK);
+  const stats = await handle.stat();
+  if (!stats.isFile()) throw new Error('not a regular file');
+  if (stats.size > maxBytes) throw new Error(`larger than ${maxBytes / 1024 / 1024} MiB`);
+  const content = Buffer.alloc(stats.size);
+  let length = 0;
+  while (length < content.length) {
+    const { bytesRead } = await handle.read(content, length, content.length - length, length);
+    if (bytesRead === 0) break;
+    length += bytesRead;
   }
+  return content.subarray(0, length);
 }
 
 /** Returns null for an unreadable list, which refuses every signature. It must never count as an empty list. */

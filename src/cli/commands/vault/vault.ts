@@ -6,7 +6,6 @@ import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type Flag, type Flags, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatTable } from '../../views/table.ts';
 
 type Scope = SecretName['scope'];
 
@@ -72,12 +71,9 @@ export const list: Command = {
     if (json) io.json(secrets);
     else if (secrets.length === 0) io.log('no secrets found');
     else
-      io.print(
-        formatTable(
-          ['SCOPE', 'KEY', 'SET'],
-          secrets.map((secret) => [secret.scope, secret.key, `${formatAge(now - secret.updatedAtMs)} ago`]),
-          io.width,
-        ),
+      io.table(
+        ['SCOPE', 'KEY', 'SET'],
+        secrets.map((secret) => [secret.scope, secret.key, `${formatAge(now - secret.updatedAtMs)} ago`]),
       );
     return EXIT.done;
   },
