@@ -1,3 +1,4 @@
+// Validates and parses `heartbeat` in windlass.yaml.
 import { omitUndefined } from '../../core/json.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';

@@ -1,3 +1,4 @@
+// Parses `sources[].status`, which turns on the publishing of the status document.
 import { omitUndefined } from '../../core/json.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';

@@ -1,3 +1,4 @@
+// Parses the vault and secret settings of windlass.yaml.
 import { omitUndefined } from '../../core/json.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';

@@ -1,3 +1,4 @@
+// `windlass trust init`: creates a fleet's first policy and trust anchor in the user's clone.
 import { commitFirstPolicy, type FirstPolicyResult } from '../../../app/clone/first-policy.ts';
 import { findRemoteBranch } from '../../../app/clone/proposed-policy.ts';
 import { ANCHOR_PATH, ANCHOR_PATTERNS, formatAnchorBlock } from '../../../core/trust/anchor-hint.ts';
