@@ -1,5 +1,5 @@
 # A machine for the suites on a runner that is not Debian. They install their own Docker engine in it, so it must be privileged.
-FROM node:24-bookworm
+FROM node:26-bookworm
 COPY --from=mambaorg/micromamba:2.9.0 /bin/micromamba /usr/local/bin/micromamba
 # The package lists stay, because the set-up finds Debian's archive through them.
 RUN apt-get update && apt-get install -y --no-install-recommends iproute2 zstd

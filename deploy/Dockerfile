@@ -1,7 +1,7 @@
 # The build context is the globally installed package, or a clone after `npm ci`. See docs/install.md.
 
-# Needs Node.js 24, and either git or apt-get.
-ARG BASE_IMAGE=node:24-trixie-slim
+# Needs Node.js 26, and either git or apt-get.
+ARG BASE_IMAGE=node:26-trixie-slim
 # Provides the Docker client with its Compose and Buildx plugins.
 ARG DOCKER_CLI_IMAGE=docker:28-cli
 

@@ -2,7 +2,7 @@
 // The process entry point. Heavy modules are loaded only by the commands that need them.
 import { readBundledApps, readVersion } from './bootstrap/package-files.ts';
 
-// Hide Node's warning that node:sqlite is experimental, because users cannot act on it.
+// Hide Node's warnings about experimental features, because users cannot act on them.
 process.removeAllListeners('warning');
 process.on('warning', (warning) => {
   if (warning.name !== 'ExperimentalWarning') process.stderr.write(`${warning.name}: ${warning.message}\n`);
@@ -19,8 +19,8 @@ const LINGER_MS = 2_000;
 const argv = process.argv.slice(2);
 if (argv[0] === '--version' || argv[0] === 'version') {
   process.stdout.write(`windlass ${readVersion()}\n`);
-} else if (Number.parseInt(process.versions.node, 10) < 24) {
-  process.stderr.write(`windlass needs Node.js 24 or newer, and ${process.execPath} is ${process.version}\n`);
+} else if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`windlass needs Node.js 26 or newer, and ${process.execPath} is ${process.version}\n`);
   process.exitCode = 1;
 } else process.exitCode = await main();
 

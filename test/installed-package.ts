@@ -23,7 +23,7 @@ export const PACKAGED_FILES = [
   'dist/dashboard/LICENSES.md',
 ];
 
-/** The environment of a user's shell: without npm's script variables, and with the host's Node.js before the project's. */
+/** The environment of a user's shell: without npm's script variables, and without the project's tools. */
 export const userEnvironment: NodeJS.ProcessEnv = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(

@@ -149,7 +149,7 @@ const SYNCHRONOUS_FILE_CALLS = {
 };
 
 /** Entry points, which need no importer. */
-const ENTRIES = new Set(['main.ts', 'select-node.ts', 'code-cache.ts']);
+const ENTRIES = new Set(['main.ts', 'code-cache.ts']);
 
 function listFiles(folder: string): string[] {
   return readdirSync(folder).flatMap((name) => {

@@ -47,7 +47,7 @@ jobs:
 
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
 
       - name: Log in to the registry
         env:

@@ -34,7 +34,7 @@ export async function bundleProgram(entries, folder) {
       ssrEmitAssets: true,
       outDir: folder,
       minify: false,
-      target: 'node24',
+      target: 'node26',
       license: { fileName: 'LICENSES.md' },
       rolldownOptions: {
         input: entries,

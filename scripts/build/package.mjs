@@ -1,12 +1,12 @@
 // Compiles src/ into dist/: modules and types for programs that import the plan engine, and a bundle for the command.
 // The dashboard is bundled into dist/dashboard.
 // `npm run build` also loads the result. With --prepare this is npm's `prepare` script,
-// which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
+// which `npm pack` and installs from git run, possibly without node_modules.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ensureDependencies, isPresent, log, main, root, run } from '../setup/set-up.mjs';
+import { ensureDependencies, isPresent, linkNode, log, main, root, run } from '../setup/set-up.mjs';
 import { bundleDashboard } from './bundle-dashboard.mjs';
 import { bundleProgram } from './bundle-program.mjs';
 import { moveChunksToScripts } from './chunk-scripts.mjs';
@@ -16,27 +16,21 @@ const dist = path.join(root, 'dist');
 const entry = path.join(dist, 'main.js');
 const isPrepare = process.argv.includes('--prepare');
 
-// The shell runs these lines; JavaScript reads each as a string and a comment. Node.js 20 cannot replace its own
-// process, and a parent process would duplicate Ctrl-C and leave the controller running after a SIGKILL. Starting Node.js
-// only to find the packaged one takes 40 ms, so the shell first tries its usual place. A call to a hung disk keeps
-// its thread, so the pool gets more than four, which is certain to work only before Node.js starts.
+// The shell runs the second line, which JavaScript reads as a string and a comment. A call to a hung disk keeps its
+// thread, so the pool gets more than four, which is certain to work only before Node.js starts.
 const LAUNCHER = `#!/bin/sh
-':' //; export UV_THREADPOOL_SIZE=\${UV_THREADPOOL_SIZE:-16}
-':' //; case $(node --version) in v2[4-9].* | v[3-9]?.*) exec node "$0" "$@" ;; esac
-':' //; self=$(readlink -f "$0") || exit
-':' //; case $(uname -sm) in 'Linux x86_64') arch=x64 ;; 'Linux aarch64') arch=arm64 ;; *) arch= ;; esac
-':' //; runtime=\${self%/*}/../node_modules/node-linux-$arch/bin/node; [ -x "$runtime" ] && exec "$runtime" "$self" "$@"
-':' //; runtime=$(node "\${self%/*}/select-node.js") && exec "$runtime" "$self" "$@"; exit
+':' //; export UV_THREADPOOL_SIZE=\${UV_THREADPOOL_SIZE:-16}; exec node "$0" "$@"
 `;
 
 // The cache of compiled code lies beside the code, so that only those who can change the program can change it.
 // Node.js runs without the cache if it cannot write there.
 const START = `import module from 'node:module';
-module.enableCompileCache?.(import.meta.dirname + '/.compiled');
+module.enableCompileCache(import.meta.dirname + '/.compiled');
 await import('./bundle/main.mjs');
 `;
 
 await main(async () => {
+  if (isPrepare) linkNode();
   // The `npm ci` of ensureDependencies runs `prepare` too, and needs no build.
   if (isPrepare && process.env.WINDLASS_INSTALLING_DEPENDENCIES) return 0;
   if (isPrepare) undoNestedGlobalInstall();
@@ -61,7 +55,7 @@ await main(async () => {
 /** Most tests run the sources, so they would miss a module that only fails once compiled. */
 async function loadCompiledModules() {
   for (const file of readdirSync(dist, { recursive: true }))
-    if (file.endsWith('.js') && !file.startsWith('dashboard/') && !['main.js', 'select-node.js'].includes(file))
+    if (file.endsWith('.js') && !file.startsWith('dashboard/') && file !== 'main.js')
       await import(pathToFileURL(path.join(dist, file)).href);
   execFileSync(entry, ['catalog', 'show', 'postgres']);
 }

@@ -1,7 +1,7 @@
 // Gets the Node.js and the restic that go into the Debian package. Nothing is installed on the building machine.
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT, runProgram } from './run-program.ts';
+import { runProgram } from './run-program.ts';
 import { type Architecture, type BundledProgram, downloadNode, downloadRestic } from './upstream.ts';
 
 export interface BundledPrograms {
@@ -18,14 +18,17 @@ export function findArchitecture(): Architecture {
 
 export async function getBundledPrograms(isUpstream: boolean, folder: string): Promise<BundledPrograms> {
   const architecture = findArchitecture();
-  const node = isUpstream ? await downloadNode(architecture, folder) : findProjectNode();
+  const node = (isUpstream ? null : findOwnNode()) ?? (await downloadNode(architecture, folder));
   const restic = isUpstream || !isRecentDebian() ? await downloadRestic(architecture, folder) : unpackRestic(folder);
   return { node, restic };
 }
 
-function findProjectNode(): BundledProgram {
-  const folder = join(ROOT, `node_modules/node-linux-${process.arch}`);
-  return { path: join(folder, 'bin/node'), licence: join(folder, 'LICENSE') };
+/** Returns the running Node.js, unless it needs libraries that a server may lack, as a distribution's build does. */
+function findOwnNode(): BundledProgram | null {
+  const settings = Object.entries(process.config.variables);
+  if (settings.some(([name, value]) => name.startsWith('node_shared') && value === true)) return null;
+  const licence = [join(process.execPath, '../../LICENSE'), '/usr/share/doc/nodejs/LICENSE'].find(existsSync);
+  return licence === undefined ? null : { path: process.execPath, licence };
 }
 
 /** The apt sources of other systems, Ubuntu's among them, may lead only to a restic that is too old. */

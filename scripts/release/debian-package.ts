@@ -94,7 +94,7 @@ Maintainer: The Windlass project
 Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(runProgram('du', ['-sk', tree]), 10)}
-Depends: git, libc6 (>= ${findLibcVersion(programs)}), libstdc++6
+Depends: git, libatomic1, libc6 (>= ${findLibcVersion(programs)}), libstdc++6
 Recommends: ca-certificates, docker-ce | docker.io | moby-engine, openssh-client, procps
 Description: ${manifest.description}
  Windlass deploys stacks from git, repairs drift, and looks after their data.

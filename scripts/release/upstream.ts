@@ -11,10 +11,10 @@ export interface BundledProgram {
   readonly licence: string;
 }
 
-const NODE_VERSION = '24.21.0';
+const NODE_VERSION = '26.15.1';
 const NODE_SHA256: Record<Architecture, string> = {
-  amd64: 'fd8e59d5a511510f6a298afb548f18c7d2b1be404d8b4a27d94fbe49f56cb2d6',
-  arm64: '6ad1325edbdb5649c379b75a237147a666c95d4f9ae8d340fef2d1575d289ad2',
+  amd64: '382e7f8a496c242fcfa2063d23d7904cb5b0629a6cb059e26548f047511e41ae',
+  arm64: '47740c479c839dec174bfffccda8207540211c4d33031759fa168472f2fa6420',
 };
 
 const RESTIC_VERSION = '0.18.1';

@@ -1,9 +1,9 @@
 // Sets up what the npm scripts need: dependencies, a Docker engine and the test images. Every step is idempotent.
-// This file runs before `npm ci`, so it must work on Node.js 20 without dependencies.
+// This file runs before `npm ci`, so it must work without dependencies.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,12 +19,15 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
 const GRACE_MS = 10_000;
 const interruption = new AbortController();
 
-/** npm's builds of Node.js for Linux need the GNU C library, which Alpine does not have. */
-export const canRunNpmNode =
-  process.platform !== 'linux' || ['/lib64/ld-linux-x86-64.so.2', '/lib/ld-linux-aarch64.so.1'].some(existsSync);
+const MIN_NODE = 26;
 
-/** The Node.js in node_modules, which may be newer than the system's. */
-export const projectNode = canRunNpmNode ? path.join(modules, 'node', 'bin', 'node') : process.execPath;
+/** Scripts outside this repository, such as reproductions of faults, start the sources with `node_modules/.bin/node`. */
+export function linkNode() {
+  const link = path.join(modules, '.bin', 'node');
+  if (!existsSync(path.dirname(link)) || existsSync(link)) return;
+  rmSync(link, { force: true });
+  symlinkSync(process.execPath, link);
+}
 
 export const isOnPath = (program) =>
   (process.env.PATH ?? '').split(path.delimiter).some((folder) => existsSync(path.join(folder, program)));
@@ -45,7 +48,7 @@ export function userFolder() {
   return fromNpm ? (process.env.INIT_CWD ?? cwd) : cwd;
 }
 
-/** Returns an environment with the project's `node`, `tsc`, `vitest` and `biome` first on PATH. */
+/** Returns an environment with the project's `tsc`, `vitest` and `biome` first on PATH. */
 export function projectEnvironment() {
   return { ...process.env, PATH: [path.join(modules, '.bin'), process.env.PATH].join(path.delimiter) };
 }
@@ -178,7 +181,6 @@ async function install() {
   const heartbeat = setInterval(() => log(`dependencies: still installing (${seconds(since)})`), 10_000);
   const inNpm = process.env.npm_execpath?.endsWith('.js') === true;
   const [command, first] = inNpm ? [process.execPath, [process.env.npm_execpath]] : ['npm', []];
-  // The log level hides npm's warnings about an old system Node.js, which the project does not run on.
   const args = [...first, 'ci', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
   // An outer `npm install --global` or `npm pack --dry-run` passes its flags down through the environment.
   args.push('--global=false', '--location=project', '--dry-run=false');
@@ -250,13 +252,15 @@ export async function ensureImages(...names) {
   if (!isDebian) await ensureDependencies();
   const code = isDebian
     ? await runStep(path.join(root, 'scripts', 'images'), names)
-    : await runStep(projectNode, ['scripts/setup/images/main.ts', ...names]);
+    : await runStep(process.execPath, ['scripts/setup/images/main.ts', ...names]);
   if (code !== 0) throw new SetUpError('the test images cannot be built; `scripts/images` says why', code);
 }
 
 /** Runs a script and uses its result as the exit code. */
 export async function main(work) {
   try {
+    if (Number.parseInt(process.versions.node, 10) < MIN_NODE)
+      throw new SetUpError(`Node.js ${process.version} is too old\n  cure: install Node.js ${MIN_NODE} or newer`, 3);
     process.exitCode = await work();
   } catch (error) {
     if (interruption.signal.aborted) {

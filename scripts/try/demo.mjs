@@ -1,5 +1,5 @@
-// `npm run demo`: sets up what the tour needs, and runs it on the project's Node.js.
-import { ensureDependencies, ensureImages, log, main, projectNode, run } from '../setup/set-up.mjs';
+// `npm run demo`: sets up what the tour needs, and runs it.
+import { ensureDependencies, ensureImages, log, main, run } from '../setup/set-up.mjs';
 import { MIN_GIT, prepareMachine, requireUsableFolder } from './prerequisites.mjs';
 
 const args = process.argv.slice(2);
@@ -17,5 +17,5 @@ await main(async () => {
   await ensureImages('web');
   await ensureDependencies();
   // A second Ctrl-C must not reach the docker commands that remove the stack.
-  return await run(projectNode, ['scripts/try/demo-tour.ts', ...args], { ownGroup: true });
+  return await run(process.execPath, ['scripts/try/demo-tour.ts', ...args], { ownGroup: true });
 });

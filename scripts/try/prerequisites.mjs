@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import path from 'node:path';
-import { canRunNpmNode, ensureEngine, findAptDistribution, isOnPath, log, SetUpError } from '../setup/set-up.mjs';
+import { ensureEngine, findAptDistribution, isOnPath, log, SetUpError } from '../setup/set-up.mjs';
 
 /** The first versions of git that can fetch atomically, and sign with SSH keys. */
 export const MIN_GIT = { fetch: '2.31', sign: '2.34' };
@@ -24,10 +24,7 @@ function isOlder(version, minimum) {
   return number !== undefined && number.localeCompare(minimum, 'en', { numeric: true }) < 0;
 }
 
-function requirePrograms(minGit) {
-  const minNode = canRunNpmNode ? '20' : '24';
-  if (isOlder(process.version, minNode))
-    throw describe(`Node.js ${process.version} is too old`, `install Node.js ${minNode} or newer`);
+function requireGit(minGit) {
   const { answer } = ask('git', '--version');
   if (answer === null || isOlder(answer, minGit))
     throw describe(answer === null ? 'git is not installed' : `${answer} is too old`, `install git ${minGit} or newer`);
@@ -69,7 +66,7 @@ export const findDockerProblem = () => findEngineProblem() ?? findComposeProblem
 
 /** As root on Debian or Ubuntu, a missing engine or Compose is installed instead of reported. */
 export async function prepareMachine(minGit) {
-  requirePrograms(minGit);
+  requireGit(minGit);
   const problem = findDockerProblem();
   const canInstall = process.getuid?.() === 0 && ['debian', 'ubuntu'].includes(findAptDistribution());
   if (problem && !canInstall) throw problem;

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
-import { log, projectNode, root, run, SetUpError, userFolder } from '../setup/set-up.mjs';
+import { log, root, run, SetUpError, userFolder } from '../setup/set-up.mjs';
 
 const PREFERRED_PORT = 8470;
 
@@ -14,7 +14,7 @@ export async function prepareDashboard(cliArgs) {
   const options = { config: { type: 'string' }, listen: { type: 'string' } };
   const { values } = parseArgs({ args: cliArgs, options, strict: false });
   if (values.once) return [];
-  const code = await run(projectNode, [path.join(root, 'scripts/build/dashboard.mjs')]);
+  const code = await run(process.execPath, [path.join(root, 'scripts/build/dashboard.mjs')]);
   if (code !== 0) throw new SetUpError('start: the dashboard does not build', code);
 
   const api = await readApiSettings(values.config ?? 'windlass.yaml');

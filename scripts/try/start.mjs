@@ -11,7 +11,6 @@ import {
   isPresent,
   log,
   main,
-  projectNode,
   root,
   run,
   SetUpError,
@@ -39,7 +38,7 @@ await main(async () => {
 });
 
 async function runController(args) {
-  return await run(projectNode, args, { cwd: userFolder(), oneSignal: true });
+  return await run(process.execPath, args, { cwd: userFolder(), oneSignal: true });
 }
 
 /** Runs `work` on a temporary copy of the sample fleet, then removes the copy and its stacks. */

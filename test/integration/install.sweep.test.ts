@@ -107,7 +107,7 @@ describe('a project that depends on the package', () => {
     const root = realpathSync(installed.directory);
     expect(resolve('windlass/schemas/stack.json')).toBe(join(root, 'schemas/stack.json'));
     const modules = globSync('dist/**/*.js', { cwd: root, exclude: ['dist/{engine,bundle,dashboard}'] });
-    expect(modules.sort()).toEqual(['dist/main.js', 'dist/select-node.js']);
+    expect(modules).toEqual(['dist/main.js']);
   });
 });
 

@@ -90,13 +90,15 @@ it.each([
 });
 
 it.each(['2.40.0', 'v2.100.1', '5.0.0', 'dev'])('the demo accepts Compose %s', async (version) => {
-  write('node_modules/node/bin/node', '#!/bin/sh\necho "$1"\n');
+  write('scripts/try/demo-tour.ts', "console.log('demo-tour');");
+  write('scripts/setup/images/main.ts', '');
   const { stdout, stderr } = await runOnMachine('demo', { git: GIT, docker: withCompose(version) });
   expect(stdout, stderr).toContain('demo-tour');
 });
 
 it('the demo goes on if Windlass can copy to an engine that cannot see its folder', async () => {
-  write('node_modules/node/bin/node', '#!/bin/sh\necho "$1"\n');
+  write('scripts/try/demo-tour.ts', "console.log('demo-tour');");
+  write('scripts/setup/images/main.ts', '');
   const { stdout, stderr } = await runOnMachine('demo', { git: GIT, docker: HIDDEN_FOLDER, tar: GNU_TAR });
   expect(stdout, stderr).toContain('demo-tour');
   expect(stderr).toContain('set TMPDIR');
@@ -110,7 +112,7 @@ it('the demo stops if it cannot create its folder, although it could copy', asyn
 });
 
 it('npm start accepts a git that cannot sign', async () => {
-  write('node_modules/node/bin/node', '#!/bin/sh\n');
+  write('scripts/setup/images/main.ts', '');
   const { stderr } = await runOnMachine('start', { git: 'echo git version 2.31.0', docker: '' });
   // The sample fleet is the first thing that it looks for after the checks.
   expect(stderr).toContain('sample fleet');
@@ -129,7 +131,7 @@ it.each([
 
 it('npm test uses the engine of a machine without bash', async () => {
   write('bin/docker', '#!/bin/sh\n');
-  write('node_modules/node/bin/node', '#!/bin/sh\n');
+  write('scripts/setup/images/main.ts', '');
   const options = { cwd: project, env: { PATH: join(project, 'bin') }, extendEnv: false, reject: false };
   const { stdout, stderr } = await execa(process.execPath, ['scripts/test/run.mjs'], options);
   expect(stdout, stderr).toMatch(/\n1 passed, 2 failed$/);

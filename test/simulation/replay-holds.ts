@@ -1,6 +1,6 @@
 // Replays the last 200 commits of a repository with many Compose projects, and prints each change that is held.
 // Each project lives on a simulated engine of its own, but the real Compose resolves its files.
-// Usage: npx node test/simulation/replay-holds.ts CLONE
+// Usage: node test/simulation/replay-holds.ts CLONE
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { execaSync } from 'execa';

@@ -11,9 +11,12 @@ const PACKAGES = {
     'systemd systemd-sysv dbus dbus-user-session libpam-systemd mount passwd adduser sudo iproute2 procps curl',
     'docker.io docker-cli docker-compose docker-buildx nftables catatonit',
     'rootlesskit slirp4netns uidmap',
-    'git openssh-client openssh-server nodejs',
+    'git openssh-client openssh-server libatomic1',
   ],
-  bookworm: ['systemd systemd-sysv dbus mount passwd iproute2 curl ca-certificates', 'docker.io git openssh-client'],
+  bookworm: [
+    'systemd systemd-sysv dbus mount passwd iproute2 curl ca-certificates',
+    'docker.io git openssh-client libatomic1',
+  ],
 };
 
 export type Suite = keyof typeof PACKAGES;

@@ -200,7 +200,8 @@ function copyProgram(upper: string): readonly string[] {
   fs.cpSync(dirname(PROGRAM), join(upper, target, 'program'), { recursive: true });
   for (const name of ['package.json', 'apps', 'schemas', 'deploy'])
     fs.cpSync(join(PROJECT, name), join(upper, target, name), { recursive: true });
-  const command = `${target}/node_modules/.bin/node ${target}/program/${basename(PROGRAM)}`;
+  fs.cpSync(process.execPath, join(upper, 'usr/local/bin/node'));
+  const command = `/usr/local/bin/node ${target}/program/${basename(PROGRAM)}`;
   const launcher = `#!/bin/sh\nNODE_COMPILE_CACHE=/var/tmp/compiled-$USER exec ${command} "$@"\n`;
   saveFile(join(upper, 'usr/local/bin/windlass'), launcher, 0o755);
   return [join(PROJECT, 'node_modules'), `${target}/node_modules`];

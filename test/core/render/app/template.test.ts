@@ -12,6 +12,16 @@ describe('a template', () => {
     });
   });
 
+  // MiniJinja 3 renders each of these differently, so an upgrade to it would recreate containers with other values.
+  it.each([
+    ['{{ on }} {{ [on, none] | join(",") }}', 'true true,none'],
+    ['{% for key in map %}{{ key }}{% endfor %}', 'ab'],
+    ['{{ map | tojson }}', '{"a":2,"b":1}'],
+    ['{{ 2.5 | round }}', '3.0'],
+  ])('renders %s as every release has', (template, text) => {
+    expect(render(template, { on: true, map: { b: 1, a: 2 } })).toEqual({ text });
+  });
+
   it.each([
     ['an undefined name', 'a\n{{ vars.b }}', 2, /undefined/],
     ['an undefined name in a condition', '{% if nothing.b %}x{% endif %}', 1, /undefined/],
