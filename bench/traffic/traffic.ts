@@ -148,7 +148,7 @@ async function countIdleDay(host: Installation): Promise<number> {
     ];
     const publisher = new StatusPublisher(scope);
     const idle = async (durationMs: number, stepMs: number): Promise<void> => {
-      for (const endMs = nowMs + durationMs; nowMs < endMs; ) {
+      for (const endMs = nowMs + durationMs; nowMs < endMs;) {
         nowMs += stepMs;
         if (nowMs % 300_000 < stepMs) await publisher.runDue();
         for (const work of kinds) for (const due of await work.listDue()) await due.run();

@@ -157,7 +157,7 @@ export class SlowWorkFleet {
   /** Returns whether the condition became true in time. */
   async within(ms: number, isDone: () => unknown): Promise<boolean> {
     const { clock } = this.sim;
-    for (const untilMs = clock.nowMs() + ms; !isDone() && clock.nowMs() < untilMs; )
+    for (const untilMs = clock.nowMs() + ms; !isDone() && clock.nowMs() < untilMs;)
       await this.sim.run(clock.sleep(250));
     return Boolean(isDone());
   }

@@ -108,7 +108,7 @@ export const hasRealWork = (): boolean =>
 
 /** Returns when only the passing of time can make anything go on, or as soon as `isDone`. */
 export async function waitForRealWork(isDone: () => boolean = () => false): Promise<void> {
-  for (let quietTurns = 0; quietTurns < QUIET_TURNS; ) {
+  for (let quietTurns = 0; quietTurns < QUIET_TURNS;) {
     await new Promise((resolve) => setImmediate(resolve));
     if (isDone()) return;
     quietTurns = hasRealWork() ? 0 : quietTurns + 1;

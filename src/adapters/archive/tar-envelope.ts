@@ -170,7 +170,7 @@ class ChunkReader {
   }
 
   async *streamBytes(length: number): AsyncGenerator<Uint8Array> {
-    for (let remaining = length; remaining > 0; ) {
+    for (let remaining = length; remaining > 0;) {
       const chunk = await this.readChunk();
       if (chunk === null) throw new Fault('ARCHIVE_INVALID', 'the archive is truncated');
       const taken = chunk.subarray(0, remaining);

@@ -7,7 +7,7 @@ const FIRST_CHUNK_BYTES = 4_000;
 /** Returns null if the file is larger than `maxBytes`. */
 export async function readUpTo(handle: FileHandle, maxBytes: number): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
-  for (let size = 0; size <= maxBytes; ) {
+  for (let size = 0; size <= maxBytes;) {
     const chunk = Buffer.allocUnsafe(Math.min(FIRST_CHUNK_BYTES + size, maxBytes + 1 - size));
     const { bytesRead } = await handle.read(chunk, 0, chunk.length, size);
     if (bytesRead === 0) return Buffer.concat(chunks, size);

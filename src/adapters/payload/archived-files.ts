@@ -251,7 +251,7 @@ class FileWriter {
 
   write(bytes: Buffer): void {
     const isHole = this.#skipsZeros && bytes[0] === 0 && bytes.subarray(1).equals(bytes.subarray(0, -1));
-    for (let position = 0; position < bytes.length; ) {
+    for (let position = 0; position < bytes.length;) {
       const [offset, length] = this.#extents.pop()!;
       const wanted = Math.min(length, bytes.length - position);
       const written = isHole ? wanted : fs.writeSync(this.#descriptor, bytes, position, wanted, offset);

@@ -102,7 +102,7 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
   /** Follows links as the node's kernel would. */
   async function resolve(path: string, followsOwnLink = false): Promise<ResolvedPath> {
     let [parent, names] = ['/', splitPath(path)];
-    for (let links = 0; links <= MAX_LINKS; ) {
+    for (let links = 0; links <= MAX_LINKS;) {
       for (; names[0] === '..'; names = names.slice(1)) parent = dirname(parent);
       const count = names.includes('..') ? names.indexOf('..') : names.length;
       const paths = names.slice(0, count).map((_, index) => join(parent, ...names.slice(0, index + 1)));

@@ -127,7 +127,7 @@ class ChunkBuffer {
 
   /** Each yielded chunk is valid only until the next one is requested. */
   *append(bytes: Uint8Array): Generator<Uint8Array> {
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       if (this.#usedBytes === this.#buffer.length) {
         yield this.#buffer;
         this.#usedBytes = 0;

@@ -50,7 +50,7 @@ async function retryWhileBusy<T>(
   attempt: () => Promise<T>,
 ): Promise<T> {
   const isBusy = (): boolean => isLeaseHeld(deps, stack) || listLiveActivities(deps, stack).length > 0;
-  for (let mayRetry = true; ; )
+  for (let mayRetry = true; ;)
     try {
       return await attempt();
     } catch (error) {

@@ -40,7 +40,7 @@ export function assertNoOtherWriter(stateDir: string): void {
   ];
   const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '' && name !== '.');
   const names = splitPath(stateDir);
-  for (let folder = '/', links = 0; names.length > 0 && links <= MAX_LINKS; ) {
+  for (let folder = '/', links = 0; names.length > 0 && links <= MAX_LINKS;) {
     const path = join(folder, names.shift()!);
     const stats = lstatSync(path, { throwIfNoEntry: false });
     if (!stats || stats.isFile()) return;

@@ -74,7 +74,7 @@ function readEntries(pack: Buffer): readonly PackedFile[] {
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
   const files: PackedFile[] = [];
   let records: ReadonlyMap<string, Buffer> | null = null;
-  for (let offset = 0; offset < end; ) {
+  for (let offset = 0; offset < end;) {
     const header = pack.subarray(offset, offset + BLOCK_BYTES);
     if (!hasValidChecksum(header)) throw new Error('a header has an invalid checksum');
     const sizeBytes = readNumberField(header, 124, 12);

@@ -63,7 +63,7 @@ export function parsePaxRecords(body: Buffer): [Map<string, Buffer>, readonly (r
   const records = new Map<string, Buffer>();
   const sparse: [number, number][] = [];
   let offset: number | null = null;
-  for (let position = 0; position < body.length; ) {
+  for (let position = 0; position < body.length;) {
     const malformedError = () => corruptTarFault('an extended tar header is malformed', 'TAR_VALUE');
     const space = body.indexOf(SPACE, position);
     if (space === -1 || space - position > 10) throw malformedError();

@@ -39,7 +39,7 @@ export abstract class SqlScanner implements DumpScanner {
   }
 
   push(chunk: Buffer): void {
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       this.#isComplete = false;
       if (this.isInRows) {
         const end = this.readRows(chunk, offset);

@@ -68,7 +68,7 @@ export function chooseActions(due: readonly DueAction[], skipsUndecided: boolean
     ...due.filter((entry) => judgeAction(entry) === 'skip' && !undos.includes(entry)),
     ...(skipsUndecided ? undecided : []),
   ]);
-  for (let count = 0; count < skipped.size; ) {
+  for (let count = 0; count < skipped.size;) {
     count = skipped.size;
     for (const entry of due) if (lacksInput(entry, due, skipped) || lacksUndo(entry, due, skipped)) skipped.add(entry);
   }

@@ -141,7 +141,7 @@ export class AddOns {
     const folder = dirname(file);
     const isTracked = (path: string | null): boolean =>
       path !== null && [...compose.paths].some((tracked) => isWithin(tracked, path));
-    for (let base = folder; base !== ''; ) {
+    for (let base = folder; base !== '';) {
       base = dirname(base);
       const [main] = compose.findDefaultFiles(base);
       const startsAtBase = ({ text }: { readonly text: string }): boolean => {

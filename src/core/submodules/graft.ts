@@ -15,7 +15,7 @@ export function graftSubmodules(own: Listing, submodules: ReadonlyMap<string, Li
     pins.set(root, listing.commit);
     // Each parent folder gets a new ID, so that what was cached for it while the submodule was unavailable is not used
     // again.
-    for (let folder = root; folder !== ''; ) {
+    for (let folder = root; folder !== '';) {
       folder = dirname(folder);
       if (trees.has(folder)) trees.set(folder, computeBlobOid(Buffer.from(`${trees.get(folder)} ${root}`)));
     }

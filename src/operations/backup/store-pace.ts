@@ -25,7 +25,7 @@ export class StorePace {
   /** Returns true when `work` has ended, or false as soon as the store lags too far behind. `work` then continues. */
   async keepsUp({ bytesPerSecond, maxLagMs }: Pace, work: Promise<unknown>): Promise<boolean> {
     const tickMs = maxLagMs / TICKS_PER_LAG;
-    for (let lagMs = 0; lagMs < maxLagMs; ) {
+    for (let lagMs = 0; lagMs < maxLagMs;) {
       const movedBefore = this.#movedBytes;
       if (await waitAtMost(this.#clock, tickMs, work)) return true;
       const earnedMs = ((this.#movedBytes - movedBefore) / bytesPerSecond) * 1_000;

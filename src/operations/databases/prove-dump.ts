@@ -172,7 +172,7 @@ async function waitForFullDisk(
   directory: string,
   signal: AbortSignal,
 ): Promise<void> {
-  for (let freeBytes = Infinity; freeBytes >= RESERVE_BYTES / 2; ) {
+  for (let freeBytes = Infinity; freeBytes >= RESERVE_BYTES / 2;) {
     await deps.clock.sleep(DISK_POLL_MS, signal);
     const onLine = ({ text }: { readonly text: string }): void => {
       const [, blocks, blockBytes] = /^(\d+) (\d+)$/.exec(text) ?? [];

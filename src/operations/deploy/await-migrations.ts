@@ -137,7 +137,7 @@ async function waitForMigrations(
   };
   const deadlines = new Map(containers.map((one) => [one, getDeadlineMs(one)]));
   let fault: Fault | null = null;
-  for (let shown = ''; deadlines.size > 0; ) {
+  for (let shown = ''; deadlines.size > 0;) {
     const { observed } = (await refreshHealth(run, ctx, stack)).index;
     const states = new Set<string>();
     for (const [before, deadlineMs] of deadlines) {

@@ -110,7 +110,7 @@ async function probe(
   try {
     if (asked.length === 0)
       throw new Fault('CONTROLLER_ALIVE', 'cannot tell whether the controller still runs: no store accepts a write');
-    for (const endMs = clock.nowMs() + waitMs; clock.nowMs() < endMs; ) {
+    for (const endMs = clock.nowMs() + waitMs; clock.nowMs() < endMs;) {
       await clock.sleep(POLL_MS, signal);
       for (const { store, known } of asked) {
         const entries = await store.list().catch(ignoreFault);

@@ -145,7 +145,7 @@ async function searchHistory(
   const passed = [start];
   let result = known.get(`${stack} ${start}`);
   let content = result ? '' : await readContent(start);
-  for (let commit = start; result === undefined; ) {
+  for (let commit = start; result === undefined;) {
     let unchanged: string | undefined;
     const parents = new Map<string, string>();
     for (const parent of (await source.commit(commit)).parents) {

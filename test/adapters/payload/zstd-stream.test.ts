@@ -15,7 +15,7 @@ it('ends its source when a reader that has fallen behind leaves', async () => {
   const stream = compressZstd(source());
   await stream.next();
   // The compressor has stalled once it takes nothing from the source for many turns of the event loop.
-  for (let seen = -1; seen !== chunkCount; ) {
+  for (let seen = -1; seen !== chunkCount;) {
     seen = chunkCount;
     for (let turn = 0; turn < 20_000; turn++) await setImmediate();
   }

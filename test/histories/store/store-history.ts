@@ -27,7 +27,7 @@ const SETUPS: readonly StoreSetup[] = [
 function drawMishaps(choices: Choices, kind: HistoryKind): Mishap[] {
   if (kind === 'troubles') return [];
   const drawn: Mishap[] = [];
-  for (let left = MISHAPS.filter((mishap) => kind === 'long' || mishap.kind !== 'damage'); left.length > 0; ) {
+  for (let left = MISHAPS.filter((mishap) => kind === 'long' || mishap.kind !== 'damage'); left.length > 0;) {
     const mishap = choices.pick(left);
     drawn.push(mishap);
     left = left.filter((other) => (kind === 'long' ? other !== mishap : other.kind !== mishap.kind));

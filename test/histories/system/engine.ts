@@ -100,7 +100,7 @@ export class Engine {
 /** Joins the complete frames of a multiplexed stream. */
 function readFrames(stream: Buffer): string {
   let text = '';
-  for (let at = 0; at + 8 <= stream.length; ) {
+  for (let at = 0; at + 8 <= stream.length;) {
     const end = at + 8 + stream.readUInt32BE(at + 4);
     if (end <= stream.length) text += stream.toString('utf8', at + 8, end);
     at = end;

@@ -128,7 +128,7 @@ export class RemoteMarkers {
     const marker = await this.#writeMarker();
     const endMs = performance.now() + COLLECTOR_WAIT_MS;
     // Wait only for the collectors that are running now. Later ones see the marker.
-    for (let pending = await this.#listCollectors(marker); pending.length > 0; ) {
+    for (let pending = await this.#listCollectors(marker); pending.length > 0;) {
       if (performance.now() > endMs)
         throw new Fault(
           'LOCK_HELD',

@@ -42,7 +42,7 @@ export class S3Upload implements Upload {
   }
 
   async write(chunk: Uint8Array): Promise<void> {
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       // A full part is sent only when more data follows, so that a one-part blob takes a single request.
       if (this.#bufferedBytes === this.#partBytes) await this.#sendPart();
       // Copy the bytes, because the caller may reuse its buffer.

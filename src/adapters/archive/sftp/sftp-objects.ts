@@ -314,7 +314,7 @@ export class SftpObjects implements RemoteObjects, SftpFileWriter {
     // Directories are created on the first write, so a missing one is empty.
     if (handle === null) return;
     try {
-      for (let emptyPackets = 0; ; ) {
+      for (let emptyPackets = 0; ;) {
         const entries = await this.#connection
           .requestOnHandle<readonly FileEntryWithStats[]>(handle, (sftp, raw, done) =>
             sftp.readdir(raw as never, done as never),

@@ -12,7 +12,7 @@ const MAX_MISSES = 2;
 export async function waitForSilence(host: EngineHost, intervalMs: number, signal: AbortSignal): Promise<void> {
   const client = openApiClient(host, { deadlineMs: intervalMs, maxBytes: 64 * 1024, maxSockets: 1 });
   try {
-    for (let misses = 0; misses < MAX_MISSES; ) {
+    for (let misses = 0; misses < MAX_MISSES;) {
       if (misses === 0) await sleep(intervalMs, undefined, { signal, ref: false });
       const isMissed = await client.send({ method: 'GET', path: '/_ping', unversioned: true, signal }).then(
         () => false,

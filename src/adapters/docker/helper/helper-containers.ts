@@ -358,7 +358,7 @@ async function readOutput(response: IncomingMessage): Promise<Omit<HelperResult,
   if (frames === null)
     throw new Fault('ENGINE_REFUSED', `a helper container printed more than ${MAX_OUTPUT_BYTES} bytes`);
   const [stdout, stderr]: [Buffer[], Buffer[]] = [[], []];
-  for (let offset = 0; offset < frames.length; ) {
+  for (let offset = 0; offset < frames.length;) {
     const start = offset + FRAME_HEADER_BYTES;
     const end = start + frames.readUInt32BE(offset + 4);
     if (end > frames.length) throw new Error('the output is truncated');

@@ -41,7 +41,7 @@ const packContent = (type: '0' | 'L' | 'K', name: Buffer, mode: number, content:
 export function unpackTar(archive: Buffer): TarEntry[] {
   const entries: TarEntry[] = [];
   let long: Record<string, Buffer> = {};
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const header = archive.subarray(offset, offset + BLOCK_BYTES);
     if (header.length < BLOCK_BYTES) throw new Error('the tar archive is truncated');
     if (header[0] === 0) return entries;

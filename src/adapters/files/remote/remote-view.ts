@@ -38,7 +38,7 @@ const WALK_SLICE = 500;
 
 /** Lazily lists everything below a folder, with relative paths. Links are not followed. */
 export async function* walkRemote(reader: NodeReader, root: string, isSkipped: (path: string) => boolean) {
-  for (const folders = ['']; folders.length > 0; ) {
+  for (const folders = ['']; folders.length > 0;) {
     const listed = folders
       .splice(0, WALK_SLICE)
       .map(async (folder) => (await reader.list(join(root, folder))).map((name) => join(folder, name)));

@@ -70,7 +70,7 @@ export class Remote {
         env: { ...buildFetchEnvironment(mirrorDir, address, credentials, network), ...extraEnv },
         deadlineMs: Math.max(1, until - performance.now()),
       });
-    for (let redirects = 0; ; ) {
+    for (let redirects = 0; ;) {
       const result = await runGit(buildArguments(address));
       if (result.exitCode === 0) this.#address = address;
       if (result.exitCode === 0 || address.kind !== 'http') return result;

@@ -158,7 +158,7 @@ function isDotGit(name: string): boolean {
 function decodeName(raw: Buffer): string {
   if (isUtf8(raw)) return raw.toString('utf8');
   let name = '';
-  for (let offset = 0; offset < raw.length; ) {
+  for (let offset = 0; offset < raw.length;) {
     // A character takes one to four bytes, and none of its shorter prefixes is valid.
     const length = [1, 2, 3, 4].find((count) => isUtf8(raw.subarray(offset, offset + count)));
     name += length ? raw.toString('utf8', offset, offset + length) : String.fromCharCode(0xdc00 + raw[offset]!);

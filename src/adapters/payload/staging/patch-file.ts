@@ -60,7 +60,7 @@ function* splitIntoChunks(previous: SpooledEntry, extents: NonNullable<TarLayout
   let index = 0;
   let spooledStart = previous.contentStart;
   for (const [start, size] of extents)
-    for (let offset = start; offset < start + size; ) {
+    for (let offset = start; offset < start + size;) {
       for (let extent = spooled[index]; extent && extent[0] + extent[1] <= offset; extent = spooled[++index])
         spooledStart += extent[1];
       const [from, count] = spooled[index] ?? [Number.POSITIVE_INFINITY, 0];

@@ -127,7 +127,7 @@ export class Spool {
 }
 
 export async function readExactly(file: FileHandle, buffer: Buffer, position: number): Promise<void> {
-  for (let filled = 0; filled < buffer.length; ) {
+  for (let filled = 0; filled < buffer.length;) {
     const { bytesRead } = await file.read(buffer, filled, buffer.length - filled, position + filled);
     if (bytesRead === 0) throw new Fault('PAYLOAD_CHANGED', 'a file became shorter while it was being read');
     filled += bytesRead;

@@ -112,7 +112,7 @@ function parsePackHeader(pack: Buffer, key: RepositoryKey): readonly PackedBlob[
   if (header === null) return null;
   const blobs: PackedBlob[] = [];
   let offset = 0;
-  for (let position = 0; position < header.length; ) {
+  for (let position = 0; position < header.length;) {
     const type = header[position]!;
     const isCompressed = type >= FIRST_COMPRESSED_TYPE;
     const end = position + (isCompressed ? 41 : 37);

@@ -33,7 +33,7 @@ async function chooseKey(context: CommandContext, host: RestoredHost, checkout: 
       `${checkout.folder} has another trust anchor than the controller\n  help     name a clone of ${checkout.url}, or a new folder, with --checkout`,
     );
   const names = [...new Set(authority.signers.principals.values())].join(', ');
-  for (let place = 'on this host'; ; ) {
+  for (let place = 'on this host'; ;) {
     const { principal, signing } = await service.identifySigner(authority);
     // Some keys cannot be identified until git signs with them.
     const mayCount = principal !== null || (signing.hasKey && signing.fingerprint === null);

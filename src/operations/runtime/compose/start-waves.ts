@@ -21,7 +21,7 @@ const needs = ({ parents, dependsOn }: DesiredService, other: DesiredService): b
  */
 export function planStartWaves(services: readonly DesiredService[]): readonly (readonly string[])[] {
   const waves: string[][] = [];
-  for (let pending = services; pending.length > 0; ) {
+  for (let pending = services; pending.length > 0;) {
     const wave = selectWave(pending);
     const awaited = services.filter((other) => !pending.includes(other) && wave.some((next) => needs(next, other)));
     waves.push([...awaited, ...wave].map(({ name }) => name));

@@ -34,7 +34,7 @@ export function keepServicesOnNode(
    * Removes the extra constraint once the tasks have a node. If they get none, it stays, and the deploy reports why.
    */
   async function removePin(id: string, spec: ServiceSpec, signal: AbortSignal): Promise<void> {
-    for (const untilMs = clock.nowMs() + ASSIGN_TIMEOUT_MS; clock.nowMs() < untilMs; ) {
+    for (const untilMs = clock.nowMs() + ASSIGN_TIMEOUT_MS; clock.nowMs() < untilMs;) {
       await clock.sleep(POLL_MS, signal);
       const observed = await swarm.observe(signal);
       const service = observed.services.find(({ ID }) => ID === id);
