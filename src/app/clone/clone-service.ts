@@ -16,7 +16,7 @@ import {
   type StatementType,
   verifyStatement,
 } from '../../core/trust/statement.ts';
-import type { Clone, CloneFile, FileChange, SigningConfig } from '../../ports/clone.ts';
+import type { Clone, CloneFile, SigningConfig } from '../../ports/clone.ts';
 import { type CloneAuthority, readTrustAtCommit } from './authority.ts';
 import { type DeclaredVolumes, readDeclaredVolumes } from './declared-volumes.ts';
 import { type CloneRequestEvaluation, evaluateInClone } from './evaluate-in-clone.ts';
@@ -74,7 +74,6 @@ export interface StatementInput {
 export class CloneService {
   readonly clone: Clone;
   readonly #nowMs: () => number;
-  readonly #histories = new Map<string, readonly FileChange[]>();
 
   constructor(clone: Clone, nowMs: () => number = Date.now) {
     this.clone = clone;
@@ -181,15 +180,7 @@ export class CloneService {
   /** Evaluates a request against the statements in this clone. Returns null if HEAD has no such request. */
   async evaluate(authority: CloneAuthority, id: string): Promise<CloneRequestEvaluation | null> {
     const { commit } = await this.requireHead();
-    return evaluateInClone(this.clone, authority, { commit, id, nowMs: this.#nowMs() }, (tip) =>
-      this.#readHistory(tip),
-    );
-  }
-
-  async #readHistory(commit: string): Promise<readonly FileChange[]> {
-    const changes = this.#histories.get(commit) ?? (await this.clone.history(commit, 'requests'));
-    this.#histories.set(commit, changes);
-    return changes;
+    return evaluateInClone(this.clone, authority, { commit, id, nowMs: this.#nowMs() });
   }
 
   /**

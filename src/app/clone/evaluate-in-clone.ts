@@ -6,7 +6,7 @@ import { requestPath } from '../../core/trust/request/request-file.ts';
 import { findMentionedSubjects, type StatementVerification, verifyStatement } from '../../core/trust/statement.ts';
 import { findLaterRemoval, findRemovals } from '../../operations/trust/request-removals.ts';
 import { detectRequestReuse, type RequestReuse } from '../../operations/trust/request-reuse.ts';
-import type { Clone, FileChange } from '../../ports/clone.ts';
+import type { Clone } from '../../ports/clone.ts';
 import type { CloneAuthority } from './authority.ts';
 
 /** A request's evaluation, plus the duplicates and signs of earlier use found in the clone's history. */
@@ -14,12 +14,11 @@ export interface CloneRequestEvaluation extends RequestEvaluation, RequestReuse 
   readonly bytes: Uint8Array;
 }
 
-/** Returns null if the commit has no such request. `readHistory` lists the changes below requests/. */
+/** Returns null if the commit has no such request. */
 export async function evaluateInClone(
   clone: Clone,
   authority: CloneAuthority,
   { commit, id, nowMs }: { readonly commit: string; readonly id: string; readonly nowMs: number },
-  readHistory: (commit: string) => Promise<readonly FileChange[]>,
 ): Promise<CloneRequestEvaluation | null> {
   const { anchor, policy, signers } = authority;
   const file = await clone.file(commit, requestPath(id));
@@ -29,7 +28,7 @@ export async function evaluateInClone(
   const readings = await Promise.all(
     objects.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs)),
   );
-  const changes = await readHistory(commit);
+  const changes = await clone.history(commit, 'requests');
   const echoes = await detectRequestReuse(clone, changes, {
     commit,
     id,
@@ -38,7 +37,7 @@ export async function evaluateInClone(
   });
   // A request on another branch is also cancelled by a removal on the tracked branch.
   const descends = (later: string, earlier: string): Promise<boolean> => clone.descends(later, earlier);
-  const tracked = authority.commit === commit ? [] : await readHistory(authority.commit);
+  const tracked = authority.commit === commit ? [] : await clone.history(authority.commit, 'requests');
   const removals = await findRemovals([...changes, ...tracked], file, descends);
   const laterRemovals: (string | undefined)[] = [];
   for (const object of objects)

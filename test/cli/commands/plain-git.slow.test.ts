@@ -20,12 +20,7 @@ async function evaluate() {
   people.git('pull', '-q', '--tags', people.file(SERVER), 'main');
   const clone = await openClone({ folder: people.fleet, run, env: people.env });
   const authority = await new CloneService(clone).readAuthority();
-  return (await evaluateInClone(
-    clone,
-    authority,
-    { commit: authority.commit, id: 'by-hand', nowMs: Date.now() },
-    async () => [],
-  ))!;
+  return (await evaluateInClone(clone, authority, { commit: authority.commit, id: 'by-hand', nowMs: Date.now() }))!;
 }
 
 beforeEach(async () => {

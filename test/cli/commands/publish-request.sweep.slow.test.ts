@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
-import { run } from '../../../src/adapters/process/run.ts';
+import { type Run, type RunInput, run } from '../../../src/adapters/process/run.ts';
 import type { CloneForge } from '../../../src/app/clone/forge-connection.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Forge, NewPullRequest } from '../../../src/ports/forge.ts';
@@ -200,6 +200,26 @@ describe('requests ID in a clone', () => {
 });
 
 describe('approve and reject with --push', () => {
+  it('starts few git processes, and lists no path of a commit twice', async () => {
+    async function listGitCalls(name: SignerName, ...argv: string[]): Promise<readonly string[]> {
+      const calls: string[] = [];
+      const counting = (input: RunInput) => {
+        calls.push(input.args.join(' '));
+        return run(input);
+      };
+      const clone = () => openClone({ folder: people.fleet, run: counting as Run, env: people.env });
+      people.signAs(name);
+      expect((await people.windlass([...argv, '--push', '--yes'], { clone })).code).toBe(0);
+      return calls;
+    }
+    const requested = await listGitCalls('anna', ...PURGE, '--id', 'one');
+    const approved = await listGitCalls('bert', 'approve', 'one');
+    expect(requested.length).toBeLessThanOrEqual(50);
+    expect(approved.length).toBeLessThanOrEqual(38);
+    const listings = approved.filter((call) => call.includes(' ls-tree '));
+    expect(listings).toEqual([...new Set(listings)]);
+  });
+
   it('names ssh-add for a locked key, and leaves no tag behind', { tags: 'release-only' }, async () => {
     await people.runAs('anna', ...PURGE, '--id', 'one', '--pr');
     const tags = listLocalTags();

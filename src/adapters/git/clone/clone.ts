@@ -19,11 +19,12 @@ import type {
 import type { CloneRemote } from '../../../ports/clone-remote.ts';
 import type { StatusReader } from '../../../ports/status-ref.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
+import { isOid } from '../objects/object-reader.ts';
 import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
 import { createFile, withOwnerRights } from './create-file.ts';
 import { actAsOwner, findDotGit } from './owner.ts';
-import { type BatchObject, dropOversized, MAX_FILE_BYTES, readFiles, readObjects } from './read-objects.ts';
+import { type BatchObject, CloneObjects, MAX_FILE_BYTES } from './read-objects.ts';
 import { openRemote } from './remote.ts';
 import { type CloneGit, type CloneOptions, openCloneGit, tailGitOutput, toCommitFault } from './run-git.ts';
 import { chooseSigningKey } from './signing-key.ts';
@@ -62,7 +63,9 @@ export async function openClone(options: CloneOptions): Promise<Clone> {
       `repositories with ${format} object ids are not supported; use a SHA-1 repository`,
     );
   const atTop = { ...system, folder: top };
-  return new GitClone({ folder: top, gitDir, isShallow: shallow === 'true' }, openCloneGit(atTop), atTop);
+  const gitAtTop = openCloneGit(atTop);
+  const shared = { git: gitAtTop, system: atTop, objects: new CloneObjects(gitAtTop), walks: new Map() };
+  return new GitClone({ folder: top, gitDir, isShallow: shallow === 'true' }, shared);
 }
 
 const trimNewline = (text: string): string => text.replace(/\n$/, '');
@@ -80,6 +83,15 @@ interface CloneLocation {
   readonly view?: { readonly commit: string; readonly others: readonly string[] };
 }
 
+/** What a clone shares with the views that `at` returns. */
+interface SharedParts {
+  readonly git: CloneGit;
+  readonly system: CloneOptions;
+  readonly objects: CloneObjects;
+  /** The output of earlier walks through the history, by git's arguments. */
+  readonly walks: Map<string, readonly string[]>;
+}
+
 class GitClone implements Clone {
   readonly folder: string;
   readonly isShallow: boolean;
@@ -88,48 +100,50 @@ class GitClone implements Clone {
   readonly #view: CloneLocation['view'];
   readonly #git: CloneGit;
   readonly #system: CloneOptions;
+  readonly #shared: SharedParts;
 
-  constructor(location: CloneLocation, git: CloneGit, system: CloneOptions) {
+  constructor(location: CloneLocation, shared: SharedParts) {
     this.folder = location.folder;
     this.isShallow = location.isShallow;
-    this.status = createStatusReader(system);
+    this.status = createStatusReader(shared.system);
     this.#gitDir = location.gitDir;
     this.#view = location.view;
-    this.#git = git;
-    this.#system = system;
+    this.#git = shared.git;
+    this.#system = shared.system;
+    this.#shared = shared;
   }
 
   async at(commit: string, others: readonly string[] = []): Promise<Clone> {
-    // A fetch may have completed the history since this clone was opened.
-    const isShallow = this.isShallow && (await this.#git.find(['rev-parse', '--is-shallow-repository'])) === 'true';
+    const isShallow = await this.#isStillShallow();
     const location = { folder: this.folder, gitDir: this.#gitDir, isShallow, view: { commit, others } };
-    return new GitClone(location, this.#git, this.#system);
+    return new GitClone(location, this.#shared);
   }
 
   remote(name?: string): Promise<CloneRemote | null> {
-    return openRemote(this.#git, this.#system, name);
+    return openRemote({ git: this.#git, system: this.#system, isShallow: () => this.#isStillShallow() }, name);
   }
 
   async head(): Promise<CloneHead> {
     if (this.#view) return { commit: this.#view.commit, branch: null, isBusy: false };
-    const [commit, branch, ...busy] = await Promise.all([
-      this.#git.tryRun(['rev-parse', '--verify', '--quiet', 'HEAD^{commit}']),
-      this.#git.tryRun(['symbolic-ref', '--quiet', 'HEAD']),
+    const [{ exitCode, stdout }, ...busy] = await Promise.all([
+      this.#git.tryRun(['rev-parse', 'HEAD^{commit}', '--symbolic-full-name', 'HEAD', '--']),
       ...IN_PROGRESS_MARKERS.map((name) => lstat(join(this.#gitDir, name)).catch(() => null)),
     ]);
+    const [commit = null, ref = ''] = exitCode === 0 ? stdout.split('\n') : [];
     return {
-      commit: commit.exitCode === 0 ? trimNewline(commit.stdout) : null,
-      branch: branch.exitCode === 0 ? trimNewline(branch.stdout) : null,
+      commit,
+      // rev-parse names no branch before the first commit, nor if a tag is called HEAD.
+      branch: ref.startsWith('refs/heads/') ? ref : await this.#git.find(['symbolic-ref', '--quiet', 'HEAD']),
       isBusy: busy.some((marker) => marker !== null),
     };
   }
 
   async file(commit: string, path: string): Promise<CloneFile | null> {
-    return (await readFiles(this.#git, commit, path)).find((file) => file.path === path) ?? null;
+    return (await this.#shared.objects.readFiles(commit, path)).find((file) => file.path === path) ?? null;
   }
 
   files(commit: string, folder: string): Promise<readonly CloneFile[]> {
-    return readFiles(this.#git, commit, `${folder}/`);
+    return this.#shared.objects.readFiles(commit, `${folder}/`);
   }
 
   async readWorktreeFile(path: string): Promise<Uint8Array | null> {
@@ -159,22 +173,13 @@ class GitClone implements Clone {
       .map((line) => line.slice(3));
   }
 
-  async listFileCommits(path: string): Promise<readonly string[]> {
-    const head = this.#view?.commit ?? 'HEAD';
-    const { stdout } = await this.#git.run(['rev-list', '-10', head, '--', toLiteralPathspec(path)]);
-    return stdout.split('\n').filter((line) => line !== '');
+  listFileCommits(path: string): Promise<readonly string[]> {
+    return this.#walk(['rev-list', '-10'], [this.#view?.commit ?? 'HEAD'], [path]);
   }
 
   async history(commit: string, folder: string): Promise<readonly FileChange[]> {
-    const { stdout } = await this.#git.run([
-      ...FOLDER_HISTORY_ARGUMENTS,
-      `--max-count=${MAX_STATEMENTS}`,
-      '--end-of-options',
-      commit,
-      '--',
-      toLiteralPathspec(folder),
-    ]);
-    return parseFolderHistory(stdout.split('\n'));
+    const command = [...FOLDER_HISTORY_ARGUMENTS, `--max-count=${MAX_STATEMENTS}`];
+    return parseFolderHistory(await this.#walk(command, [commit], [folder]));
   }
 
   async bases(branches: readonly string[]): Promise<readonly CloneBase[]> {
@@ -217,15 +222,9 @@ class GitClone implements Clone {
   }
 
   async statements(commit: string): Promise<readonly CloneObject[]> {
+    const tips = [...new Set([commit, ...(this.#view?.others ?? [])])];
     const [commits, tags] = await Promise.all([
-      this.#git.run([
-        'rev-list',
-        `--max-count=${MAX_STATEMENTS}`,
-        `--grep=${TRAILER}`,
-        '--end-of-options',
-        commit,
-        ...(this.#view?.others ?? []),
-      ]),
+      this.#walk(['rev-list', `--max-count=${MAX_STATEMENTS}`, `--grep=${TRAILER}`], tips),
       this.#git.run([
         'for-each-ref',
         TAG_LISTING_FORMAT,
@@ -235,13 +234,13 @@ class GitClone implements Clone {
       ]),
     ]);
     const listedTags = new Map(parseTagListing(tags.stdout.split('\n')).map((tag) => [tag.oid, tag]));
-    const oids = [...listedTags.keys(), ...commits.stdout.split('\n').filter((line) => line !== '')];
-    const objects = await readObjects(this.#git, await dropOversized(this.#git, oids));
+    const objects = await this.#shared.objects.readStatements([...listedTags.keys(), ...commits]);
     return objects.filter(isCommitOrTag).map((object) => ({ ...object, ...listedTags.get(object.oid) }));
   }
 
   async object(oid: string): Promise<CloneObject | null> {
-    return (await readObjects(this.#git, [oid])).find(isCommitOrTag) ?? null;
+    const object = await this.#shared.objects.readObject(oid);
+    return object && isCommitOrTag(object) ? object : null;
   }
 
   signing(wanted?: WantedKeys): Promise<SigningConfig> {
@@ -313,10 +312,9 @@ class GitClone implements Clone {
       message,
       true,
     );
-    const { stdout } = await this.#git.run(['rev-parse', '--verify', `refs/tags/${name}`]);
-    const oid = trimNewline(stdout);
+    const tag = await this.#shared.objects.readObject(`refs/tags/${name}`);
     // Some versions of git, such as 2.39, exit with 0 and create an unsigned tag if ssh-keygen fails.
-    if (SIGNATURE_END.test((await this.#git.run(['cat-file', 'tag', oid])).stdout)) return oid;
+    if (tag?.type === 'tag' && SIGNATURE_END.test(Buffer.from(tag.bytes).toString())) return tag.oid;
     await this.setRef(`refs/tags/${name}`, null);
     throw toCommitFault(stderr, true);
   }
@@ -352,6 +350,28 @@ class GitClone implements Clone {
   async fastForward(commit: string): Promise<boolean> {
     const args = ['merge', '--ff-only', '--quiet', '--no-autostash', '--no-overwrite-ignore', commit];
     return (await this.#git.tryRun(args)).exitCode === 0;
+  }
+
+  /** A fetch may have completed the history since this clone was opened. */
+  async #isStillShallow(): Promise<boolean> {
+    return this.isShallow && (await this.#git.find(['rev-parse', '--is-shallow-repository'])) === 'true';
+  }
+
+  /**
+   * Returns the lines that a git command prints about the history of `tips`. A commit's ID covers all its ancestors, so
+   * the result for IDs cannot become stale, unless the clone is shallow and lacks some of those ancestors.
+   */
+  async #walk(
+    command: readonly string[],
+    tips: readonly string[],
+    paths: readonly string[] = [],
+  ): Promise<readonly string[]> {
+    const { walks } = this.#shared;
+    const args = [...command, '--end-of-options', ...tips, '--', ...paths.map(toLiteralPathspec)];
+    const key = JSON.stringify(args);
+    const lines = walks.get(key) ?? (await this.#git.run(args)).stdout.split('\n').filter((line) => line !== '');
+    if (!this.isShallow && tips.every(isOid)) walks.set(key, lines);
+    return lines;
   }
 
   async #writeBlobs(files: readonly CloneFile[]): Promise<readonly (CloneFile & { readonly oid: string })[]> {

@@ -29,19 +29,26 @@ const WITHHELD_VARIABLE = /^(?:WINDLASS_|GIT_(?:DIR|WORK_TREE|INDEX_FILE|COMMON_
 /** Leaves out the login of a URL, which may be a token. */
 export const describeRemote = (target: string): string => target.replace(/^(https?:\/\/)[^/]*@/i, '$1');
 
+interface LocalClone {
+  readonly git: CloneGit;
+  readonly system: CloneOptions;
+  isShallow(): Promise<boolean>;
+}
+
 /** `wanted` is a name, URL or path, and defaults to `origin`, or to the only remote. Returns null if the clone has none. */
-export async function openRemote(git: CloneGit, system: CloneOptions, wanted?: string): Promise<CloneRemote | null> {
+export async function openRemote(clone: LocalClone, wanted?: string): Promise<CloneRemote | null> {
+  const { git } = clone;
   const names = (await git.run(['remote'])).stdout.split('\n').filter((line) => line !== '');
   if (wanted === undefined && names.length === 0) return null;
   const name = wanted ?? (names.length === 1 ? names[0]! : 'origin');
-  if (!names.includes(name) && /[/:]/.test(name)) return new GitRemote(name, name, git, system);
+  if (!names.includes(name) && /[/:]/.test(name)) return new GitRemote(name, name, clone);
   if (!names.includes(name))
     throw new Fault(
       'CLONE_REFUSED',
       `this clone has no remote ${name}; pass --remote with a URL or one of: ${names.join(', ')}`,
     );
   const url = (await git.run(['remote', 'get-url', '--', name])).stdout.trim();
-  return new GitRemote(name, url, git, system);
+  return new GitRemote(name, url, clone);
 }
 
 class GitRemote implements CloneRemote {
@@ -51,18 +58,20 @@ class GitRemote implements CloneRemote {
   readonly #target: string;
   readonly #git: CloneGit;
   readonly #system: CloneOptions;
+  readonly #isShallow: () => Promise<boolean>;
 
-  constructor(target: string, url: string, git: CloneGit, system: CloneOptions) {
+  constructor(target: string, url: string, { git, system, isShallow }: LocalClone) {
     this.name = describeRemote(target);
     this.isConfigured = target !== url;
     this.#target = target;
     this.url = url;
     this.#git = git;
     this.#system = system;
+    this.#isShallow = isShallow;
   }
 
   async fetch(): Promise<readonly RemoteRef[]> {
-    const isShallow = (await this.#git.find(['rev-parse', '--is-shallow-repository'])) === 'true';
+    const isShallow = await this.#isShallow();
     const { exitCode, stderr } = await this.#transfer([
       'fetch',
       '--quiet',

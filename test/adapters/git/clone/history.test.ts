@@ -100,3 +100,57 @@ it('does not report a missing blob as a missing file', async () => {
   const expected = { code: 'CLONE_REFUSED', message: expect.stringContaining('trust/anchor.yaml') };
   await expect(clone.file(head, 'trust/anchor.yaml')).rejects.toMatchObject(expected);
 });
+
+it('names HEAD before the first commit, on a branch, beside a tag called HEAD, and when detached', async () => {
+  git('init', '-q', '-b', 'main');
+  const clone = await openClone({ folder, run, env });
+  expect(await clone.head()).toMatchObject({ commit: null, branch: 'refs/heads/main' });
+  write('HEAD', 'a file of that name');
+  commit('one');
+  const head = git('rev-parse', 'main');
+  expect(await clone.head()).toMatchObject({ commit: head, branch: 'refs/heads/main' });
+  git('update-ref', 'refs/tags/HEAD', head);
+  expect(await clone.head()).toMatchObject({ commit: head, branch: 'refs/heads/main' });
+  git('update-ref', '-d', 'refs/tags/HEAD');
+  git('checkout', '-q', '--detach');
+  expect(await clone.head()).toMatchObject({ commit: head, branch: null });
+});
+
+it('reads again what a new commit, a new tag or a fetch can change', async () => {
+  git('init', '-q', '-b', 'main');
+  write('a.txt', '1');
+  commit('one');
+  const first = git('rev-parse', 'HEAD');
+  const clone = await openClone({ folder, run, env });
+  expect(await clone.listFileCommits('a.txt')).toEqual([first]);
+  expect(await clone.file('HEAD', 'b.txt')).toBe(null);
+  write('a.txt', '2');
+  write('b.txt', '1');
+  commit('two');
+  const second = git('rev-parse', 'HEAD');
+  expect(await clone.listFileCommits('a.txt')).toEqual([second, first]);
+  expect(await clone.file('HEAD', 'b.txt')).not.toBe(null);
+
+  expect(await clone.statements(second)).toEqual([]);
+  git('tag', '-m', 'text', 'windlass/reject/one/1');
+  expect(await clone.statements(second)).toMatchObject([{ type: 'tag' }]);
+
+  git('clone', '-q', '--depth=1', `file://${folder}`, 'shallow');
+  const shallow = await openClone({ folder: join(folder, 'shallow'), run, env });
+  expect(await shallow.history(second, 'a.txt')).toHaveLength(1);
+  expect(await shallow.object(first)).toBe(null);
+  await (await shallow.remote())?.fetch();
+  expect(await shallow.history(second, 'a.txt')).toHaveLength(2);
+  expect(await shallow.object(first)).toMatchObject({ type: 'commit' });
+});
+
+it('ignores an oversized statement, also after it was read by its ID', async () => {
+  git('init', '-q', '-b', 'main');
+  write('message', `Large\n\n${'x'.repeat(2 ** 20)}\n\nWindlass-Type: approve\n`);
+  git('commit', '-q', '--allow-empty', '-F', 'message');
+  const head = git('rev-parse', 'HEAD');
+  const clone = await openClone({ folder, run, env });
+  expect(await clone.statements(head)).toEqual([]);
+  expect(await clone.object(head)).toMatchObject({ oid: head });
+  expect(await clone.statements(head)).toEqual([]);
+});
