@@ -14,8 +14,10 @@ const INLINED = ['typebox', 'yaml', 'ajv', 'execa', 'diff', 'isomorphic-git'];
 /** Each file costs a millisecond to load, so these modules and all that they import become one chunk each. */
 const CHUNKS = [
   // `--version` needs only this one.
-  { name: 'package', test: /\/src\/bootstrap\/package-files\.ts$/, priority: 3 },
-  { name: 'cli', test: /\/src\/(cli\/(cli|io)|bootstrap\/open-app)\.ts$/, priority: 2 },
+  { name: 'package', test: /\/src\/bootstrap\/package-files\.ts$/, priority: 4 },
+  { name: 'cli', test: /\/src\/(cli\/(cli|io)|bootstrap\/open-app)\.ts$/, priority: 3 },
+  // The commands that sign need this one without `app`.
+  { name: 'clone', test: /\/src\/(bootstrap\/open-clone|app\/clone\/clone-service)\.ts$/, priority: 2 },
   { name: 'app', test: /\/src\/(app\/app|bootstrap\/dependencies)\.ts$/, priority: 1 },
 ];
 
