@@ -7,6 +7,7 @@ import { dirname } from '../../core/spec/repository-path.ts';
 import { formatImage, type ImagePins } from '../../core/state/image-pin.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Source } from '../../ports/source.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -181,14 +182,20 @@ async function searchHistory(
   return result;
 }
 
-/** Returns the revision of the deploy before that of `revision`, if only git can have made the two differ. */
+/** Returns the revision of the deploy before that of `revision`, if git is known to have made the two differ. */
 function findReplacedRevision({ store, state }: Dependencies, stack: string, revision: string): string | undefined {
-  const inputs = state.stack.resolveMetadata.get(stack);
-  if (inputs?.secrets.length !== 0 || inputs.hostFiles?.length !== 0) return undefined;
   const deploys = store.runs({ stack, operations: ['deploy'] });
   const index = deploys.findLastIndex((run) => run.revision === revision);
   const [deploy, earlier] = [deploys[index], deploys[index + 1]];
-  return deploy && earlier?.digest !== deploy.digest ? earlier?.revision : undefined;
+  if (!deploy || !earlier || earlier.digest === deploy.digest) return undefined;
+  const inputs = state.stack.resolveMetadata.get(stack);
+  if (inputs?.secrets.length === 0 && inputs.hostFiles?.length === 0) return earlier.revision;
+  // The causes of a deploy compare it with the applied version, which a failure, rollback or restore leaves different
+  // from that of the earlier deploy.
+  const changes = listChangingRuns(store, { stack }).filter(({ operation }) => operation !== 'heal');
+  const previous = changes[changes.findIndex(({ id }) => id === deploy.id) + 1];
+  const replacesEarlier = previous?.id === earlier.id && earlier.outcome === 'succeeded';
+  return replacesEarlier && deploy.causes?.some(({ kind }) => kind === 'commit') ? earlier.revision : undefined;
 }
 
 /** Whether `commit` changes the stack compared with `parent`. Returns null if that cannot be found out now. */

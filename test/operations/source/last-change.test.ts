@@ -1,5 +1,7 @@
 // Which commit is named as the last change of a stack.
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { App } from '../../../src/app/app.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { findCommitUrlPrefix } from '../../../src/core/forge/address.ts';
@@ -98,6 +100,67 @@ it('names the same commit in the history and the overview, also after a heal at 
   };
   expect(await app.stacks.history({ limit: 5 })).toMatchObject([{ commit }, { commit }]);
   expect(await app.stacks.overview({ stack: 'shop' })).toMatchObject({ change: commit, pendingChange: null });
+});
+
+describe('the history of a stack with a .env outside git', () => {
+  const writeDotenv = (id: number) => writeFileSync(join(sim.dir, 'checkout/stacks/shop/.env'), `ID=${id}\n`);
+  const comment = (tag: string) => ({ 'stacks/shop/compose.yaml': `${shop(tag)['stacks/shop/compose.yaml']} # text` });
+  let first: string;
+
+  /** A deploy remembers its search with its source, so the history gets another one, as in a new process. */
+  async function listCommits() {
+    const source = new Proxy(sim.deps.source, { get: (target, key) => bind(target, Reflect.get(target, key)) });
+    const runs = await new App({ ...sim.deps, source }).stacks.history({ limit: 5 });
+    return runs.map(({ commit }) => commit?.id);
+  }
+  const bind = (target: object, value: unknown) => (typeof value === 'function' ? value.bind(target) : value);
+
+  beforeEach(async () => {
+    mkdirSync(join(sim.dir, 'checkout/stacks/shop'), { recursive: true });
+    sim.useOverlay(join(sim.dir, 'checkout'));
+    writeDotenv(5);
+    first = install();
+    await sim.apply();
+  });
+
+  it('names the commits of deploys without running Compose', async () => {
+    const second = sim.source.push(shop('2'));
+    sim.source.push({ 'README.md': 'text' });
+    await sim.apply();
+    const third = sim.source.push(shop('1'));
+    writeDotenv(6);
+    await sim.apply();
+    const resolve = vi.spyOn(sim.deps.engine, 'resolve');
+    expect(await listCommits()).toEqual([third, second, first]);
+    expect(resolve).not.toHaveBeenCalled();
+  });
+
+  it('does not name a comment that arrives together with an edit of the .env', async () => {
+    sim.source.push(comment('1'));
+    writeDotenv(6);
+    await sim.apply();
+    expect(await listCommits()).toEqual([first, first]);
+  });
+
+  it('does not name a comment after a failed deploy, although git differs from the applied version', async () => {
+    const second = sim.source.push(shop('2'));
+    sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'refused'));
+    await sim.apply();
+    sim.source.push(comment('2'));
+    writeDotenv(6);
+    await sim.apply();
+    expect(await listCommits()).toEqual([second, second, first]);
+  });
+
+  it('asks Compose about a run that was recorded without causes', async () => {
+    sim.source.push(comment('1'));
+    writeDotenv(6);
+    await sim.apply();
+    const second = sim.source.push(shop('2'));
+    await sim.apply();
+    for (const { causes: _causes, ...run } of sim.deps.store.runs({ stack: 'shop' })) sim.deps.store.putRun(run);
+    expect(await listCommits()).toEqual([second, first, first]);
+  });
 });
 
 it.each([
