@@ -84,14 +84,14 @@ export async function readDeployed(
     // Once the node is found unreachable, its other stacks are not tried, because each attempt may take a whole
     // timeout.
     let outage: Fault | undefined;
-    for (const name of onNode) {
+    await forEachConcurrently(onNode, CONCURRENCY, async (name) => {
       const found = outage ?? (await read(name).catch((error: unknown) => toFault(error, signal)));
       if (found instanceof Fault && isEngineUnavailable(found.code)) outage = found;
       deployed.set(name, found);
-    }
+    });
     if (outage && ctx.nodeNames.length === 1) throw outage;
   });
-  return deployed;
+  return new Map(names.map((name) => [name, deployed.get(name)!]));
 }
 
 /**
