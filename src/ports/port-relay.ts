@@ -20,6 +20,8 @@ export interface PortRelay {
    * out. Throws NOT_FOUND if it is not running, and HELPER_IMAGE_UNAVAILABLE.
    */
   open(containerId: string, signal: AbortSignal): Promise<ContainerRelay>;
+  /** Like `listPorts` of a relay, but it starts no helper container if this process can see the container's sockets. */
+  listPorts(containerId: string, includesLoopback: boolean, signal: AbortSignal): Promise<readonly number[]>;
 }
 
 export interface PageRequest {

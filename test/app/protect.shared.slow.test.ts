@@ -535,6 +535,15 @@ describe('the stacks that have no page to ask for', () => {
     expect(world.sim.world.requests).toEqual([]);
   });
 
+  it('are found without a relay, and with one run of Compose for each stack', async () => {
+    for (const name of ['blog', 'shop', 'wiki']) await deploy(['data:/data'], undefined, undefined, name);
+    const open = vi.spyOn(world.sim.deps.relay, 'open');
+    const resolve = vi.spyOn(world.sim.deps.engine, 'resolve');
+    expect((await protect()).unasked).toHaveLength(3);
+    expect(open).not.toHaveBeenCalled();
+    expect(resolve).toHaveBeenCalledTimes(3);
+  });
+
   it('include one whose copy has answered only with an error', async () => {
     world.sim.world.serve = () => ({ 80: () => PAGE });
     await deploy(['data:/data']);

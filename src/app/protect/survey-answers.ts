@@ -7,7 +7,7 @@ import { Fault, ignoreFault } from '../../core/fault.ts';
 import type { UnaskedStack } from '../../core/protect/report.ts';
 import { listHealthchecks } from '../../operations/ask/first-answers.ts';
 import { selectAnswers } from '../../operations/ask/later-answers.ts';
-import { withClient } from '../../operations/ask/service-client.ts';
+import { listServicePorts } from '../../operations/ask/service-client.ts';
 import { CONCURRENCY, type Run } from './survey-stacks.ts';
 
 /** Leaves out the stacks with a `test` hook, and those whose ports cannot be read. */
@@ -30,7 +30,7 @@ async function surveyAnswers({ ctx, deployed, signal }: Run, name: string): Prom
     if (answers.some(({ answer }) => isWorking(answer))) return null;
     // A service that gave its copy only errors, as one that needs the internet does, will do so again.
     if (answers.length > 0) continue;
-    const ports = await withClient(live, service, signal, (client) => client.listPorts());
+    const ports = await listServicePorts(live, service, signal);
     if (ports === null || ports.some((port) => !OTHER_PROTOCOLS.includes(port))) return null;
   }
   return { stack: name, healthchecks: await listHealthchecks(live.ctx, live.desired) };

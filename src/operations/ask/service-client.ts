@@ -20,6 +20,21 @@ export interface AskedStack {
   readonly desired: Pick<Desired, 'project' | 'swarm'>;
 }
 
+const selectAskedPorts = (ports: readonly number[]): readonly number[] =>
+  ports.filter((port, index) => index < MAX_PORTS || WEB_PORTS.includes(port));
+
+/** Like `listPorts` of a client, for a caller that sends no request, and so needs no relay. */
+export async function listServicePorts(
+  { ctx, desired }: AskedStack,
+  { name, isOnHost }: AskedService,
+  signal: AbortSignal,
+): Promise<readonly number[] | null> {
+  const [container] = await listRunningContainers(ctx, desired, name, signal);
+  if (!container) return null;
+  const { relay } = (await container.findContext(`runs service ${name}`)).deps;
+  return relay.listPorts(container.id, isOnHost, signal).then(selectAskedPorts, ignoreCodes('NOT_FOUND'));
+}
+
 export class ServiceClient {
   /** Set once the service was seen without a running container, or its container has restarted. */
   hasStopped = false;
@@ -37,7 +52,7 @@ export class ServiceClient {
   /** Sends no request. Returns null if the service has no running container. */
   async listPorts(includesLoopback = this.#service.isOnHost): Promise<readonly number[] | null> {
     const ports = await (await this.#connect())?.listPorts(includesLoopback);
-    return ports?.filter((port, index) => index < MAX_PORTS || WEB_PORTS.includes(port)) ?? null;
+    return ports ? selectAskedPorts(ports) : null;
   }
 
   /** Repeats the requests that got the `known` answers on a copy, and guesses nothing. A live stack is asked this way. */

@@ -12,6 +12,9 @@ export const openSimPortRelay = (world: SimWorld): PortRelay => ({
   // No connection ever arrives at this address.
   listen: async (port) => ({ address: `127.0.0.1:${port || FREE_PORT}`, close() {} }),
   guardBrowser: (connection) => connection,
+  async listPorts(containerId, includesLoopback, signal) {
+    return (await openSimPortRelay(world).open(containerId, signal)).listPorts(includesLoopback);
+  },
   async open(containerId) {
     const { engine } = world;
     const container = engine.containers.get(containerId);

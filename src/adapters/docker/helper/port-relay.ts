@@ -18,7 +18,7 @@ import { createExec } from '../exec.ts';
 import { connectTerminal } from '../jobs/terminal.ts';
 import type { HelperImage } from './helper-image.ts';
 import { requestPage } from './page-request.ts';
-import { parseListeningPorts } from './socket-table.ts';
+import { MAX_TABLE_LENGTH, MAX_TABLE_ROWS, parseListeningPorts, readLocalSocketTables } from './socket-table.ts';
 import { FILES_HELPER, helperLabel, helperOwnerLabel, removeHelper } from './temporary-container.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -45,9 +45,6 @@ for address; do
   exec cat <&3 2>/dev/null
 done`;
 
-/** The kernel lists the listeners first, so the open connections of a busy server can be cut off. */
-const MAX_TABLE_ROWS = 500;
-const MAX_TABLE_LENGTH = 256 * 1024;
 const TABLE_TIMEOUT_MS = 30_000;
 const END_OF_TABLES = 'end';
 /** Prints the start of the socket tables. There is no table for IPv6 if the kernel has it turned off. */
@@ -57,7 +54,8 @@ done
 echo ${END_OF_TABLES}`;
 
 interface Inspected {
-  readonly State: { readonly Running: boolean; readonly StartedAt: string };
+  readonly Id: string;
+  readonly State: { readonly Running: boolean; readonly StartedAt: string; readonly Pid: number };
   readonly HostConfig: { readonly NetworkMode: string };
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, { readonly IPAddress: string }>> | null };
 }
@@ -69,6 +67,14 @@ export const createPortRelay = (client: ApiClient, image: HelperImage, owner: st
   listen: listenOnLoopback,
   guardBrowser,
   open: (containerId, signal) => openRelay({ client, image, owner }, containerId, signal),
+  async listPorts(containerId, includesLoopback, signal) {
+    const { target, isOnHost } = await inspectNetwork(client, containerId, signal);
+    if (isOnHost) return [];
+    const tables = await readLocalSocketTables(target.Id, target.State.Pid);
+    if (tables !== null) return parseListeningPorts(tables, includesLoopback);
+    const relay = await openRelay({ client, image, owner }, containerId, signal);
+    return relay.listPorts(includesLoopback).finally(() => relay.close());
+  },
 });
 
 async function listenOnLoopback(port: number, onConnection: (connection: Duplex) => void): Promise<LoopbackListener> {
@@ -112,16 +118,24 @@ function listAddresses({ NetworkSettings: { Networks } }: Inspected): readonly s
   return [...Object.values(Networks ?? {}).flatMap(({ IPAddress }) => IPAddress || []), LOOPBACK, '::1'];
 }
 
+async function inspectNetwork(
+  client: ApiClient,
+  containerId: string,
+  signal: AbortSignal,
+): Promise<{ readonly target: Inspected; readonly addresses: readonly string[]; readonly isOnHost: boolean }> {
+  const target = await inspectRunning(client, containerId, signal);
+  const parent = /^container:(.+)/.exec(target.HostConfig.NetworkMode)?.[1];
+  const namespaceOwner = parent ? await inspectRunning(client, parent, signal) : target;
+  const isOnHost = Object.hasOwn(namespaceOwner.NetworkSettings.Networks ?? {}, 'host');
+  return { target, addresses: listAddresses(namespaceOwner), isOnHost };
+}
+
 async function openRelay(
   { client, image, owner }: { readonly client: ApiClient; readonly image: HelperImage; readonly owner: string },
   containerId: string,
   signal: AbortSignal,
 ): Promise<ContainerRelay> {
-  const target = await inspectRunning(client, containerId, signal);
-  const parent = /^container:(.+)/.exec(target.HostConfig.NetworkMode)?.[1];
-  const namespaceOwner = parent ? await inspectRunning(client, parent, signal) : target;
-  const addresses = listAddresses(namespaceOwner);
-  const isOnHost = Object.hasOwn(namespaceOwner.NetworkSettings.Networks ?? {}, 'host');
+  const { target, addresses, isOnHost } = await inspectNetwork(client, containerId, signal);
   const name = `windlass-relay-${randomUUID()}`;
   const path = `/containers/${name}`;
   const closed = new AbortController();
