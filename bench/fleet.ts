@@ -20,8 +20,8 @@ export class BenchFleet {
   readonly names: readonly string[];
   deps!: OpenDependencies;
 
-  constructor(size: number) {
-    this.names = Array.from({ length: size }, (_, index) => `wlt-bench-${String(index).padStart(4, '0')}`);
+  constructor(size: number, prefix = 'wlt-bench') {
+    this.names = Array.from({ length: size }, (_, index) => `${prefix}-${String(index).padStart(4, '0')}`);
     execFileSync('git', ['init', '-q', '-b', 'main', this.repo]);
     this.commit(Object.fromEntries(this.names.map((name) => [`stacks/${name}/compose.yaml`, buildComposeFile()])));
   }

@@ -16,16 +16,19 @@ import { benchFlood } from './flood.ts';
 import { type AnyRow, formatRow } from './format.ts';
 import { benchGate, benchGateRefusal } from './gate.ts';
 import { benchHeal } from './heal.ts';
+import { benchHistory } from './history.ts';
 import { benchLibrary, benchLibraryOverSsh, benchSmallFiles } from './large-library.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
+import { benchProtect } from './protect.ts';
 import { benchRehearse } from './rehearse.ts';
 import { benchRemedies } from './remedies.ts';
 import { benchResticReplica } from './restic-replica.ts';
 import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
 import { benchScale } from './scale.ts';
+import { benchSigning } from './signing.ts';
 import { benchSoak } from './soak.ts';
 import { benchSwarm } from './swarm.ts';
 import { benchTrackedFiles } from './tracked-files.ts';
@@ -53,6 +56,9 @@ if (!Number.isInteger(commits) || commits < 2) {
 
 const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   commands: () => benchCommands(stacks ?? 100),
+  protect: () => benchProtect(stacks ?? 100),
+  history: () => benchHistory(stacks ?? 100),
+  signing: () => benchSigning(),
   version: async () => [await benchVersion()],
   'plan-engine': async () => [await benchPlanEngine()],
   deploy: () => benchDeploy(),
