@@ -59,9 +59,9 @@ export function openNode(
           nodeFiles.discardSnapshot();
           return engine.observe(options);
         },
-        observeProject(project, signal) {
+        observeProject(...input) {
           nodeFiles.discardSnapshot();
-          return engine.observeProject(project, signal);
+          return engine.observeProject(...input);
         },
         up: (input) => checkSharedPaths().then(() => engine.up(input)),
       },

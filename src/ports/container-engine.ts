@@ -140,8 +140,15 @@ export interface ContainerEngine {
    * partial result.
    */
   observe(options: ObserveOptions): Promise<Observed>;
-  /** Lists only the containers with a project's label, with their details. It does not look for failed port proxies. */
-  observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
+  /**
+   * Lists only the containers with a project's label, by default with all their details. It does not look for failed port
+   * proxies.
+   */
+  observeProject(
+    project: string,
+    signal?: AbortSignal,
+    inspect?: 'known' | 'all',
+  ): Promise<readonly ObservedContainer[]>;
   /** Reads what a container was created with, including its secrets. Throws if it does not exist. */
   readSettings(id: string, signal?: AbortSignal): Promise<RunningSettings>;
   /** Reads a text file of up to 4 MiB from a container, running or not. Null if there is no such file. */

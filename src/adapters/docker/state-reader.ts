@@ -10,7 +10,7 @@ import type {
   ObservedVolume,
 } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { ObserveOptions } from '../../ports/container-engine.ts';
+import type { ContainerEngine, ObserveOptions } from '../../ports/container-engine.ts';
 import type { ApiClient } from './api/client.ts';
 import {
   type ApiContainer,
@@ -45,7 +45,7 @@ export interface StateReader {
   /** Returns null if the container does not exist. */
   inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null>;
   observe(input: ObserveOptions): Promise<Observed>;
-  observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
+  readonly observeProject: ContainerEngine['observeProject'];
   observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Returns the Compose project of a network or volume as last observed, or an empty string. */
   findProject(kind: 'network' | 'volume', id: string): string;
@@ -131,12 +131,17 @@ export function createStateReader(
     return listed.filter(({ Labels }) => Labels?.[helperLabel] !== FILES_HELPER);
   }
 
-  async function observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]> {
+  async function observeProject(
+    project: string,
+    signal?: AbortSignal,
+    scope: 'known' | 'all' = 'all',
+  ): Promise<readonly ObservedContainer[]> {
     const containers = await listProject(project, signal);
     const details = new Map<string, ContainerDetail | null | undefined>();
     await forEachConcurrently(containers, inspectConcurrency, async (container) => {
-      const cached = isInDoubt(container) ? null : cache.getDetail(container.Id);
-      details.set(container.Id, cached ?? (await readDetail(container.Id, signal)));
+      const cached = cache.getDetail(container.Id) ?? undefined;
+      const isMissing = isInDoubt(container) || (!cached && scope === 'all');
+      details.set(container.Id, isMissing ? await readDetail(container.Id, signal) : cached);
     });
     const observed = containers
       .filter(({ Id }) => details.get(Id) !== null)

@@ -9,11 +9,12 @@ import type { ObservedIndex } from './observed-index.ts';
 
 export const RUNNING = new Set(['running', 'restarting', 'paused']);
 
+/** False for a one-off run, and for a container that is being removed. */
+export const isServiceContainer = ({ oneOff, state }: ObservedContainer): boolean => !oneOff && state !== 'removing';
+
 /** Lists the containers of a project, except one-off runs and containers that are being removed. */
 export function listProjectContainers(index: ObservedIndex, project: string): readonly ObservedContainer[] {
-  return (index.containers.get(project) ?? []).filter(
-    (container) => !container.oneOff && container.state !== 'removing',
-  );
+  return (index.containers.get(project) ?? []).filter(isServiceContainer);
 }
 
 /** Lists the targets of anonymous volumes, which come from `- /path` in the Compose file or VOLUME in the image. */

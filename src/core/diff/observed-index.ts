@@ -49,13 +49,17 @@ export function indexObserved(reported: Observed): ObservedIndex {
   };
 }
 
+/** Of the containers with a project's label, selects those that belong to the project. */
+export const selectOwnContainers = (reported: readonly ObservedContainer[], project: string): ObservedContainer[] =>
+  reported.map(disownIfExternal).filter((container) => container.project === project);
+
 /** Replaces the containers of one project, and shares everything else with `index`. */
 export function replaceProject(
   index: ObservedIndex,
   project: string,
   reported: readonly ObservedContainer[],
 ): ObservedIndex {
-  const own = reported.map(disownIfExternal).filter((container) => container.project === project);
+  const own = selectOwnContainers(reported, project);
   const others = index.observed.containers.filter((container) => container.project !== project);
   return {
     ...index,

@@ -123,6 +123,7 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     info: () => engine.info(signal),
     composeVersion: () => engine.composeVersion(signal),
     observe: ({ inspect }) => engine.observe({ inspect, signal }),
+    observeProject: (project, _signal, inspect) => engine.observeProject(project, signal, inspect),
     observeImages: () => engine.observeImages(signal),
     // A comparison with a running container would tell the pull request's author whether a guessed value is right.
     readSettings: () => Promise.reject(notPreviewed('it takes over running containers')),

@@ -1,7 +1,6 @@
 // Deploys a revision of the live stack onto its copy, as an ordinary update.
 
 import { MANIFEST_VERSION } from '../../core/archive/manifest.ts';
-import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { getDefinition } from '../../core/hook/action.ts';
 import { flattenOutline } from '../../core/hook/outline.ts';
@@ -17,6 +16,7 @@ import { NO_OUTGOING_STACKS } from '../reconcile/port-and-name-conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { type CopyOptions, type Member, toCopyName } from '../restore/drill/copies.ts';
+import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { type CopyContexts, putCopyCommit, type Revision } from './copy-commit.ts';
 import { listExactImages } from './stored-results.ts';
 import { upgradeCopy } from './upgrade-copy.ts';
@@ -54,12 +54,12 @@ export async function planCopyUpdate(
   const ctx = contexts.isolated;
   const name = toCopyName(ctx, member.stack);
   const snapshot = await ctx.reader.read(await putCopyCommit(contexts, member, revision, signal, leftOut));
-  const index = await ctx.observer.observe('known');
+  const index = await ctx.observer.observe([ctx.deps.store.applied(name)!.project]);
   const images = listExactImages(revision.resolved.desired, pins, index);
   const [evaluation] = await ctx.evaluator.evaluate(
     [name],
     snapshot,
-    await ctx.observer.observe([ctx.deps.store.applied(name)!.project]),
+    index,
     // The live stack's evaluation has judged what the update leaves behind.
     { ...NO_OUTGOING_STACKS, startsEmpty: [name] },
     undefined,
@@ -155,7 +155,7 @@ async function listOneShots(
   { resolved: { desired } }: EvaluatedStack,
   sinceMs: number,
 ): Promise<Rehearsal['migrations']> {
-  const containers = listProjectContainers(await ctx.observer.observe([desired.project]), desired.project);
+  const containers = await observeProjectContainers(ctx, desired.project, 'all');
   return containers.flatMap(({ service, state, detail, exitCode }) => {
     const { oneShot } = desired.services.find(({ name }) => name === service) ?? {};
     const [startMs, endMs] = [Date.parse(detail?.startedAt ?? ''), Date.parse(detail?.finishedAt ?? '')];

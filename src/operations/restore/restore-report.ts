@@ -1,12 +1,12 @@
 // Compares a restored stack with its manifest, field by field. The report never contains a secret.
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { listProjectContainers } from '../../core/diff/containers.ts';
 import { parseMint } from '../../core/spec/ref.ts';
 import type { PublishedPort, VolumeOwner } from '../../core/state/desired.ts';
 import { canonicalJson } from '../../engine/digest.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { toRestoredVar, toTargetScope } from './plan/synthetic-stack.ts';
 import { openVaultValues } from './vault-values.ts';
 
@@ -63,7 +63,7 @@ export async function reportRestore(
     else compare(`var ${name}`, toRestoredVar(archived, manifest, plan.target), current, false);
   }
   if (manifest.app && stack.layout.kind === 'app') compare('app', manifest.app.version, stack.layout.app.version);
-  const containers = listProjectContainers(await ctx.observer.observe('known'), resolved.desired.project);
+  const containers = await observeProjectContainers(ctx, resolved.desired.project);
   for (const { service, reference, imageId } of manifest.images) {
     const running = containers.filter((container) => container.service === service);
     if (imageId === null) continue;

@@ -185,7 +185,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
 
     composeVersion: async () => world.composeVersion,
 
-    observeProject: (project, signal) =>
+    observeProject: (project, signal, inspect = 'all') =>
       call({ method: 'observe', mutating: false, target: `only ${project}`, signal }, () =>
         [...engine.containers.values()]
           .filter(({ spec }) => spec.labels[composeLabel.project] === project)
@@ -193,7 +193,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             engine.observed(
               container,
               memory.wasStoppedManually(container.id),
-              memory.getDetail(container.id) ?? engine.detail(container),
+              memory.getDetail(container.id) ?? (inspect === 'all' ? engine.detail(container) : null),
             ),
           ),
       ),
