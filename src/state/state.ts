@@ -7,6 +7,7 @@ import { attempts } from './attempts.ts';
 import { fenceStore } from './fence.ts';
 import { createHookJournal } from './hook-journal.ts';
 import { ReconcileTriggers } from './reconcile-triggers.ts';
+import type { PlainComposeOutput } from './records/resolve.ts';
 import { bufferValues, type ValueStore } from './repository.ts';
 import { RunResults } from './run-results.ts';
 import { type ActivityScope, defineActivityScope } from './scopes/activity.ts';
@@ -46,6 +47,8 @@ export class State {
   readonly statementFileDigests = new Map<string, string | null>();
   /** By object ID, until when the search for rejections and withdrawals skips a statement that it has examined. */
   readonly skippedStatements = new Map<string, number>();
+  /** The latest outputs of Compose, by a digest of their input, oldest first. */
+  readonly recentComposeOutputs = new Map<string, PlainComposeOutput>();
   readonly #store: StateStore;
   /** The changes to `notify` that the disk has not taken yet. */
   readonly #unsavedNotify = new Map<string, unknown>();

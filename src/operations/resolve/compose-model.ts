@@ -32,6 +32,7 @@ import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
 import { addStandIns } from './inputs/stand-ins.ts';
+import { resolveUnlessRecent } from './recent-outputs.ts';
 import { refuseHostAccess, refuseRemoteFiles } from './refuse-host-access.ts';
 import { resolveWithRemoteFiles, warnAboutCacheMounts } from './remote-files.ts';
 import type { Resolution } from './resolution.ts';
@@ -72,7 +73,7 @@ async function runCompose(
   context: ProjectContext,
   scratch: Scratch,
 ): Promise<string> {
-  const { deps, stack, variant, treeDir, signal } = resolution;
+  const { stack, variant, treeDir, signal } = resolution;
   const { layout } = stack;
   const { literalEnvFiles } = declaration;
   let input: ResolveInput & Required<Pick<ResolveInput, 'overrides'>> = {
@@ -95,7 +96,7 @@ async function runCompose(
   const run = (input: ResolveInput): Promise<string> =>
     hasRemoteFiles && !input.isModel
       ? resolveWithRemoteFiles(resolution, context, scratch, input)
-      : deps.engine.resolve(input);
+      : resolveUnlessRecent(resolution, context, scratch, input);
   const resolveFirst = () => run({ ...input, onUnset: (name) => resolution.unset.add(name) });
   let output = await resolveFirst().catch(async (error: unknown) => {
     // Compose may need a file that the copy of a large stack left out.

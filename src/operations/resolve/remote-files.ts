@@ -1,14 +1,14 @@
 // Lets a project that includes or extends a remote file resolve without that file's server. Compose asks the server on
 // every run, so its output is kept for the same input. It is encrypted, because it has the values of env files.
 
-import { computeBlobOid } from '../../core/blob-oid.ts';
 import { parseProject } from '../../core/compose/project.ts';
-import { digestParts } from '../../core/render/content-digests.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { ResolveInput } from '../../ports/container-engine.ts';
+import type { PlainComposeOutput } from '../../state/records/resolve.ts';
 import type { Scratch } from './inputs/scratch.ts';
 import { nullOnFault } from './kept-secrets.ts';
+import { digestComposeInput, readComposeOutput, replayComposeOutput } from './recent-outputs.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Matches a folder in Compose's cache of remote files, which is named after the commit or the OCI digest. */
@@ -18,35 +18,21 @@ const CACHE_FOLDER = /(?<="|^)\/[^"]*\/docker-compose\/[0-9a-f]{40,64}\b/g;
  */
 const MAX_KEPT = 8;
 
-interface Output {
-  readonly text: string;
-  readonly unset: readonly string[];
-  readonly root: string;
-  readonly composeVersion: string;
-}
-
 export async function resolveWithRemoteFiles(
-  { deps, stack, staged, fingerprints }: Resolution,
-  { salt, inputDigest, composeVersion }: ProjectContext,
-  { root }: Scratch,
+  resolution: Resolution,
+  context: ProjectContext,
+  scratch: Scratch,
   input: ResolveInput,
 ): Promise<string> {
+  const { deps, stack } = resolution;
+  const { salt, inputDigest, composeVersion } = context;
   const { engine, envelope, files, state, store } = deps;
   if (!envelope || deps.settings.lacksHost) return engine.resolve(input);
   const { composeOutputs } = state.stack;
-  const hostInputs = [...staged].map(([path, bytes]) => [path, computeBlobOid(bytes)]);
-  const described = JSON.stringify([{ ...input, signal: null }, hostInputs, [...fingerprints].sort()]).replaceAll(
-    root,
-    '',
-  );
-  const id = digestParts(salt, stack.sourceDigest, described);
+  const id = digestComposeInput(resolution, salt, scratch, input);
   const entry = composeOutputs.get(stack.name)?.find((other) => other.id === id);
-  const kept = entry && (await nullOnFault<Output>(async () => JSON.parse(await envelope.open(entry.sealed))));
-  const run = async (): Promise<Output> => {
-    const unset: string[] = [];
-    const text = await engine.resolve({ ...input, onUnset: (name) => unset.push(name) });
-    return { text, unset, root, composeVersion };
-  };
+  const kept = entry && (await nullOnFault<PlainComposeOutput>(async () => JSON.parse(await envelope.open(entry.sealed))));
+  const run = (): Promise<PlainComposeOutput> => readComposeOutput(resolution, context, scratch, input);
   // If Compose's cache of remote files was emptied, Compose must run again to bring the files back.
   const cached = await Promise.all([...new Set(kept?.text.match(CACHE_FOLDER))].map((path) => files.exists(path)));
   const isCurrent = kept?.composeVersion === composeVersion && !cached.includes(false);
@@ -62,8 +48,7 @@ export async function resolveWithRemoteFiles(
       [...groups.values()].flatMap((group) => group.slice(-MAX_KEPT)),
     );
   }
-  for (const name of output.unset) input.onUnset?.(name);
-  return output.text.replaceAll(output.root, () => root);
+  return replayComposeOutput(output, scratch, input);
 }
 
 /**

@@ -53,3 +53,12 @@ export interface ComposeOutput {
   /** The `inputDigest` of each desired state that came from it. */
   readonly inputDigests: readonly string[];
 }
+
+/** What `docker compose config` has printed. It has the values of env files, so it is stored only in encrypted form. */
+export interface PlainComposeOutput {
+  readonly text: string;
+  readonly unset: readonly string[];
+  /** The scratch folder in which Compose ran. */
+  readonly root: string;
+  readonly composeVersion: string;
+}
