@@ -71,7 +71,7 @@ export type RehearseUpdate = (
   },
 ) => Promise<Rehearsal>;
 
-/** Lets the deploys that only prepare a rehearsal's copy end before the settle time. */
+/** Lets the deploys that only prepare a rehearsal's copy, or that open a backup, end before the settle time. */
 export interface Readiness {
   isReady(copy: EvaluatedStack, health: Health, signal: AbortSignal): Promise<boolean>;
 }
@@ -149,7 +149,7 @@ export class OperationContext {
     this.#shared.rehearseUpdate = rehearseUpdate;
   }
 
-  /** Set only in the context of a rehearsal's temporary stacks. */
+  /** Set only in the context of the temporary stacks of a rehearsal or an opened backup. */
   get readiness(): Readiness | undefined {
     return this.#shared.readiness;
   }

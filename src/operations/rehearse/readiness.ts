@@ -1,5 +1,6 @@
 // Lets the stages before a rehearsal's update go on once their services are seen to be ready. Those stages run versions
-// that have already settled on the live stack, so only the update has to wait out the settle time.
+// that have already settled on the live stack, so only the update has to wait out the settle time. An opened backup
+// goes on in the same way.
 import { listDatabases } from '../../core/databases/declared.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { ignoreFault } from '../../core/fault.ts';

@@ -6,9 +6,10 @@ import { type OpenedBackup, type OpenInput, openBackup } from '../../../src/oper
 import { compose, SlowWorkFleet, stack } from '../../controller/slow-work-fleet.ts';
 import { CrashingProcess, faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
 import { sweep } from '../../sweep.ts';
-import { captureState, deployShop, run } from './drill-fixture.ts';
+import { captureState, deployShop, FILES, run } from './drill-fixture.ts';
 
 const HOUR_MS = 3_600_000;
+const SETTLE_MS = 10_000;
 
 function start(world: RestoreWorld, input: Partial<OpenInput> = {}) {
   const closing = new AbortController();
@@ -72,6 +73,24 @@ describe('an opened backup', () => {
 
     expect((await faultOf(start(world, { archive: 'pg' }).ready)).code).toBe('USAGE');
     expect((await faultOf(start(world, { atMs: 0 }).ready)).code).toBe('ARCHIVE_MISSING');
+  });
+
+  it.each([
+    ['answers', '', true, false],
+    ['listens on no port', '', false, true],
+    ['has a hook to run', 'post_restore: [{ job: look }], ', true, true],
+  ])('waits for the settle time only if it must: a copy that %s', async (_case, hooks, listens, waits) => {
+    const app = Object.entries(FILES).map(([path, text]) => [path, text.replace('hooks: { ', `hooks: { ${hooks}`)]);
+    const { world } = await deployShop(Object.fromEntries(app));
+    const { clock, settings } = world.sim.deps;
+    settings.settleMs = SETTLE_MS;
+    if (listens) world.sim.world.serve = () => ({ 80: () => 'other' });
+    const startedAtMs = clock.nowMs();
+    const { ready, close } = start(world);
+    const { untilMs, warnings } = await ready;
+    expect(warnings).toEqual([]);
+    expect(untilMs - HOUR_MS - startedAtMs >= SETTLE_MS).toBe(waits);
+    await close();
   });
 
   it.each(sweep([0.1, 0.3, 0.5, 0.7, 0.8, 0.9, 0.95], [0.7]))(

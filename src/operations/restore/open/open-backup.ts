@@ -6,15 +6,17 @@
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { listAskedServices } from '../../../core/ask/settings.ts';
 import { Fault } from '../../../core/fault.ts';
+import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
 import { describePublicName } from '../../../core/opened-backup/opened-site.ts';
 import { assignService, listOtherPorts, type PortRequest } from '../../../core/opened-backup/ports.ts';
 import { formatStackId, getProjectName } from '../../../core/state/stack-id.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost } from '../../../state/lease-scope.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
-import type { OperationContext } from '../../context.ts';
+import type { OperationContext, Readiness } from '../../context.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { findNeighbours } from '../../links/neighbours.ts';
+import { ReadinessWatch } from '../../rehearse/readiness.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import {
   archiveStatelessNeighbours,
@@ -205,6 +207,7 @@ async function startCopies(
   const warnings = describeUncoveredData(subject.manifest).map((gap) => `the archive is partial: ${gap}`);
   const warn = (line: string): void => void warnings.push(line);
   const isolatedCtx = createIsolatedContext(ctx);
+  isolatedCtx.readiness = watchReadiness(ctx);
   // A service that needs the Internet to become healthy must not keep anyone from the database.
   const purpose = { subjects: session.ports.map(({ service }) => service), keepsBroken: true };
   const request = { id, members, purpose, opened: { toName } };
@@ -225,6 +228,16 @@ async function startCopies(
   });
   const ports = await forwardPorts(session, evaluated, warn);
   return { ...describe(subject), others: running.slice(0, -1).map(describe), ports, databases, warnings };
+}
+
+/** An opened backup proves nothing by staying up. Its hooks still get the settle time, because they are not tried again. */
+function watchReadiness(ctx: OperationContext): Readiness {
+  const watch = new ReadinessWatch(ctx);
+  const { after: phases } = selectOperationPhases('restore');
+  return {
+    isReady: async (copy, ...sample) =>
+      !phases.some((phase) => copy.stack.hooks[phase]?.length) && watch.isReady(copy, ...sample),
+  };
 }
 
 /** Returns only the ports whose service can be reached. */
