@@ -13,7 +13,7 @@ import { compareTimes, measureMs, median, type Row } from './rig.ts';
 
 const RUNS = 3;
 const ROWS = 5_000;
-const BUDGET = 1.5;
+const BUDGET = 1.3;
 const REFUSAL_BUDGET = 2;
 const DEFAULT_SETTLE_MS = 10_000;
 const IMAGE = 'windlass-test/busybox:1';
@@ -103,7 +103,7 @@ async function timeUpdate(fleet: BenchFleet, name: string, version: number): Pro
 }
 
 async function withProtectedStack(measure: (fleet: BenchFleet, name: string) => Promise<Row>): Promise<readonly Row[]> {
-  const fleet = new BenchFleet(1);
+  const fleet = new BenchFleet(1, 'wlt-gate');
   const name = fleet.names[0]!;
   try {
     const config = join(fleet.dir, 'windlass.yaml');

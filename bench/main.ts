@@ -20,6 +20,7 @@ import { benchHistory } from './history.ts';
 import { benchLibrary, benchLibraryOverSsh, benchSmallFiles } from './large-library.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
+import { benchOpenBackup } from './open-backup.ts';
 import { benchPlanEngine } from './plan-engine.ts';
 import { benchProtect } from './protect.ts';
 import { benchRehearse } from './rehearse.ts';
@@ -83,6 +84,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   rehearse: () => benchRehearse(),
   gate: () => benchGate(),
   'gate-refusal': () => benchGateRefusal(),
+  'open-backup': () => benchOpenBackup(),
   ask: () => benchAsk(),
   databases: () => benchDatabases(),
   'tracked-files': () => benchTrackedFiles(),
@@ -95,6 +97,7 @@ const SET_UP: Record<string, readonly [string, ...string[]]> = {
   'restic-replica': ['scripts/restic'],
   gate: ['scripts/restic'],
   'gate-refusal': ['scripts/restic'],
+  'open-backup': ['scripts/restic'],
   traffic: ['scripts/restic'],
   library: ['scripts/restic'],
   'library-ssh': ['scripts/restic'],
