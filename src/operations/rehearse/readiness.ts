@@ -14,7 +14,7 @@ import { findServer } from '../databases/find-server.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listRunningContainers } from '../runtime/running-containers.ts';
 
-/** Looking for readiness starts helper containers, which would take about as long as this settle time. */
+/** Looking for readiness may start helper containers, which would take about as long as this settle time. */
 const SHORT_SETTLE_MS = 2_000;
 const PROBE_TIMEOUT_MS = 10_000;
 
@@ -146,7 +146,7 @@ async function haveAllPassed(probes: readonly Promise<boolean>[], signal: AbortS
 async function listFixedPorts({ ctx, desired }: AskedStack, service: string, signal: AbortSignal): Promise<number[]> {
   const [container] = await listRunningContainers(ctx, desired, service, signal);
   if (!container) return [];
-  const relay = await (await container.findContext(`runs service ${service}`)).deps.relay.open(container.id, signal);
-  const ports = await relay.listPorts().finally(() => relay.close());
+  const { relay } = (await container.findContext(`runs service ${service}`)).deps;
+  const ports = await relay.listPorts(container.id, false, signal);
   return ports.filter((port) => port < FIRST_RANDOM_PORT);
 }
