@@ -21,6 +21,7 @@ const RESPONSES: Record<string, unknown> = {
   '/volumes': { Volumes: [] },
 };
 let requests: { path: string; agent: string }[];
+let responses: typeof RESPONSES;
 let server: Server;
 let address: string;
 
@@ -46,7 +47,7 @@ beforeAll(async () => {
       'api-version': '1.45',
       'content-type': 'application/json',
     });
-    response.end(JSON.stringify(RESPONSES[path] ?? []));
+    response.end(JSON.stringify(responses[path] ?? []));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -54,6 +55,7 @@ beforeAll(async () => {
 
 beforeEach(() => {
   requests = [];
+  responses = RESPONSES;
 });
 
 afterAll(() => {
@@ -98,6 +100,8 @@ it.each(['tcp', 'https'])('uses tlsDirectory for API calls and Compose with a %s
     signal,
   });
   expect(JSON.parse(model).services.web.image).toBe('web');
+  // Compose is run only for a project that has a running container.
+  responses = { ...RESPONSES, '/containers/json': [{ Id: 'web', Names: ['/web'], State: 'running', Labels: {} }] };
   await engine.down('shop', signal);
   expect(requests).toEqual(
     expect.arrayContaining([

@@ -1,7 +1,7 @@
 // Implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
 
 import { availableParallelism } from 'node:os';
-import { awaitAll, Semaphore } from '../../core/async/concurrency.ts';
+import { awaitAll, forEachConcurrently, Semaphore } from '../../core/async/concurrency.ts';
 import { DOCKER_WORDINGS } from '../../core/docker-wordings.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault, ignoreCodes, ignoreFault } from '../../core/fault.ts';
@@ -266,26 +266,27 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     );
   }
 
+  /** Throws only if it was cancelled or the engine is unavailable. */
+  async function tryComposeDown(project: string, signal: AbortSignal): Promise<void> {
+    await withEngine(host, signal, (signal) => compose.down(project, signal)).catch((error: unknown) => {
+      if (error instanceof Fault && isEngineUnavailable(error.code) && !signal.aborted) throw error;
+    });
+    if (signal.aborted) throw toAbortFault(signal);
+  }
+
   async function down(project: string, signal: AbortSignal): Promise<void> {
     await mutateProject({ project, signal }, async () => {
-      const failure = await withEngine(host, signal, (signal) => compose.down(project, signal)).then(
-        () => null,
-        (error: unknown) => error,
-      );
-      if (signal.aborted) throw toAbortFault(signal);
-      if (failure instanceof Fault && isEngineUnavailable(failure.code)) throw failure;
+      const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
+      const listContainers = (): Promise<readonly ApiContainer[]> =>
+        client.json({ method: 'GET', path: '/containers/json', query: { ...query, all: 1 }, signal });
+      // Compose is needed only to stop containers in the order of their dependencies.
+      if ((await listContainers()).some(isListedAlive)) await tryComposeDown(project, signal);
       // Remove the service and job containers that Compose has left. Other containers with the project's label stay, as
       // they do after `docker compose down`.
-      const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
-      const containers = await client.json<readonly ApiContainer[]>({
-        method: 'GET',
-        path: '/containers/json',
-        query: { ...query, all: 1 },
-        signal,
-      });
-      for (const { Id, Labels } of containers)
-        if (Labels?.[composeLabel.configHash] || Labels?.[composeLabel.oneOff] === 'True')
-          await removeContainer(Id, signal);
+      const left = (await listContainers()).filter(
+        ({ Labels }) => Labels?.[composeLabel.configHash] || Labels?.[composeLabel.oneOff] === 'True',
+      );
+      await forEachConcurrently(left, limits.inspectConcurrency, ({ Id }) => removeContainer(Id, signal));
       const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', query, signal });
       for (const { Id } of networks) {
         const users = await client.json<readonly ApiContainer[]>({

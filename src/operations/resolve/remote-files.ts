@@ -31,7 +31,8 @@ export async function resolveWithRemoteFiles(
   const { composeOutputs } = state.stack;
   const id = digestComposeInput(resolution, salt, scratch, input);
   const entry = composeOutputs.get(stack.name)?.find((other) => other.id === id);
-  const kept = entry && (await nullOnFault<PlainComposeOutput>(async () => JSON.parse(await envelope.open(entry.sealed))));
+  const kept =
+    entry && (await nullOnFault<PlainComposeOutput>(async () => JSON.parse(await envelope.open(entry.sealed))));
   const run = (): Promise<PlainComposeOutput> => readComposeOutput(resolution, context, scratch, input);
   // If Compose's cache of remote files was emptied, Compose must run again to bring the files back.
   const cached = await Promise.all([...new Set(kept?.text.match(CACHE_FOLDER))].map((path) => files.exists(path)));

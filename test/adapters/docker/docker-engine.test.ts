@@ -1,6 +1,6 @@
 // Tests DockerEngine against a fake engine, for failures that are hard to provoke on a real one.
 import type { ServerResponse } from 'node:http';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RealClock } from '../../../src/adapters/clock/real-clock.ts';
 import { openDockerEngine } from '../../../src/adapters/docker/docker-engine.ts';
 import type { Run } from '../../../src/adapters/process/run.ts';
@@ -274,5 +274,28 @@ describe('changing a restart policy', () => {
     failFirst(1, 404);
     await expect(turnOff()).rejects.toMatchObject({ code: 'ENGINE_REFUSED' });
     expect(countUpdates()).toBe(1);
+  });
+});
+
+describe('one project', () => {
+  const labels = { 'com.docker.compose.project': 'shop', 'com.docker.compose.config-hash': 'hash' };
+  const listCalls = () => engine.requests.filter((request) => request.includes('/containers/'));
+
+  test('is listed with one call if its details are not needed', async () => {
+    engine.on('GET /containers/json', [listed('a', { Labels: labels }), listed('b', { Labels: labels })]);
+    expect(await runtime.observeProject('shop', undefined, 'known')).toHaveLength(2);
+    expect(listCalls()).toHaveLength(1);
+  });
+
+  test('is removed without Compose if none of its containers runs', async () => {
+    const run = vi.fn();
+    const host = { url: engine.host, certificates: null };
+    const watched = openDockerEngine({ host, run, clock: new RealClock() });
+    onTestFinished(() => watched.close());
+    engine.on('GET /containers/json', [listed('a', { Labels: labels, State: 'exited' })]);
+    engine.on('DELETE /containers/a', {});
+    await watched.down('shop', new AbortController().signal);
+    expect(listCalls()).toContainEqual(expect.stringMatching(/^DELETE .*\/containers\/a/));
+    expect(run).not.toHaveBeenCalled();
   });
 });

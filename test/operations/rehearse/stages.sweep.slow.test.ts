@@ -161,6 +161,38 @@ describe('the stages before the update', () => {
   });
 });
 
+describe('the work of a rehearsal', () => {
+  async function watchRehearsal() {
+    const { sim, tryUpdate } = await deployShop();
+    sim.world.serve = () => answer(200);
+    const { engine, relay } = sim.deps;
+    const calls = {
+      observe: vi.spyOn(engine, 'observe'),
+      resolve: vi.spyOn(engine, 'resolve'),
+      openRelay: vi.spyOn(relay, 'open'),
+    };
+    expect((await tryUpdate()).outcome).toBe('passed');
+    return calls;
+  }
+
+  it('lists the whole engine only for its decisions, and not to find a container', async () => {
+    const { observe } = await watchRehearsal();
+    expect(observe.mock.calls.length).toBeLessThanOrEqual(27);
+  });
+
+  it('runs Compose once for each model', async () => {
+    const { resolve } = await watchRehearsal();
+    const outputs = await Promise.all(resolve.mock.results.map(({ value }) => value));
+    const models = outputs.map((text) => text.replaceAll(/wl-scratch-\w+/g, ''));
+    expect(new Set(models).size).toBe(models.length);
+  });
+
+  it('starts a relay only to ask the old and the new version', async () => {
+    const { openRelay } = await watchRehearsal();
+    expect(openRelay).toHaveBeenCalledTimes(2);
+  });
+});
+
 describe('an update that needs another host', () => {
   const needing = (url) => ({ networks: ['shared'], environment: { UPSTREAM: url } });
 
