@@ -1,5 +1,6 @@
 // Stores the progress of one restore, for the steps that run and resume it.
 
+import { Semaphore } from '../../core/async/concurrency.ts';
 import { formatItemName } from '../../core/request/item-name.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
@@ -14,6 +15,8 @@ export class RestoreJournal {
   readonly ctx: OperationContext;
   readonly plan: RestorePlan;
   readonly note: (line: string) => void;
+  /** The volumes that must pass through another node share one temporary volume there. */
+  readonly temporaryVolumeLock = new Semaphore(1);
   readonly #onTransfer: TransferListeners['onTransfer'];
   #record: RestoreRecord;
 

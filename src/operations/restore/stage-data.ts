@@ -1,8 +1,11 @@
 // Stages a restore: writes and verifies the archived data next to the live data. Also removes staged data again.
 
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
+import type { StagedVolume } from '../../state/records/restore-plan.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
@@ -15,9 +18,17 @@ import { getFolderHost, listFolderHosts } from './swarm/folder-nodes.ts';
 import { holdsUndoneData } from './switch/undone-data.ts';
 import { writeArchived } from './write-archived.ts';
 
+/**
+ * A small volume mostly waits for its helper container, so several are written at once. Large ones would only compete for
+ * the disk, and for the one line that shows their progress.
+ */
+const MAX_SMALL_VOLUME_BYTES = 16 * 1024 * 1024;
+/** Each run of restic holds the repository's index in memory. */
+const MAX_PARALLEL_VOLUMES = 2;
+
 export async function stageData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { settings } = journal.ctx.deps;
-  const { archives, payloads } = requireArchiveTools(journal.ctx.deps);
+  const { archives } = requireArchiveTools(journal.ctx.deps);
   const { target } = journal.plan;
   const { manifest } = await readArchive(archives, journal.plan.archive);
   const findPayload = (kind: string, name: string) => {
@@ -28,28 +39,19 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
   const isStaged = (name: string): boolean => journal.record.staged.includes(name);
   const markStaged = (name: string, kind: string): void =>
     journal.report(`${kind} ${name}`, 'written and verified', { staged: [...journal.record.staged, name] });
-  for (const staged of journal.plan.volumes) {
-    if (isStaged(staged.name)) continue;
-    await removeStagedVolume(journal, staged.name, signal);
-    const volume = {
-      kind: 'volume' as const,
-      name: staged.name,
-      driverOpts: staged.driverOpts,
-      labels: {
-        ...staged.labels,
-        'com.docker.compose.project': getProjectName(target),
-        'com.docker.compose.volume': staged.key,
-        // Compose would take an empty hash for a changed definition.
-        ...(staged.hash === '' ? {} : { 'com.docker.compose.config-hash': staged.hash }),
-        [LABELS.restore]: journal.record.id,
-      },
-    };
-    if (staged.payload === null) await payloads.createVolume(volume, signal);
-    else {
-      const expected = findPayload(staged.anonymous ? 'anonymous' : 'volume', staged.payload);
-      await writeArchived(journal, payloads, expected, volume, signal);
-    }
-    markStaged(staged.name, 'volume');
+  const volumes = journal.plan.volumes
+    .filter(({ name }) => !isStaged(name))
+    .map((staged) => ({
+      staged,
+      expected: staged.payload === null ? null : findPayload(staged.anonymous ? 'anonymous' : 'volume', staged.payload),
+    }));
+  const small = volumes.filter(({ expected }) => (expected?.plainBytes ?? 0) <= MAX_SMALL_VOLUME_BYTES);
+  const batches = [small, ...volumes.filter((volume) => !small.includes(volume)).map((volume) => [volume])];
+  for (const batch of batches) {
+    await forEachConcurrently(batch, MAX_PARALLEL_VOLUMES, ({ staged, expected }) =>
+      stageVolume(journal, staged, expected, signal),
+    );
+    for (const { staged } of batch) markStaged(staged.name, 'volume');
   }
   const tree = getTreeDir(settings.stateDir, target);
   for (const host of new Set([journal.ctx.deps, ...listFolderHosts(journal.ctx.deps, journal.plan)]))
@@ -75,6 +77,32 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     markStaged(path, folder.isFile ? 'file' : 'folder');
   }
   await removeEscapingLinks(journal, signal);
+}
+
+/** It replaces what an interrupted attempt has left. Without a payload, the volume stays empty. */
+async function stageVolume(
+  journal: RestoreJournal,
+  staged: StagedVolume,
+  expected: PayloadRecord | null,
+  signal: AbortSignal,
+): Promise<void> {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  await removeStagedVolume(journal, staged.name, signal);
+  const volume = {
+    kind: 'volume' as const,
+    name: staged.name,
+    driverOpts: staged.driverOpts,
+    labels: {
+      ...staged.labels,
+      'com.docker.compose.project': getProjectName(journal.plan.target),
+      'com.docker.compose.volume': staged.key,
+      // Compose would take an empty hash for a changed definition.
+      ...(staged.hash === '' ? {} : { 'com.docker.compose.config-hash': staged.hash }),
+      [LABELS.restore]: journal.record.id,
+    },
+  };
+  if (expected === null) await payloads.createVolume(volume, signal);
+  else await writeArchived(journal, payloads, expected, volume, signal);
 }
 
 /** Protects the folders that the live stack mounts from being overwritten or removed, even by a stale plan. */

@@ -43,7 +43,7 @@ export async function writeArchived(
       } catch (error) {
         if (!needsRestic(error)) throw error;
         journal.note(`${error.message}; restoring it on another node first`);
-        return await writeThroughOtherNode(journal, host, tree, target, options);
+        return await journal.temporaryVolumeLock.run(() => writeThroughOtherNode(journal, host, tree, target, options));
       }
     });
   });
