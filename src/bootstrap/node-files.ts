@@ -1,6 +1,8 @@
 // Creates the adapters that read and write a node's files, and the helper containers that reach the files of another
 // host.
 
+import { join } from 'node:path';
+import { DiskCache } from '../adapters/archive/remote/disk-cache.ts';
 import { openEngineDisk } from '../adapters/disks/engine-disk.ts';
 import { openApiClient } from '../adapters/docker/api/client.ts';
 import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
@@ -53,7 +55,9 @@ export function openNodeFiles(
   { state: stateDir, overlay, listTrackedPaths }: NodeDirectories,
 ): NodeFiles {
   const client = openApiClient(host, LIMITS, (text) => redactor.redact(text));
-  const image = new HelperImage({ client, run, node, configured: options.engines?.[node]?.helperImage ?? null });
+  const configured = options.engines?.[node]?.helperImage ?? null;
+  const cache = new DiskCache(join(stateDir, 'helper-cache'));
+  const image = new HelperImage({ client, run, node, configured, cache });
   const helpers = new HelperContainers(client, image, OWNER, hasEnded);
   const probe = new FileSystemProbe({ client, helpers, stateDir, isLocalNode: node === LOCAL_NODE });
   const nodeOverlay = options.engines?.[node]?.overlay;

@@ -1,5 +1,6 @@
 // Makes sure that a node's engine has the helper image: the configured one, or one built from the controller's programs.
 import { Fault, ignoreCodes } from '../../../core/fault.ts';
+import type { FileCache } from '../../../ports/file-cache.ts';
 import type { Programs } from '../../process/run.ts';
 import type { ApiClient } from '../api/client.ts';
 import { buildImageArchive, type ImageArchive, type ImageKind, OWN_ARCHITECTURE } from './image-archive.ts';
@@ -12,6 +13,8 @@ export interface HelperImageOptions {
   readonly node: string;
   /** The setting `nodes.NAME.helperImage`. It is never pulled. */
   readonly configured: string | null;
+  /** Lets later processes name the built-in image without reading its programs. */
+  readonly cache?: FileCache;
 }
 
 /** The helper image's archive of each kind, which all nodes share. */
@@ -57,12 +60,12 @@ export class HelperImage {
   }
 
   async #ensure(kind: ImageKind, isRepeated = false): Promise<string> {
-    const { client, run, configured } = this.#options;
+    const { client, run, configured, cache } = this.#options;
     if (configured !== null) {
       if (await this.#isPresent(configured)) return configured;
       throw this.createFault(`${configured} is not on the node`);
     }
-    const archive = archives.get(kind) ?? buildImageArchive(run, kind);
+    const archive = archives.get(kind) ?? buildImageArchive(run, kind, cache);
     archives.set(kind, archive);
     const { name, pack } = await archive.catch((error: Error) => {
       archives.delete(kind);
