@@ -16,7 +16,7 @@ import {
   readOutput,
   resticCancelledFault,
 } from './output.ts';
-import { findVersionProblem } from './version.ts';
+import { findVersionProblem, identifyRestic } from './version.ts';
 
 /** Every snapshot that Windlass makes has this tag. */
 export const OWN_TAG = 'windlass';
@@ -85,6 +85,12 @@ interface CommandResult {
   readonly stderr: string;
 }
 
+/**
+ * The identity of the restic that has last passed the version check. It cannot be stale, because each check finds the
+ * program again, and any change to its file gives another identity.
+ */
+const fitPrograms = new WeakMap<Programs['run'], string>();
+
 export class Restic {
   readonly #options: ResticOptions;
 
@@ -98,9 +104,13 @@ export class Restic {
 
   /** Throws RESTIC_UNFIT if restic is missing or too old. */
   async checkVersion(signal: AbortSignal | undefined): Promise<void> {
+    const { programs, program = 'restic' } = this.#options;
+    const identity = await identifyRestic(program);
+    if (identity !== null && fitPrograms.get(programs.run) === identity) return;
     const { exitCode, stdout } = await this.#run(['version'], signal, { maxBytes: MAX_SMALL_OUTPUT_BYTES });
     const problem = findVersionProblem(exitCode, stdout);
     if (problem) throw problem;
+    if (identity !== null) fitPrograms.set(programs.run, identity);
   }
 
   /** Returns the ID as 64 hex digits, or null if the repository does not exist. */
