@@ -5,7 +5,7 @@
 import { planOwnerShifts } from '../../../core/archive/owner-shift.ts';
 import { toResticIncludes } from '../../../core/archive/payload-part.ts';
 import { awaitAll } from '../../../core/async/concurrency.ts';
-import { Fault, getErrorMessage } from '../../../core/fault.ts';
+import { Fault, getErrorMessage, ignoreCodes } from '../../../core/fault.ts';
 import type { UnknownMap } from '../../../core/json.ts';
 import { matchWording, type Wording } from '../../../core/wording.ts';
 import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../../ports/payloads.ts';
@@ -28,6 +28,7 @@ import {
 import { RESTIC_WORDINGS } from '../restic-wordings.ts';
 import { listLostAttributes, readSnapshotAttributes } from './lost-attributes.ts';
 import { openForRestore } from './node-files.ts';
+import { narrowSnapshot } from './partial-snapshot.ts';
 import { escapeResticPattern } from './restic-excludes.ts';
 import { describeFailure, ResticHelper, type ResticNode, type ResticResult } from './restic-helper.ts';
 import { type PlaceScan, scanPlace } from './scan-place.ts';
@@ -56,9 +57,14 @@ export function restoreTree(
   target: PayloadTarget,
   options: WritePayloadOptions,
 ): Promise<PayloadWritten> {
-  const { signal, expected } = options;
+  const { signal, expected, part } = options;
   return fillNewTarget(access, target, options, async (location) => {
-    const { scan, hasAttributes, lostAttributes } = await new TreeRestore(node, access, location, tree, options).run();
+    // If a folder is too large for this process to read, or damaged, restic selects the part or reports the damage.
+    const narrowed = part && (await narrowSnapshot(tree, part, signal).catch(ignoreCodes('ARCHIVE_DAMAGED')));
+    const restore = narrowed
+      ? new TreeRestore(node, access, location, narrowed, { ...options, part: undefined })
+      : new TreeRestore(node, access, location, tree, options);
+    const { scan, hasAttributes, lostAttributes } = await restore.run();
     const shifts = planOwnerShifts(scan.owners, expected.ownerBase ?? null, await access.findOwnerBase());
     if (shifts.length > 0) await access.shiftOwners(location, shifts, signal);
     const shiftLosses = shifts.length > 0 ? listLosses({ setuid: scan.hasSetuid, attributes: hasAttributes }) : [];

@@ -1,5 +1,6 @@
 // Lists the entries of a snapshot from the repository's own files. No restic command prints extended attributes without
 // also reading the contents of every file.
+import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import { asList, asMap, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
@@ -43,9 +44,9 @@ export async function walkSnapshot(
     const end = folders.reduce((last, { offset, length }) => Math.max(last, offset + length), start);
     const bytes =
       (end <= MAX_FILE_BYTES && (await files.read(toFilePath('data/', pack), start, end - start))) || fail();
-    for (const { path, offset, length, isCompressed } of folders) {
+    for (const { id, path, offset, length, isCompressed } of folders) {
       const plain = key.unsealBlob(bytes.subarray(offset - start, offset - start + length), isCompressed);
-      const tree = parseJsonMap(plain?.toString() ?? '') ?? fail();
+      const tree = (plain && sha256Hex(plain) === id && parseTree(plain.toString())) || fail();
       for (const node of asList(tree['nodes']).map(asMap)) {
         const nodePath = `${path}/${unquoteName(String(node['name']))}`;
         onNode(nodePath, node);
@@ -60,6 +61,18 @@ export async function walkSnapshot(
     pending = [];
     await forEachConcurrently(packs, CONCURRENT_READS, readPack);
   }
+}
+
+/**
+ * An inode number may be too large for JavaScript, and restic would take files whose numbers were rounded to the same
+ * one for hard links. Such a number is kept as raw JSON, which takes a slower parse.
+ */
+function parseTree(text: string): UnknownMap | null {
+  const tree = parseJsonMap(text);
+  if (tree === null || !/":\d{16}/.test(text)) return tree;
+  return JSON.parse(text, (_key, value, { source }) =>
+    typeof value === 'number' && !Number.isSafeInteger(value) ? JSON.rawJSON(source!) : value,
+  );
 }
 
 async function locateTrees(
