@@ -160,7 +160,7 @@ async function compareWithRestic(prefix: string, host?: Host): Promise<readonly 
     ours.stopMs === 0 ? 'the service was not stopped' : 'the service mounts the files and a busy database';
   return [
     toTimeRow('first', 'restic backup', compareTimes(ours.firstMs, peer.firstMs, 1.3), size),
-    toTimeRow('next', 'restic backup', compareTimes(ours.nextMs, peer.nextMs, 1.5), middle),
+    toTimeRow('next', 'restic backup', compareTimes(ours.nextMs, peer.nextMs, 1.35), middle),
     toTimeRow(
       'restore',
       'restic restore && sync',

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { stringify } from 'yaml';
 import type { Host } from '../test/hosts/host.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { measureWindlass, runWindlass } from './program.ts';
@@ -60,7 +61,7 @@ export class LibraryFleet {
     const { fleet, name } = this;
     fleet.commit({
       ...this.#describeService(['photos']),
-      [`stacks/${name}/stack.yaml`]: JSON.stringify({
+      [`stacks/${name}/stack.yaml`]: stringify({
         apiVersion: 'windlass/v1',
         kind: 'Stack',
         node: this.#host?.name,
@@ -76,11 +77,17 @@ export class LibraryFleet {
     runWindlass(fleet, 'run', '--once');
   }
 
+  /** Commits a version that recreates the service. */
+  commitUpdate(version: number): void {
+    this.fleet.commit(this.#describeService(['photos'], { VERSION: `${version}` }));
+  }
+
   /** Returns the Compose file of a service that mounts each of these volumes under its name. */
-  #describeService(volumes: readonly string[]): Record<string, string> {
+  #describeService(volumes: readonly string[], environment: Record<string, string> = {}): Record<string, string> {
     const mounts = volumes.map((volume) => `${volume}:/${volume}`);
     const app = { image: IMAGE, command: ['sh', '-c', WRITER], init: true, network_mode: 'none', volumes: mounts };
-    const compose = { services: { app }, volumes: Object.fromEntries(volumes.map((volume) => [volume, {}])) };
+    const declared = Object.fromEntries(volumes.map((volume) => [volume, {}]));
+    const compose = { services: { app: { ...app, environment } }, volumes: declared };
     return { [`stacks/${this.name}/compose.yaml`]: JSON.stringify(compose) };
   }
 

@@ -9,6 +9,7 @@ import { benchAsk } from './ask.ts';
 import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchCommands } from './commands.ts';
 import { benchCommit } from './commit.ts';
+import { benchCopiesOfLargeFiles, benchCopiesOfManyFiles } from './copies.ts';
 import { benchDashboard } from './dashboard.ts';
 import { benchDatabases } from './databases.ts';
 import { benchDeploy } from './deploy.ts';
@@ -80,6 +81,8 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   library: () => benchLibrary(),
   'library-ssh': () => benchLibraryOverSsh(),
   'small-files': () => benchSmallFiles(),
+  'copies-large-files': () => benchCopiesOfLargeFiles(),
+  'copies-many-files': () => benchCopiesOfManyFiles(),
   restore: () => benchRestore(),
   rehearse: () => benchRehearse(),
   gate: () => benchGate(),
@@ -102,6 +105,8 @@ const SET_UP: Record<string, readonly [string, ...string[]]> = {
   library: ['scripts/restic'],
   'library-ssh': ['scripts/restic'],
   'small-files': ['scripts/restic'],
+  'copies-large-files': ['scripts/restic'],
+  'copies-many-files': ['scripts/restic'],
 };
 
 const names = values.only === undefined ? Object.keys(BENCHMARKS) : values.only.split(',');

@@ -103,7 +103,7 @@ export async function benchSoak(commits: number): Promise<readonly SoakRow[]> {
   }
 }
 
-function followLog({ stdout, stderr }: ChildProcess) {
+export function followLog({ stdout, stderr }: ChildProcess) {
   const lines: string[] = [];
   const changes = new EventTarget();
   for (const input of [stdout!, stderr!])

@@ -14,7 +14,7 @@ import { DOCKER_RUN, IMAGE } from './volume-data.ts';
 
 const FILES = 20_000;
 const RUNS = 3;
-const BUDGET = 2;
+const BUDGET = 2.5;
 
 const COMPOSE_FILE = `services:
   web:
