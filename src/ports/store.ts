@@ -82,6 +82,12 @@ export interface Store {
   leasesByName(): ReadonlyMap<string, Lease>;
   breakLease(name: string): void;
 
+  /**
+   * Runs `work`, whose `disk` writes share one fsync at its end. A power loss before that keeps the writes up to some
+   * point, as a crash would. `work` must be synchronous, and must change nothing outside the store.
+   */
+  flushOnce<T>(work: () => T): T;
+
   /** Returns a counter that increases whenever another process writes. It is cheap to poll. */
   changeCounter(): number;
   close(): void;
@@ -95,7 +101,7 @@ export interface StateStore extends Store {
   value(key: string): unknown;
   /** The default is `disk`. */
   putValue(key: string, value: unknown, durability?: Durability): void;
-  deleteValue(key: string): void;
+  deleteValue(key: string, durability?: Durability): void;
   values(prefix: string): ReadonlyMap<string, unknown>;
   /** Lists the keys of `values`, without reading the values. */
   valueKeys(prefix: string): readonly string[];

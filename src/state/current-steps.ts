@@ -29,7 +29,7 @@ export function createStepReporter(deps: StepDependencies, stack: string, work: 
     try {
       const step = current && { ...current, text: oneLine(redact(current.text)).slice(0, MAX_LENGTH) };
       if (step) state.stack.currentSteps.put(id, { stack, step, atMs, owner: settings.owner }, 'soon');
-      else if (stored) state.stack.currentSteps.delete(id);
+      else if (stored) state.stack.currentSteps.delete(id, 'soon');
       stored = current && { step: current, atMs };
     } catch {
       // The work itself reports that the state cannot be written.

@@ -36,6 +36,7 @@ const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [
   'value',
   'values',
   'valueKeys',
+  'flushOnce',
   'changeCounter',
   'close',
 ];

@@ -23,8 +23,8 @@ export class Repository<T> {
     this.#store.putValue(this.toKey(id), value, durability);
   }
 
-  delete(id: string): void {
-    this.#store.deleteValue(this.toKey(id));
+  delete(id: string, durability?: Durability): void {
+    this.#store.deleteValue(this.toKey(id), durability);
   }
 
   /** Returns a snapshot of the values whose ID starts with `idPrefix`, by ID. Callers may delete while they iterate. */

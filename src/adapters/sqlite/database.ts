@@ -30,6 +30,8 @@ export interface Database {
    * Runs `work` in a transaction that holds the write lock from the start, so no other process can write in between.
    */
   write<T>(durability: Durability, work: () => T): T;
+  /** Runs `work`, and flushes all of its `disk` writes with one fsync when it returns or throws. */
+  flushOnce<T>(work: () => T): T;
   /** Returns a counter that increases when another connection has written since the last call. */
   changes(): number;
   close(): void;
@@ -77,8 +79,9 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
   let durable = false;
   let seenVersion = -1;
   let changeCount = 0;
+  let deferredFlush: { isDue: boolean } | null = null;
 
-  return {
+  const database: Database = {
     path,
     prepare(sql) {
       const statement = withSqliteFaults(path, () => sqlite.prepare(sql));
@@ -89,6 +92,10 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
       };
     },
     write(durability, work) {
+      if (durability === 'disk' && deferredFlush) {
+        deferredFlush.isDue = true;
+        return database.write('soon', work);
+      }
       return withSqliteFaults(path, () => {
         // `PRAGMA synchronous` takes effect at COMMIT, but is set here because SQLite does not allow changing it inside
         // a transaction.
@@ -111,6 +118,19 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
         }
       });
     },
+    flushOnce(work) {
+      const outer = deferredFlush;
+      const flush = { isDue: false };
+      deferredFlush = flush;
+      try {
+        return work();
+      } finally {
+        deferredFlush = outer;
+        // The fsync of one transaction covers all earlier ones in the log. This one rewrites a page as it is, because
+        // SQLite would skip the fsync of an empty transaction.
+        if (flush.isDue) database.write('disk', () => sqlite.exec(`PRAGMA user_version=${version}`));
+      }
+    },
     changes() {
       const currentVersion = withSqliteFaults(path, () => Number(dataVersion.get()?.['data_version']));
       if (currentVersion !== seenVersion) {
@@ -123,6 +143,7 @@ function connect(sqlite: DatabaseSync, path: string, version: number): Database 
       if (sqlite.isOpen) sqlite.close();
     },
   };
+  return database;
 }
 
 /**

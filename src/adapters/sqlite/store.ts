@@ -7,7 +7,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
-import type { Durability, Lease, RunFilter, StateStore } from '../../ports/store.ts';
+import type { Lease, RunFilter, StateStore } from '../../ports/store.ts';
 import { openDatabase, type Query, type Row } from './database.ts';
 import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
@@ -145,11 +145,12 @@ export function openStore(input: StoreInput): StateStore {
   // The leases are cached, because every change to a stack checks them first, and a deploy of a large fleet holds
   // thousands of them.
   let cachedLeases: { readonly changes: number; readonly leases: Map<string, Lease> } | null = null;
-  const writeLease = <T>(name: string, write: () => T, durability: Durability = 'disk'): T => {
+  /** A lease needs no fsync, because a power loss ends its owner too. */
+  const writeLease = <T>(name: string, write: () => T): T => {
     const cached = cachedLeases;
     // The cache is dropped during the write, so that all leases are read again if the write fails.
     cachedLeases = null;
-    const [result, row] = database.write(durability, () => [write(), selectLease.get(name)] as const);
+    const [result, row] = database.write('soon', () => [write(), selectLease.get(name)] as const);
     if (row === undefined) cached?.leases.delete(name);
     else cached?.leases.set(name, toLease(row));
     cachedLeases = cached;
@@ -250,9 +251,7 @@ export function openStore(input: StoreInput): StateStore {
       });
     },
     // The owner can renew an expired lease that no other process acquired, because exclusion was never broken.
-    // No fsync is needed, because a power loss ends the owner too.
-    renew: (name, owner, ttlMs, nowMs) =>
-      writeLease(name, () => extendLease.run(nowMs + ttlMs, name, owner) === 1, 'soon'),
+    renew: (name, owner, ttlMs, nowMs) => writeLease(name, () => extendLease.run(nowMs + ttlMs, name, owner) === 1),
     release: (name, owner) => void writeLease(name, () => deleteOwnedLease.run(name, owner)),
     leases: () => selectLeases.all().map(toLease),
     leasesByName() {
@@ -277,9 +276,9 @@ export function openStore(input: StoreInput): StateStore {
       if (selectValue.get(key)?.['body'] === body) return;
       database.write(durability, () => upsertValue.run(key, body));
     },
-    deleteValue(key) {
+    deleteValue(key, durability = 'disk') {
       if (selectValue.get(key) === undefined) return;
-      database.write('disk', () => deleteValue.run(key));
+      database.write(durability, () => deleteValue.run(key));
     },
     putValues(values) {
       if (values.size === 0) return;
@@ -295,6 +294,7 @@ export function openStore(input: StoreInput): StateStore {
     },
     valueKeys: (prefix) => selectKeys.all(prefix, prefix + LAST_CHARACTER).map((row) => String(row['key'])),
 
+    flushOnce: (work) => database.flushOnce(work),
     changeCounter: () => database.changes(),
     close: () => database.close(),
   };

@@ -53,7 +53,7 @@ export class DeployHistory {
   begin(run: DeployRun, stack: string): void {
     const evaluated = run.stacks.get(stack)!;
     const isFirstTry = !isAttemptOf(run.deps.store.attempt(stack), evaluated);
-    const operation = recordStart(run, evaluated);
+    const operation = run.deps.store.flushOnce(() => recordStart(run, evaluated));
     const recorder = new RunRecorder(run.deps, stack);
     recorder.start({
       id: `${this.id.slice(0, 12)}-${stack}`,

@@ -29,5 +29,7 @@ export function recordBackupNeeds(deps: Dependencies, stack: LoadedStack): void 
  */
 export async function recordCurrentNeeds(ctx: OperationContext): Promise<void> {
   const snapshot = await readCurrentFleet(ctx);
-  for (const stack of snapshot?.fleet.stacks.values() ?? []) recordBackupNeeds(ctx.deps, stack);
+  ctx.deps.store.flushOnce(() => {
+    for (const stack of snapshot?.fleet.stacks.values() ?? []) recordBackupNeeds(ctx.deps, stack);
+  });
 }

@@ -70,8 +70,10 @@ export async function beginChanges(
     stopServices: (services) => stopUntilReplaced(run.ctx, evaluated, services, ctx.signal),
   });
   await uninstallPredecessors(evaluated, ctx);
-  attempts(store, evaluated.name).markChanged();
-  expectChanges(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
+  store.flushOnce(() => {
+    attempts(store, evaluated.name).markChanged();
+    expectChanges(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
+  });
 }
 
 /** Returns false if a one-shot has ended the changes early, with a failure that the deploy gets past. */
@@ -127,8 +129,12 @@ export function converge(
           const changes = evaluated.diff.changes.filter(
             (change) => isRepeatable(change) || (round === 1 && !refusedClients.includes(change.service)),
           );
+          if (changes.length === 0 && !hasOwnerCorrections(evaluated))
+            return store.flushOnce(() => {
+              confirmStorage(run.deps, evaluated);
+              attempts(store, payload.stack).markConverged();
+            });
           confirmStorage(run.deps, evaluated);
-          if (changes.length === 0 && !hasOwnerCorrections(evaluated)) break;
           if (hasBegun) await assertNoNewImage(run.deps, run.stacks.get(payload.stack), evaluated);
           else await beginChanges(run, ctx, evaluated, changes, uninstallPredecessors);
           hasBegun = true;
@@ -144,7 +150,6 @@ export function converge(
           const reloaded = listReloadMounts(evaluated.resolved.desired);
           if (reloaded) state.stack.reloadedMounts.put(payload.stack, reloaded);
         }
-        attempts(store, payload.stack).markConverged();
       } finally {
         release();
       }

@@ -196,14 +196,16 @@ async function closeAttempt({ ctx, deps }: DeployRun, evaluated: EvaluatedStack,
   const { name } = evaluated;
   const operation = store.attempt(name)?.operation;
   if (operation === 'update' || operation === 'scale' || hasNewJobs) await endRollback(ctx, evaluated);
-  rememberRepairs(state, name, store.attempt(name)?.answers?.ofCopy ?? []);
-  openPageCheck(deps, name, operation);
-  recordSettled(deps, name, operation === 'heal');
-  // The new status is stored only after another observation. The old error must not show again until then.
-  const retried = dropRetriedFailure(deps, name, store.conditions(name));
-  if (retried) store.putConditions(name, retried);
-  endAcceptance(deps, evaluated);
-  attempts(store, name).finish();
-  state.stack.installing.delete(name);
-  if (evaluated.images.isRollback) finishImageRollback(state, name);
+  store.flushOnce(() => {
+    rememberRepairs(state, name, store.attempt(name)?.answers?.ofCopy ?? []);
+    openPageCheck(deps, name, operation);
+    recordSettled(deps, name, operation === 'heal');
+    // The new status is stored only after another observation. The old error must not show again until then.
+    const retried = dropRetriedFailure(deps, name, store.conditions(name));
+    if (retried) store.putConditions(name, retried);
+    endAcceptance(deps, evaluated);
+    attempts(store, name).finish();
+    state.stack.installing.delete(name);
+    if (evaluated.images.isRollback) finishImageRollback(state, name);
+  });
 }
