@@ -16,9 +16,10 @@ const NO_DATA = /(?:^|\/)\.(?:git)?(?:keep|ignore)$|\.(?:pid|lock)$/;
 
 interface Started {
   readonly startedAt: string;
-  /** The process that has started the container, and would start it again. Its mounts are those of the host. */
-  readonly parentPid: string;
+  /** They are the container's only if `findParent` finds its parent. */
   readonly mounts: readonly Mount[];
+  /** Finds the process that has started the container, and would start it again. Its mounts are those of the host. */
+  findParent(): Promise<string | null>;
 }
 
 const readProcess = (pid: number | string, file: string): Promise<string> =>
@@ -27,13 +28,13 @@ const readProcess = (pid: number | string, file: string): Promise<string> =>
 /** Returns a function that adds `coveredMounts` to the containers that have any. */
 export function watchCoveredMounts() {
   // The details of a container are replaced after each event about it, and so is its entry here.
-  const starts = new WeakMap<object, Promise<Started | null>>();
+  const starts = new WeakMap<object, Promise<Started>>();
   return async (
     containers: readonly ObservedContainer[],
     volumes: readonly ObservedVolume[],
   ): Promise<readonly ObservedContainer[]> => {
     const devices = new Map(volumes.map(({ name, backing }) => [name, backing?.device]));
-    let hostMounts: Promise<readonly Mount[]> | undefined;
+    let hostMounts = Promise.resolve<readonly Mount[] | null>(null);
     const examine = async (container: ObservedContainer): Promise<ObservedContainer> => {
       const { id, detail } = container;
       const folders = container.mounts.flatMap((mount) => {
@@ -42,12 +43,13 @@ export function watchCoveredMounts() {
       });
       if (!detail?.pid || folders.length === 0) return container;
       if (!starts.has(detail)) starts.set(detail, readStart(id, detail.pid, detail.startedAt));
-      const start = await starts.get(detail);
-      if (!start) return container;
-      hostMounts ??= readProcess(start.parentPid, 'mountinfo').then(parseMountTable);
+      const start = await starts.get(detail)!;
+      hostMounts = hostMounts.then((known) => known ?? readHostMounts(start));
+      const host = await hostMounts;
+      if (!host) return container;
       const coveredMounts: CoveredMount[] = [];
       for (const folder of folders) {
-        const covered = await findCovered(await hostMounts, detail.pid, start, folder);
+        const covered = await findCovered(host, detail.pid, start, folder);
         if (covered) coveredMounts.push(covered);
       }
       return coveredMounts.length > 0 ? { ...container, coveredMounts } : container;
@@ -56,11 +58,22 @@ export function watchCoveredMounts() {
   };
 }
 
-async function readStart(id: string, pid: number, startedAt: string): Promise<Started | null> {
+/** The parent is looked up on demand, because few containers need it, and a plan examines every container of a fleet. */
+async function readStart(id: string, pid: number, startedAt: string): Promise<Started> {
+  let parent: Promise<string | null> | undefined;
+  const mounts = parseMountTable(await readProcess(pid, 'mountinfo'));
+  return { startedAt, mounts, findParent: () => (parent ??= readParentPid(id, pid)) };
+}
+
+async function readParentPid(id: string, pid: number): Promise<string | null> {
   const [, parentPid] = /^PPid:\s+(\d+)$/m.exec(await readProcess(pid, 'status')) ?? [];
   // If the engine runs in another PID namespace or in a virtual machine, the number belongs to an unrelated process.
-  if (!parentPid || !(await readProcess(parentPid, 'cmdline')).includes(id)) return null;
-  return { startedAt, parentPid, mounts: parseMountTable(await readProcess(pid, 'mountinfo')) };
+  return parentPid && (await readProcess(parentPid, 'cmdline')).includes(id) ? parentPid : null;
+}
+
+async function readHostMounts(start: Started): Promise<readonly Mount[] | null> {
+  const parentPid = await start.findParent();
+  return parentPid === null ? null : parseMountTable(await readProcess(parentPid, 'mountinfo'));
 }
 
 async function findCovered(
@@ -73,7 +86,7 @@ async function findCovered(
     const own = mounts.findLast(({ point }) => point === cleanPath(target));
     return own ? listCovers(host, own) : [];
   };
-  if (listIn(start.mounts).length === 0) return null;
+  if (listIn(start.mounts).length === 0 || (await start.findParent()) === null) return null;
   // With `rslave`, the disk may have reached the container since. The container may also have ended.
   const mounts = parseMountTable(await readProcess(pid, 'mountinfo'));
   const covers = listIn(mounts);
