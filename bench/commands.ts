@@ -5,6 +5,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { BenchFleet, docker } from './fleet.ts';
+import { commitPlainStacks, writeEach } from './plain-stacks.ts';
 import { getProgram, timeWindlass } from './program.ts';
 import { benchScheduledResync } from './resync.ts';
 import { compareTimes, measureMs, median, type Row } from './rig.ts';
@@ -14,17 +15,8 @@ const RUNS = 5;
 const FIRST_SETTLE_MS = 1_000;
 const SETTLE_MS = 10_000;
 const CHANGED_SHARE = 0.2;
-/** Without networks, because an engine's default address pools hold only about 30. */
-const COMPOSE_FILE = `services:
-  side: &base
-    image: windlass-test/busybox:1
-    command: sleep 2147483647
-    network_mode: none
-    stop_grace_period: 0s
-  web:
-    <<: *base
-    volumes: ["./conf:/conf:ro"]
-`;
+const FIRST_BUDGET = 1.15;
+const PREFIX = 'wlt-bench-commands';
 
 function timeCompose(fleet: BenchFleet, names: readonly string[], ...args: readonly string[]): Promise<number> {
   const remaining = names.values();
@@ -35,22 +27,16 @@ function timeCompose(fleet: BenchFleet, names: readonly string[], ...args: reado
   return measureMs(() => Promise.all(Array.from({ length: PARALLEL }, work)));
 }
 
-const writeEach = (names: readonly string[], file: string, text: (name: string) => string): Record<string, string> =>
-  Object.fromEntries(names.map((name) => [`stacks/${name}/${file}`, text(name)]));
-
 const listContainers = (): readonly string[] =>
-  docker('ps', '-aq', '--filter', 'name=^wlt-bench-[0-9]').split('\n').filter(Boolean);
+  docker('ps', '-aq', '--filter', `name=^${PREFIX}-`).split('\n').filter(Boolean);
 
 export async function benchCommands(size: number): Promise<readonly Row[]> {
   getProgram();
-  const fleet = new BenchFleet(size);
+  const fleet = new BenchFleet(size, PREFIX);
   try {
     const { names } = fleet;
     const changed = names.slice(0, Math.ceil(size * CHANGED_SHARE));
-    fleet.commit({
-      ...writeEach(names, 'compose.yaml', () => COMPOSE_FILE),
-      ...writeEach(names, 'conf', (name) => name),
-    });
+    commitPlainStacks(fleet);
     const peer = {
       validate: await timeCompose(fleet, names, 'config', '-q'),
       first: await timeCompose(fleet, names, 'up', '-d'),
@@ -95,7 +81,7 @@ export async function benchCommands(size: number): Promise<readonly Row[]> {
         firstMs,
         'up -d',
         peer.first,
-        Math.max(1.15, firstFloor),
+        FIRST_BUDGET,
         `settle 1 s; the floor of one config and one up per stack and the settle time is ${Math.round(100 * firstFloor)} %`,
       ),
       row('plan-noop', planMs, 'up -d', peer.noop, 0.1, `median of ${RUNS}`),

@@ -18,12 +18,14 @@ import { type AnyRow, formatRow } from './format.ts';
 import { benchGate, benchGateRefusal } from './gate.ts';
 import { benchHeal } from './heal.ts';
 import { benchHistory } from './history.ts';
+import { benchIdle } from './idle.ts';
 import { benchLibrary, benchLibraryOverSsh, benchSmallFiles } from './large-library.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchOpenBackup } from './open-backup.ts';
 import { benchPlanEngine } from './plan-engine.ts';
 import { benchProtect } from './protect.ts';
+import { benchReactions } from './reactions.ts';
 import { benchRehearse } from './rehearse.ts';
 import { benchRemedies } from './remedies.ts';
 import { benchResticReplica } from './restic-replica.ts';
@@ -66,6 +68,8 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   deploy: () => benchDeploy(),
   commit: () => benchCommit(stacks ?? 1_000),
   heal: () => benchHeal(),
+  reactions: () => benchReactions(),
+  idle: () => benchIdle(stacks ?? 100),
   remedies: () => benchRemedies(),
   rollout: () => benchRollout(),
   nodes: () => benchNodes(),
