@@ -23,7 +23,7 @@ export async function withController<T>(
   const exited = once(child, 'exit');
   const lines = createInterface(child.stderr)[Symbol.asyncIterator]();
   const waitForLog = async (pattern: RegExp, count = 1): Promise<void> => {
-    for (let seen = 0; seen < count; ) {
+    for (let seen = 0; seen < count;) {
       const { done, value } = await lines.next();
       if (done) throw new Error(`the controller exited before it logged ${pattern}`);
       if (pattern.test(value)) seen += 1;
