@@ -73,9 +73,9 @@ export async function withSteps<T>(
 
 /** Returns the steps of the work that is running, by stack. */
 export function listCurrentSteps(deps: LeaseDependencies): ReadonlyMap<string, readonly CurrentStep[]> {
-  const steps = new Map<string, readonly CurrentStep[]>();
+  const steps = new Map<string, CurrentStep[]>();
   for (const { stack, step, atMs, owner } of deps.state.stack.currentSteps.list())
     if (Math.abs(deps.clock.nowMs() - atMs) < EXPIRY_MS && !deps.settings.hasEnded(owner))
-      steps.set(stack, [...(steps.get(stack) ?? []), step]);
+      steps.getOrInsert(stack, []).push(step);
   return steps;
 }

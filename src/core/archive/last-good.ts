@@ -25,13 +25,13 @@ export function findLastGoodArchives(
     // The files of a server that cannot be dumped may be damaged, so its last good dump stays too.
     ...[...proofs].flatMap(([service, { problem }]) => (problem ? service : [])),
   ]);
-  const kept = new Map<string, readonly string[]>();
+  const kept = new Map<string, string[]>();
   for (const service of services) {
     const findDump = ({ payloads }: Backup) => payloads.find(({ kind, name }) => kind === 'dump' && name === service);
     const isReplayed = (backup: Backup): boolean =>
       proofs.get(service)?.replayed.some(({ dump }) => dump === findDump(backup)?.blob.digest) ?? false;
     const good = [newestFirst.find(isReplayed), newestFirst.find((backup) => !findDump(backup) || isReplayed(backup))];
-    for (const backup of new Set(good)) if (backup) kept.set(backup.id, [...(kept.get(backup.id) ?? []), service]);
+    for (const backup of new Set(good)) if (backup) kept.getOrInsert(backup.id, []).push(service);
   }
   return kept;
 }

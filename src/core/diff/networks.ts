@@ -144,7 +144,7 @@ function findDisplaced(
   created: readonly DesiredNetwork[],
   isLeaving: (network: ObservedNetwork) => boolean,
 ): NetworkDiff['displaced'] {
-  const displaced = new Map<ObservedNetwork, readonly string[]>();
+  const displaced = new Map<ObservedNetwork, string[]>();
   for (const { name, key, claims } of created) {
     const obstacles = index.observed.networks.filter((existing) =>
       existing.name === name ? existing.key !== key && isLeaving(existing) : claimsCollide(claims, existing.claims),
@@ -152,7 +152,7 @@ function findDisplaced(
     // The engine will refuse the network in any case, so nothing is stopped for it.
     const hasRival = created.some((other) => other.name !== name && claimsCollide(claims, other.claims));
     if (hasRival || !obstacles.every(isLeaving)) return new Map();
-    for (const obstacle of obstacles) displaced.set(obstacle, [...(displaced.get(obstacle) ?? []), name]);
+    for (const obstacle of obstacles) displaced.getOrInsert(obstacle, []).push(name);
   }
   return displaced;
 }

@@ -50,8 +50,7 @@ export class AddOns {
   constructor(compose: ComposeFiles, paths: readonly string[], commands: readonly DeployCommand[]) {
     this.#compose = compose;
     for (const file of paths)
-      for (const name of this.#listDefinitions(file))
-        this.#definitions.set(name, [...(this.#definitions.get(name) ?? []), file]);
+      for (const name of this.#listDefinitions(file)) this.#definitions.getOrInsert(name, []).push(file);
     const lists = [...commands.map(({ files }) => files), ...this.#readEnvTemplates()];
     for (const [related = '', ...others] of lists)
       for (const file of others)

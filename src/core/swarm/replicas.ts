@@ -63,7 +63,7 @@ export function listReplicas(swarm: ObservedSwarm, service: SwarmService, nowMs:
     // A global service owes no task to a node that is down or drained.
     if (isGlobal && !isAvailable(swarm, task)) continue;
     const slot = isGlobal ? task.NodeID : task.Slot;
-    slots.set(slot, [...(slots.get(slot) ?? []), task]);
+    slots.getOrInsert(slot, []).push(task);
   }
   const template = describeTemplate(service.Spec.TaskTemplate);
   const isCurrent = (task: SwarmTask): boolean => describeTemplate(task.Spec) === template;

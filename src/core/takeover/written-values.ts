@@ -11,7 +11,7 @@ export function listLeaves(
   else if (typeof value === 'object')
     for (const [key, item] of Object.entries(value ?? {}))
       listLeaves(item, path === '' ? key : `${path}.${key}`, leaves);
-  else if (value !== undefined && !Number.isNaN(value)) leaves.set(path, [...(leaves.get(path) ?? []), String(value)]);
+  else if (value !== undefined && !Number.isNaN(value)) leaves.getOrInsert(path, []).push(String(value));
   return leaves;
 }
 

@@ -124,7 +124,7 @@ class SourceReader {
   /** The copies for which services with `auto` had to be stopped, each with the paths that kept changing. */
   readonly #keptChanging = new Map<SourceCopy, readonly string[]>();
   #running: ReadonlySet<string> = new Set();
-  readonly #otherWriters = new Map<PayloadSource, readonly string[]>();
+  readonly #otherWriters = new Map<PayloadSource, string[]>();
   #stop: ObservedStop | null = null;
   #killed: ReadonlySet<string> = new Set();
   #irreplaceable: ReadonlyMap<string, string> = new Map();
@@ -340,7 +340,7 @@ class SourceReader {
 
   async #addOtherWriters(): Promise<void> {
     for (const [source, names] of await this.#input.findOtherWriters())
-      this.#otherWriters.set(source, [...(this.#otherWriters.get(source) ?? []), ...names]);
+      this.#otherWriters.getOrInsert(source, []).push(...names);
   }
 
   /** A heal may start a service that the backup does not stop, which then writes during the read. */

@@ -179,8 +179,7 @@ class RestartRun {
       // The service starts even if its dependency fails, because leaving it stopped would extend the outage.
       for (const { service, condition } of this.#findService(name)?.dependsOn ?? []) {
         if (condition !== 'service_healthy' || !recorded.some((container) => container.service === service)) continue;
-        if (!waits.has(service)) waits.set(service, this.#watch.waitForDependency(service));
-        await waits.get(service);
+        await waits.getOrInsertComputed(service, () => this.#watch.waitForDependency(service));
       }
       const refusal = await catchRefusal(this.#startService(name, replicas, containers));
       if (refusal) refusals.push(createStartFault(name, refusal));

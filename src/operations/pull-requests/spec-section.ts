@@ -65,9 +65,8 @@ const summarizeLiveState = ({ store, state }: Dependencies): string =>
 
 /** Redacts a report, and turns the paths in project folders and the overlay into repository paths. */
 function toPublic<Report>({ settings, hostFiles, redact }: Dependencies, report: Report): Report {
-  const quote = (path: string): string => path.replace(/\W/g, '\\$&');
-  const overlay = hostFiles.overlay === null ? '' : `|${quote(hostFiles.overlay)}(?=/)`;
-  const root = new RegExp(`${quote(getStacksDir(settings.stateDir))}/[^/\\s]+/tree\\b${overlay}`, 'g');
+  const overlay = hostFiles.overlay === null ? '' : `|${RegExp.escape(hostFiles.overlay)}(?=/)`;
+  const root = new RegExp(`${RegExp.escape(getStacksDir(settings.stateDir))}/[^/\\s]+/tree\\b${overlay}`, 'g');
   return mapTexts(report, (value) => redact(value).replace(root, '.'));
 }
 

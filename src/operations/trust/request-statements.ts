@@ -75,7 +75,7 @@ export async function verifyRequestStatements(
     if (statement && !storedIds.has(statement.id)) storeCancellation(snapshot, statement, object);
     const firstSeenMs = statement && getFirstSeen(snapshot, statement, isPreview);
     for (const subject of reading.kind === 'statement' ? [reading.statement.subject] : reading.mentions)
-      bySubject.set(subject, [...(bySubject.get(subject) ?? []), { object, reading, firstSeenMs }]);
+      bySubject.getOrInsert(subject, []).push({ object, reading, firstSeenMs });
   }
   return bySubject;
 }

@@ -172,7 +172,7 @@ async function readRequestFiles(
   const files: LoadedRequestFile[] = [];
   const pathsByBlob = new Map<string, string[]>();
   for (const { path, mode, oid } of requestEntries)
-    if (isRegularFile(mode)) pathsByBlob.set(oid, [...(pathsByBlob.get(oid) ?? []), path]);
+    if (isRegularFile(mode)) pathsByBlob.getOrInsert(oid, []).push(path);
   let readBytes = 0;
   for (const { id, path, mode, oid } of requestEntries) {
     if (files.length >= MAX_REQUESTS || readBytes > MAX_TOTAL_REQUEST_BYTES) break;

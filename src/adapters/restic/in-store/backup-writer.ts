@@ -28,8 +28,7 @@ export async function openBackupWriter(
   const describe = (node: string): NodeWriter['origin'] => ({ node, ...(isExternal && { external: true }) });
   const opened = new Map<string, Promise<OpenRepository>>();
   const open = (node: string, signal: AbortSignal): Promise<OpenRepository> => {
-    if (!opened.has(node)) opened.set(node, openRepository(getRepository(node), signal));
-    return opened.get(node)!;
+    return opened.getOrInsertComputed(node, () => openRepository(getRepository(node), signal));
   };
   /**
    * Opens the node's repository, and records this backup as `running` before its first upload. `open` records nothing,

@@ -62,7 +62,7 @@ function parseVarValue(text: string): unknown {
 
 function readLists(flags: Flags, name: string): Readonly<Record<string, readonly string[]>> | undefined {
   const lists = new Map<string, string[]>();
-  for (const [key, value] of readPairs(flags, name)) lists.set(key, [...(lists.get(key) ?? []), value]);
+  for (const [key, value] of readPairs(flags, name)) lists.getOrInsert(key, []).push(value);
   return lists.size === 0 ? undefined : Object.fromEntries(lists);
 }
 

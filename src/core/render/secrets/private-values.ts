@@ -83,7 +83,7 @@ const FREE_TEXT_FIELD =
 /** A pattern that finds any of `values` as a whole word, or null if there are none. */
 export function buildWordPattern(values: readonly string[]): RegExp | null {
   if (values.length === 0) return null;
-  const alternatives = values.map((value) => value.replace(/\W/g, '\\$&'));
+  const alternatives = values.map((value) => RegExp.escape(value));
   return new RegExp(`(?<!\\w)(?:${alternatives.join('|')})(?!\\w)`);
 }
 

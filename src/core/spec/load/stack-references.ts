@@ -33,10 +33,10 @@ export class StackReferences {
     this.#ids = new Map([...aliases, ...names.map((name) => [name, name] as const)]);
     for (const [written, id] of this.#ids) {
       const name = getProjectName(written);
-      this.#byProjectName.set(name, [...(this.#byProjectName.get(name) ?? []), id]);
+      this.#byProjectName.getOrInsert(name, []).push(id);
     }
     const bySite = new Map<string, string[]>();
-    for (const { name, place } of declarations) bySite.set(place.file, [...(bySite.get(place.file) ?? []), name]);
+    for (const { name, place } of declarations) bySite.getOrInsert(place.file, []).push(name);
     for (const ids of bySite.values())
       if (new Set(ids.map(getNodeName)).size > 1) for (const id of ids) this.copies.set(id, ids);
   }

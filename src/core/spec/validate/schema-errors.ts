@@ -76,7 +76,7 @@ export function reduceAnyOfErrors(errors: readonly ErrorObject[]): readonly Erro
       const isBelow = isHere || entry.error.instancePath.startsWith(`${instancePath}/`);
       if (isBelow && entry.via.startsWith(`${schemaPath}/`)) {
         const branch = entry.via.slice(schemaPath.length + 1).split('/')[0] ?? '';
-        branches.set(branch, [...(branches.get(branch) ?? []), entry]);
+        branches.getOrInsert(branch, []).push(entry);
       } else if (isBelow && !isHere) behindRef.push(entry);
       else others.push(entry);
     }

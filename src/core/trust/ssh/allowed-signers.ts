@@ -62,7 +62,7 @@ export function parseAllowedSigners(text: string, options: AllowedSignersOptions
       const table = line.isAuthority ? authorities : signers;
       const id = key.blob.toString('base64');
       keys.set(id, key);
-      table.set(id, [...(table.get(id) ?? []), line]);
+      table.getOrInsert(id, []).push(line);
     } catch (error) {
       const problem = { place, message: error instanceof Refusal ? error.message : 'malformed line' };
       problems.push(problem);

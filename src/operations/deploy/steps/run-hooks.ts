@@ -55,7 +55,7 @@ export function createHooksStep(
   const summaries = new Map<string, string[]>();
   const report = (stack: string, state: HookState): void => {
     recordHook(stack, toHookRecord(state));
-    summaries.set(stack, [...(summaries.get(stack) ?? []), summarizeRun(state)]);
+    summaries.getOrInsert(stack, []).push(summarizeRun(state));
   };
   return {
     name: when === 'before' ? 'pre-hooks' : 'post-hooks',

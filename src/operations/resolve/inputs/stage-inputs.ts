@@ -257,7 +257,7 @@ class InputWalker {
       for (const include of listIncludes(document)) await this.#visitInclude(include, scope, ancestors);
       for (const name of Object.keys(asFields(services))) {
         const parts = await this.#listParts(document, name, scope, new Set());
-        this.#services.set(name, [...(this.#services.get(name) ?? []), ...parts]);
+        this.#services.getOrInsert(name, []).push(...parts);
         for (const parent of parts.slice(0, -1).reverse())
           this.#resolution.sources.addParent(name, parent.document, parent.name);
       }
