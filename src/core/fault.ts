@@ -561,6 +561,8 @@ export function asFault(error: unknown, fallback: FaultCode): Fault {
 }
 
 export function getErrorMessage(error: unknown): string {
+  // `await using` wraps the first error if the clean-up fails too.
+  if (error instanceof Error && 'suppressed' in error) return getErrorMessage(error.suppressed);
   return error instanceof Error ? error.message : String(error);
 }
 

@@ -17,7 +17,7 @@ export interface RouterOptions {
   /** Required with `settings.oidc`. */
   readonly identityProvider?: IdentityProvider;
   readonly dashboardDirectory: string;
-  /** Adds routes besides those of `MOUNTS`, behind the same checks. */
+  /** Adds routes besides the built-in ones, behind the same checks. */
   readonly mount?: (router: Router, context: ServerContext) => void;
 }
 
@@ -52,5 +52,3 @@ export function createRouter(context: ServerContext, access: Access, options: Ro
   mountDashboard(router, options.dashboardDirectory);
   return router;
 }
-
-/** Lists the routes. Below /api/ and for /metrics, the router first checks the caller, role, origin and limits. */

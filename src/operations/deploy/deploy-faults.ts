@@ -74,6 +74,6 @@ export function toDeployFault(error: unknown, isRehearsal = false): Fault {
   if (isRehearsal && error instanceof DeadlineError && error.step === 'converge')
     return new Fault('SETTLE_TIMEOUT', "a dependency or one-shot was not ready at the end of the stack's `timeout`");
   if (!(error instanceof JournalError && error.cause instanceof Fault)) return asFault(error, 'ENGINE_REFUSED');
-  const { code, data } = error.cause;
-  return new Fault(code, error.message, { data, cause: error });
+  const { code, message, data } = error.cause;
+  return new Fault(code, message, { data, cause: error });
 }
