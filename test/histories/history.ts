@@ -1,6 +1,6 @@
 // Generates the history of one seed with fast-check, runs it, and describes how it went.
 import { hash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Violation } from './judges/violation.ts';
 import { arbitraryNumbers, Choices } from './model/choices.ts';
 import { type Container, getService } from './system/engine.ts';
@@ -88,6 +88,7 @@ class StepCommand implements fc.AsyncCommand<Progress, Progress> {
 /** Returns the outcome of the seed's history, or that of the smallest one which breaks the same guarantee. */
 export async function runHistory(variant: Variant, options: HistoryOptions): Promise<Outcome> {
   let result: Outcome | undefined;
+  let thrown: unknown;
   const command = fc.oneof(
     ...variant.steps.map((step) => ({
       weight: step.weight,
@@ -95,7 +96,7 @@ export async function runHistory(variant: Variant, options: HistoryOptions): Pro
     })),
   );
   const commands = fc.commands<Progress, Progress, false>([command], { maxCommands: 2 * MIN_CANDIDATES, size: 'max' });
-  const property = fc.asyncProperty(arbitraryNumbers(101), commands, async (numbers, candidates) => {
+  const property = fc.property(arbitraryNumbers(101), commands, async (numbers, candidates) => {
     const isShrinking = result !== undefined;
     fc.pre(isShrinking || [...candidates].length >= MIN_CANDIDATES);
     const outcome = await runOnce(variant, options, new Choices(numbers), candidates);
@@ -103,14 +104,15 @@ export async function runHistory(variant: Variant, options: HistoryOptions): Pro
     result = outcome;
     return outcome.failure === null;
   });
-  const details = await fc.check(property, {
+  await fc.assert(property, {
     // fast-check's first numbers are alike for seeds that are close to each other.
     seed: hash('sha256', `${variant.salt} ${options.seed}`, 'buffer').readInt32BE(),
     numRuns: 1,
-    unbiased: true,
+    noDefaultPlugins: true,
+    plugins: [fc.unbiased(), () => ({ onAllRunsComplete: ({ errorInstance }) => void (thrown = errorInstance) })],
     endOnFailure: !options.shrinks,
   });
-  if (result === undefined) throw details.errorInstance;
+  if (result === undefined) throw thrown;
   if (!result.failure && result.steps.length <= variant.minLength)
     throw new Error(`the history has fewer than ${variant.minLength} steps`);
   return result;

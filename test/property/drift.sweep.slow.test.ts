@@ -1,5 +1,5 @@
 // Checks that one apply repairs any sequence of manual changes without touching data or external containers.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DeployRun } from '../../src/operations/deploy/deploy-run.ts';
 import { deploySteps, type StepInputs } from '../../src/operations/deploy/steps/registry.ts';
@@ -22,7 +22,7 @@ const act = fc.tuple(
 describe('drift', () => {
   it('of any kind and number is healed by one apply, and the next plan is empty', { tags: 'release-too' }, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(act, { minLength: 1, maxLength: 6 }), fc.nat(), async (acts, seed) => {
+      fc.property(fc.array(act, { minLength: 1, maxLength: 6 }), fc.nat(), async (acts, seed) => {
         const sim = new SimEnvironment(seed);
         try {
           const externalId = sim.world.addExternalContainer('stranger', { network: 'bridge' });

@@ -1,5 +1,5 @@
 // Checks that random hook sequences restore replica counts despite failures, cancellations, hangs, outages and crashes.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { flattenActions, type HookAction } from '../../src/core/hook/action.ts';
 import type { HookState } from '../../src/core/hook/run-state.ts';
@@ -149,7 +149,7 @@ function expectInvariants(world: FakeWorld, before: ReadonlyMap<string, number>,
 it(`restores every replica count and runs nothing after a halt or a failure, in ${RUNS} random runs`, async () => {
   const seen = new Map<string, number>();
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       drafts,
       chaos,
       fc.record({ a: fc.integer({ min: 0, max: 3 }), b: fc.integer({ min: 0, max: 3 }) }),

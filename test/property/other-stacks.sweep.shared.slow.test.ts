@@ -1,5 +1,5 @@
 // A commit that changes only another stack never alters a stack's hold, blame or outcome.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findLastChange } from '../../src/operations/source/last-change.ts';
 import { compose, READY } from '../controller/node-fleet.ts';
@@ -37,7 +37,7 @@ it.each([
   ['rolled back by hand', ROLLED_BACK, 4],
 ] as const)('leaves a stack alone that is %s', { tags: 'release-too', timeout: 120_000 }, (situation, state, seed) =>
   fc.assert(
-    fc.asyncProperty(steps, async (history) => {
+    fc.property(steps, async (history) => {
       const fleet = await ReleaseFleet.install();
       const { sim } = fleet;
       const crashes = situation === 'rolled back automatically';

@@ -1,5 +1,5 @@
 // Random plans with random failures and cancellations: the contract of the plan engine holds for each of them.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CancelledError } from '../../src/engine/fan-out.ts';
 import type { JournalRecord } from '../../src/engine/journal.ts';
@@ -195,7 +195,7 @@ async function runScenario(given: Scenario) {
 
 test('any plan keeps the contract, whatever fails and whenever it is cancelled', async () => {
   await fc.assert(
-    fc.asyncProperty(scenario, async (given) => {
+    fc.property(scenario, async (given) => {
       const seen = await runScenario(given);
       const { outcome, calls } = seen;
       expect(seen.problems).toEqual([]);

@@ -1,7 +1,7 @@
 // Making a value secret changes what is shown, and never what is decided.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { listMountProviders } from '../../src/core/diff/shared-mounts.ts';
 import { listUpdateWarnings, readUpdateConfig } from '../../src/core/diff/update-config.ts';
@@ -41,7 +41,7 @@ function resolve(secretValues: string[], service: object = SERVICE) {
   );
 }
 
-it('reads the same definition, whichever part of a value is secret', () => {
+it('reads the same definition, whichever part of a value is secret', async () => {
   const read = (desired) => {
     const [service] = desired.services;
     const paths = Object.keys(service.fields);
@@ -65,7 +65,7 @@ it('reads the same definition, whichever part of a value is secret', () => {
       fc.nat(20),
     )
     .map(([value, start, extra]) => value.slice(start % (value.length - 3)).slice(0, 4 + extra));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { minLength: 1 }), (secrets) => {
       const masked = resolve(secrets);
       expect(masked.services[0].fields).not.toEqual(plain.services[0].fields);
@@ -165,7 +165,7 @@ it.each(CHANGES)(
     });
     const known = { mount: 'FOLDER:/var/mount-point', hasData: true, isDown: false, isOldRecord: true };
     return fc.assert(
-      fc.asyncProperty(situation, fc.constantFrom('nextcloud-files', 'mount-point'), async (facts, secret) => {
+      fc.property(situation, fc.constantFrom('nextcloud-files', 'mount-point'), async (facts, secret) => {
         expect(await decide({ ...facts, change }, secret)).toEqual(
           await decide({ ...facts, change }, 'unrelated-value'),
         );

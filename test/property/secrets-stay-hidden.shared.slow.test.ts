@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { Redactor } from '../../src/adapters/process/redact.ts';
 import { createEnvSecretProvider } from '../../src/adapters/secrets/env.ts';
@@ -44,17 +44,17 @@ type Secrets = Readonly<Record<Source, string>>;
 const MARK = /Zq\d(?:vault|env|file|sops|store|dotenv|overlay|absolute)[a-z]*\d(?=x)/g;
 
 /** Each secret has a `$`, both quotes, a backslash and, unless it is in an env file, several lines. */
-function generateSecrets(version: number, seed: number): Secrets {
-  const entries = [...VARIABLES, ...FILES].map((source, index) => {
+async function generateSecrets(version: number, seed: number): Promise<Secrets> {
+  const entries = [...VARIABLES, ...FILES].map(async (source, index) => {
     const lineBreak = source === 'DOTENV' || source === 'ENV_FILE' ? ' ' : '\n';
     const required = ['$', '"', "'", '\\', lineBreak];
     const extra = fc.constantFrom('', '$$', '$X', '&', '<', '#', ': ', '%', 'ü', '`', '*', '|', '\\n');
     const arbitrary = fc.tuple(fc.shuffledSubarray(required, { minLength: 5 }), fc.array(extra, { minLength: 5 }));
-    const [[order, extras]] = fc.sample(arbitrary, { seed: seed * 1_000 + version * 20 + index, numRuns: 1 });
+    const [[order, extras]] = await fc.sample(arbitrary, { seed: seed * 1_000 + version * 20 + index, numRuns: 1 });
     const mark = (part: number): string => `Zq${version}${source.toLowerCase().replace('_', '')}${part}x`;
     return [source, order.map((text, part) => mark(part) + extras[part] + text).join('') + mark(5)];
   });
-  return Object.fromEntries(entries);
+  return Object.fromEntries(await Promise.all(entries));
 }
 
 const forEach = <T>(build: (text: string, name: string) => T): T[] =>
@@ -212,7 +212,7 @@ async function createHost(runtime: string) {
       (await sealSops({ login: password }, { recipients, format: 'json' })).text;
     await sim.deps.vault!.put('login', 'fleet', secrets.VAULT);
     // The options of a volume cannot change, so this secret is never rotated.
-    if (sim.source.head === null) await sim.deps.vault!.put('share', 'fleet', generateSecrets(0, SEED).VAULT);
+    if (sim.source.head === null) await sim.deps.vault!.put('share', 'fleet', (await generateSecrets(0, SEED)).VAULT);
     env['WINDLASS_SECRET_LOGIN'] = secrets.ENV;
     write('login', secrets.FILE);
     write('store', secrets.STORE);
@@ -289,7 +289,7 @@ it.each(['compose', 'swarm'])('shows and stores no secret of a %s stack', { time
   };
 
   for (const version of [1, 2]) {
-    const secrets = generateSecrets(version, SEED);
+    const secrets = await generateSecrets(version, SEED);
     await plant(secrets, `greeting-${version}`);
     await run('plan');
     startPrinting(secrets);
@@ -301,7 +301,7 @@ it.each(['compose', 'swarm'])('shows and stores no secret of a %s stack', { time
   const [archive] = JSON.parse((await run('backups', 'list', '-o', 'json')).out);
 
   // The third version fails under a controller, which also reports on a pull request.
-  const secrets = generateSecrets(3, SEED);
+  const secrets = await generateSecrets(3, SEED);
   await plant(secrets, 'greeting-3');
   startPrinting(secrets);
   sim.world.setBehaviour(IMAGE, { kind: 'unhealthy' });
@@ -323,7 +323,7 @@ it.each(['compose', 'swarm'])('shows and stores no secret of a %s stack', { time
   sim.world.setBehaviour(IMAGE, null);
 
   // A fourth version is pending, so that plans compare secrets.
-  await plant(generateSecrets(4, SEED), 'greeting-4');
+  await plant(await generateSecrets(4, SEED), 'greeting-4');
   const [hook] = sim.deps.store.runs({ stack: 'shop' }).flatMap(({ hooks = [] }) => hooks);
   const samples = {
     ...{ STACK: 'shop', SERVICE: 'web', 'SERVICE=N': 'web=1', PHASE: 'test', JOB: 'show', KEY: 'login' },

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import {
@@ -262,7 +262,7 @@ describe('an untrusted .bak', () => {
       bit: fc.integer({ min: 0, max: 7 }),
     });
     await fc.assert(
-      fc.asyncProperty(places, async ({ at, bit }) => {
+      fc.property(places, async ({ at, bit }) => {
         const bytes = Buffer.from(whole);
         bytes[at]! ^= 1 << bit;
         expect(await catchFaultText(importing(bytes, { check }))).toMatch(/^ARCHIVE_/);

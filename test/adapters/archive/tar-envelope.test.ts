@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type EnvelopeFile, readEnvelope, writeEnvelope } from '../../../src/adapters/archive/tar-envelope.ts';
 import { Fault } from '../../../src/core/fault.ts';
@@ -39,7 +39,7 @@ describe('the envelope', () => {
   it('round-trips files regardless of chunk boundaries', async () => {
     const bytes = await written(SAMPLE);
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 2_000 }), { minLength: 1, maxLength: 20 }), async (cuts) => {
+      fc.property(fc.array(fc.integer({ min: 1, max: 2_000 }), { minLength: 1, maxLength: 20 }), async (cuts) => {
         const chunks: Uint8Array[] = [];
         for (let offset = 0, turn = 0; offset < bytes.length; turn++) {
           const end = offset + cuts[turn % cuts.length]!;

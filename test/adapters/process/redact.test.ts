@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { REDACTED, Redactor } from '../../../src/adapters/process/redact.ts';
 
@@ -76,8 +76,8 @@ test('a text without secrets is returned as it is', () => {
   expect(new Redactor().redact('nothing here')).toBe('nothing here');
 });
 
-test('a secret is redacted regardless of the surrounding text', () => {
-  fc.assert(
+test('a secret is redacted regardless of the surrounding text', async () => {
+  await fc.assert(
     fc.property(fc.string({ minLength: 4, unit: 'grapheme' }), fc.string(), fc.string(), (value, before, after) => {
       const redactor = createRedactor(value);
       const shown = redactor.redact(`${before}${value}${after}`);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalText, measureJsonDepth } from '../../../src/core/archive/canonical-json.ts';
 
@@ -30,8 +30,8 @@ describe('canonical JSON', () => {
     expect(() => canonicalText(value)).toThrow();
   });
 
-  it('round-trips values and encodes them deterministically', () => {
-    fc.assert(
+  it('round-trips values and encodes them deterministically', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 5 }), (value) => {
         let text: string;
         try {

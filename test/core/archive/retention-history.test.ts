@@ -1,5 +1,5 @@
 // Prunes after every backup of generated histories, and compares what is left with the promises of retention.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decideRetention, type RetentionCandidate, type RetentionPolicy } from '../../../src/core/archive/retention.ts';
 
@@ -47,7 +47,7 @@ const toPlain = (archives: Archives): Archives =>
   archives.map((archive) => ({ ...archive, reason: null, isPartial: false }));
 const toDay = ({ madeAtMs }: RetentionCandidate): string => new Date(madeAtMs).toISOString().slice(0, 10);
 
-it('keeps the last ten backups before updates and the first of each day for seven days, also of the whole ones', () => {
+it('keeps the last ten backups before updates and the first of each day for seven days, also of the whole ones', async () => {
   const check = (history: Archives, keep: RetentionPolicy): void => {
     const nowMs = history.at(-1)!.madeAtMs;
     const stored = toIds(replay(history, keep));
@@ -60,41 +60,41 @@ it('keeps the last ten backups before updates and the first of each day for seve
       }
     }
   };
-  fc.assert(fc.property(histories, policies, check), RUNS);
+  await fc.assert(fc.property(histories, policies, check), RUNS);
 });
 
-it('keeps all that `keep` would without the rules for updates and partial archives', () => {
+it('keeps all that `keep` would without the rules for updates and partial archives', async () => {
   const check = (history: Archives, keep: RetentionPolicy): void => {
     expect(toIds(replay(history, keep))).toEqual(expect.arrayContaining(toIds(replay(toPlain(history), keep))));
   };
-  fc.assert(fc.property(histories, policies, check), RUNS);
+  await fc.assert(fc.property(histories, policies, check), RUNS);
 });
 
-it('lets no partial archive displace a whole one', () => {
+it('lets no partial archive displace a whole one', async () => {
   const check = (history: Archives, keep: RetentionPolicy): void => {
     const whole = history.filter(({ isPartial }) => !isPartial);
     const expected = prune(replay(whole, keep), keep, history.at(-1)!.madeAtMs);
     expect(toIds(replay(history, keep))).toEqual(expect.arrayContaining(toIds(expected)));
   };
-  fc.assert(fc.property(histories, policies, check), RUNS);
+  await fc.assert(fc.property(histories, policies, check), RUNS);
 });
 
-it('removes nothing in a second prune, or without `keep`', () => {
+it('removes nothing in a second prune, or without `keep`', async () => {
   const check = (history: Archives, keep: RetentionPolicy): void => {
     const stored = replay(history, keep);
     expect(prune(stored, keep, history.at(-1)!.madeAtMs)).toEqual(stored);
     expect(prune(history, null, START_MS + 1_000 * DAY_MS)).toEqual(history);
   };
-  fc.assert(fc.property(histories, policies, check), RUNS);
+  await fc.assert(fc.property(histories, policies, check), RUNS);
 });
 
-it('leaves the backups before updates to `keep` after seven days', () => {
+it('leaves the backups before updates to `keep` after seven days', async () => {
   const check = (history: Archives, keep: RetentionPolicy): void => {
     const own = history.filter(({ reason, isPartial }) => reason !== 'client-update' && !isPartial);
     const nowMs = history.at(-1)!.madeAtMs + 7 * DAY_MS;
     expect(toIds(prune(own, keep, nowMs))).toEqual(toIds(prune(toPlain(own), keep, nowMs)));
   };
-  fc.assert(fc.property(histories, policies, check), RUNS);
+  await fc.assert(fc.property(histories, policies, check), RUNS);
 });
 
 const createSeries = (name: string, length: number, fromMs: number, facts: Partial<RetentionCandidate>): Archives =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decideRetention, type RetentionCandidate, type RetentionPolicy } from '../../../src/core/archive/retention.ts';
 
@@ -119,7 +119,7 @@ describe('retention', () => {
     ]);
   });
 
-  it('returns one decision per archive, regardless of input order', () => {
+  it('returns one decision per archive, regardless of input order', async () => {
     const archive = fc.record({
       id: fc.uuid(),
       madeAtMs: fc.integer({ min: 0, max: NOW }),
@@ -128,7 +128,7 @@ describe('retention', () => {
     });
     const count = fc.integer({ min: 0, max: 4 });
     const keeps = fc.record({ last: count, daily: count, weekly: count, monthly: count });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uniqueArray(archive, { selector: (candidate) => candidate.id, maxLength: 30 }),
         keeps,
@@ -148,11 +148,11 @@ describe('retention', () => {
     );
   });
 
-  it('expires nothing from an incomplete listing that it would keep from the whole', () => {
+  it('expires nothing from an incomplete listing that it would keep from the whole', async () => {
     const keep = { last: 2, daily: 5, weekly: 3, monthly: 2 };
     const archives = days(70);
     const whole = kept(archives, keep);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.subarray(archives), (listed) => {
         const owed = listed.map(({ id }) => id).filter((id) => whole.includes(id));
         expect(kept(listed, keep)).toEqual(expect.arrayContaining(owed));

@@ -1,5 +1,5 @@
 // Tests the numeric fields of tar headers, and the rules for paths against a definition by segments.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findFileError } from '../../../src/core/archive/manifest.ts';
 import { checkArchivePath } from '../../../src/core/archive/safe-path.ts';
@@ -20,9 +20,9 @@ it.each(['008\0', '6 4\0', '\x00644', '6\x004\0', '-64\0', '\xff\xff'])('rejects
   expect(() => read(field)).toThrow('invalid numeric field'),
 );
 
-it('judges a path by its segments', () => {
+it('judges a path by its segments', async () => {
   const segment = fc.constantFrom('', '.', '..', '...', '..\n', '\n', '.a', 'a..', 'a'.repeat(255), 'é'.repeat(128));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(segment, { minLength: 1, maxLength: 4 }), (segments) => {
       const path = segments.join('/');
       const names = segments.filter((name) => name !== '' && name !== '.');

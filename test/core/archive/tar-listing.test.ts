@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   normalizeEntryName,
@@ -98,10 +98,10 @@ describe('a tar listing', () => {
     });
   });
 
-  it('does not depend on chunk boundaries', () => {
+  it('does not depend on chunk boundaries', async () => {
     const tar = buildTar(TREE);
     const whole = list(tar);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 1500 }), { minLength: 1, maxLength: 20 }), (pieces) => {
         expect(list(tar, pieces)).toEqual(whole);
       }),
@@ -155,9 +155,9 @@ describe('a tar listing', () => {
     expect(second?.fingerprint?.portable).not.toBe(first?.fingerprint?.portable);
   });
 
-  it('gives sparse and non-sparse copies the same fingerprint', () => {
+  it('gives sparse and non-sparse copies the same fingerprint', async () => {
     const fingerprint = (entry: TarEntrySpec) => list(buildTar([entry])).summary.fingerprint;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(20_000), fc.integer({ min: 1, max: 9_000 })), { maxLength: 5 }),
         fc.nat(20_000),

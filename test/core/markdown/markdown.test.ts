@@ -1,5 +1,5 @@
 // Untrusted text in Markdown: nothing that a forge interprets may end up outside code.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { code, codeBlock, limitSize, table, text } from '../../../src/core/markdown/markdown.ts';
 
@@ -19,9 +19,9 @@ describe('Markdown', () => {
     expect(text(input)).toBe(expected);
   });
 
-  it('leaves no markup outside code spans', () => {
+  it('leaves no markup outside code spans', async () => {
     const unit = fc.constantFrom(...'`` \n\r\\@#!<>[]()*_~$%&|/:.-aZ1\u202e\u2028');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, maxLength: 30 }), (input) => {
         expect(withoutSpans(text(input))).toMatch(/^[aZ1 ().:-]*$/);
         expect(withoutSpans(code(input))).toBe('');

@@ -1,5 +1,5 @@
 // The texts that receivers get: quoted text has no effect, and everything fits the limits of the services.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { buildDiscordMessage, buildSlackMessage } from '../../../src/core/notify/chat-message.ts';
 import type { Notification } from '../../../src/core/notify/notification.ts';
@@ -32,8 +32,8 @@ describe('chat messages', () => {
   it.each([
     ['Slack', slack, 3_900, /[<>]/],
     ['Discord', discord, 2_000, /<@[&!]?\w/],
-  ])('lets no quoted text mention, link or format in %s', (_, format, limit, control) => {
-    fc.assert(
+  ])('lets no quoted text mention, link or format in %s', async (_, format, limit, control) => {
+    await fc.assert(
       fc.property(quoted, quoted, (title, message) => {
         const text = format({ title, message });
         expect(text.length).toBeLessThanOrEqual(limit);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { findCycleThrough, formatCycle, sortIntoLayers } from '../../../src/core/plan/layers.ts';
 
@@ -27,9 +27,9 @@ describe('layers', () => {
     ]);
   });
 
-  it('contain every name once and after its providers, for any graph', () => {
+  it('contain every name once and after its providers, for any graph', async () => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.subarray(names), { minLength: names.length, maxLength: names.length }), (providers) => {
         const edges = new Map(names.map((name, index) => [name, providers[index] ?? []]));
         const { layers, cycles } = sortIntoLayers(edges);

@@ -1,5 +1,5 @@
 // Golden values are labels that Compose 2.40.3 wrote on a real engine, or what its `config --hash` printed.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { hashProject, hashWithIds } from '../../../src/core/render/config-hash.ts';
 import { parseRawJson, stringifyRawJson, toJs } from '../../../src/core/render/raw-json.ts';
@@ -123,8 +123,8 @@ describe('hashes', () => {
 });
 
 describe('raw JSON', () => {
-  test('parses like JSON.parse and writes back the original text', () => {
-    fc.assert(
+  test('parses like JSON.parse and writes back the original text', async () => {
+    await fc.assert(
       fc.property(fc.json({ maxDepth: 6 }), (text) => {
         const raw = parseRawJson(text);
         expect(toJs(raw)).toEqual(JSON.parse(text));

@@ -1,5 +1,5 @@
 // Tests the request lifecycle: terminal states are final, and only a claimed request can run.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   isReachable,
@@ -112,8 +112,8 @@ describe('the chart', () => {
     expect(() => nextRequestState('constructor' as RequestState, 'VERIFY')).toThrow(/unknown .* constructor/);
   });
 
-  it('is claimed at most once for any event sequence', () => {
-    fc.assert(
+  it('is claimed at most once for any event sequence', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...REQUEST_EVENTS), { maxLength: 40 }), (events) => {
         let state: RequestState = 'observed';
         let claims = 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { editYaml } from '../../../src/core/spec/edit-yaml.ts';
@@ -30,7 +30,7 @@ describe('editYaml', () => {
     expect(() => set(text, 'a.b', 1)).toThrow(expect.objectContaining({ code: 'EDIT_REFUSED' }));
   });
 
-  it('sets any value in any layout', () => {
+  it('sets any value in any layout', async () => {
     const key = fc.constantFrom('a', 'b', 'c');
     const scalar = fc.oneof(fc.string(), fc.nat(), fc.constantFrom(null, 'one\ntwo\n'));
     const mapOf = <T>(item: fc.Arbitrary<T>) => fc.dictionary(key, item, { noNullPrototype: true });
@@ -40,7 +40,7 @@ describe('editYaml', () => {
       indentSeq: fc.boolean(),
       collectionStyle: fc.constantFrom('any', 'flow'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(mapOf(mapOf(anyValue)), anyValue, layout, (document, value, options) => {
         const edited = set(stringify(document, options), 'a.b', value);
         expect(parse(edited)).toEqual({ ...document, a: { ...document['a'], b: value } });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { KINDS, type Kind } from '../../../src/core/spec/kinds/registry.ts';
 import { checkText } from '../../../src/core/spec/validate/check-document.ts';
@@ -56,8 +56,8 @@ const value = fc.letrec((tie) => ({
   ),
 })).any;
 
-it('any document yields a value or diagnostics with positions', () => {
-  fc.assert(
+it('any document yields a value or diagnostics with positions', async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(...kinds), fc.dictionary(word, value, { maxKeys: 5 }), (kind, body) => {
       const text = JSON.stringify({ apiVersion: 'windlass/v1', kind, ...body });
       const checked = checkText(kind, 'x.yaml', text);
@@ -68,8 +68,8 @@ it('any document yields a value or diagnostics with positions', () => {
   );
 });
 
-it('no text makes the validator or the loader throw', () => {
-  fc.assert(
+it('no text makes the validator or the loader throw', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'ab: -\n[]{},&*!|>\'"#?%@`\t\\<'), maxLength: 80 }), (text) => {
       expect(checkText('Stack', 'x.yaml', text).diagnostics).not.toEqual([]);
       const { fleet } = loadFiles({ 'a/compose.yaml': text, 'stacks/b.yaml': text, 'a/.env': text });
@@ -79,7 +79,7 @@ it('no text makes the validator or the loader throw', () => {
   );
 });
 
-it('every project of any repository is either loaded or reported', () => {
+it('every project of any repository is either loaded or reported', async () => {
   const folder = fc.constantFrom('a', 'b', 'stacks/c', 'services/d', 'apps/e');
   const content = fc.oneof(
     value.map((data): Content => JSON.stringify(data)),
@@ -92,7 +92,7 @@ it('every project of any repository is either loaded or reported', () => {
       { refused: 'too-large' },
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(folder, { minLength: 1 }),
       fc.array(content, { minLength: 10, maxLength: 10 }),

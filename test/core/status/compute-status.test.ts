@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FAULTS, type FaultCode } from '../../../src/core/fault.ts';
 import { type ComputedStatus, computeStatus } from '../../../src/core/status/compute-status.ts';
@@ -591,9 +591,9 @@ describe('any sequence of outcomes', () => {
     verified: fc.constantFrom<StatusInput['verified']>({ kind: 'disabled' }, { kind: 'ok' }, refusal),
   });
 
-  it('gives six conditions, is Ready only when converged and healthy, and is idempotent', () => {
+  it('gives six conditions, is Ready only when converged and healthy, and is idempotent', async () => {
     const reached = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyStep, { minLength: 1, maxLength: 8 }), (steps) => {
         let previous: readonly Condition[] = [];
         steps.forEach((step, index) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkDeployWindows, type DeployWindow, validateWindow } from '../../../src/core/status/deploy-window.ts';
 
@@ -58,14 +58,14 @@ describe('a window', () => {
     expect(describeState(both, '2026-06-02T00:00:00Z')).toBe('2026-06-02T12:00:00Z');
   });
 
-  it('is open at the reported next opening, and closed just before it', () => {
+  it('is open at the reported next opening, and closed just before it', async () => {
     const anyWindow = fc.record({
       allow: fc.constantFrom('0 22 * * *', '*/7 3 * * *', '30 2 * * 0', '15 1,13 1 * *'),
       durationMs: fc.integer({ min: 1_000, max: 30 * HOUR }),
       timezone: fc.constantFrom('Europe/Berlin', 'America/New_York', 'Australia/Lord_Howe', 'UTC'),
     });
     const anyInstant = fc.integer({ min: Date.UTC(2026, 0), max: Date.UTC(2027, 0) });
-    fc.assert(
+    await fc.assert(
       fc.property(anyWindow, anyInstant, (candidate, atMs) => {
         const { open, nextOpenMs } = checkDeployWindows([candidate], atMs);
         if (open || nextOpenMs === null) return;

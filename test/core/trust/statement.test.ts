@@ -1,5 +1,5 @@
 // Tests the format and position of statement trailers, and signer verification.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { AUTHORISATION_CODES, getTrustHelp } from '../../../src/core/trust/authorisation-codes.ts';
 import type { PolicyVersion } from '../../../src/core/trust/policy/policy-file.ts';
@@ -170,9 +170,9 @@ Windlass-Nonce: ${'c'.repeat(32)}
       expect(() => formatStatement({ ...claims, title: 'Approve', ...overrides }), JSON.stringify(overrides)).toThrow();
   });
 
-  it('is accepted only with each trailer exactly once', () => {
+  it('is accepted only with each trailer exactly once', async () => {
     const line = fc.constantFrom(...message.split('\n'), '', 'Signed-off-by: x', '> Windlass-Type: reject', ' ');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(line, { maxLength: 16 }), (lines) => {
         const parsed = parseTrailers(Buffer.from(`${lines.join('\n')}\n`));
         if (parsed.kind === 'claims')
@@ -297,7 +297,7 @@ describe('an object', () => {
     });
     const genuine = Buffer.from(anna().bytes);
     await fc.assert(
-      fc.asyncProperty(fc.nat(genuine.length - 1), fc.nat(255), async (offset, byte) => {
+      fc.property(fc.nat(genuine.length - 1), fc.nat(255), async (offset, byte) => {
         const bytes = Buffer.from(genuine);
         if (bytes[offset] === byte) return;
         bytes[offset] = byte;

@@ -1,5 +1,5 @@
 // Turns numbers from fast-check into choices. A step chooses when it runs, among what the project has at that time.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const RANGE = 10_000;
 

@@ -2,7 +2,7 @@
 // A passing trouble is judged as soon as it has ended.
 import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { arbitraryNumbers, Choices } from '../model/choices.ts';
 import { StoreJudge } from './judge.ts';
 import { MISHAPS, type Mishap } from './mishaps.ts';
@@ -49,8 +49,12 @@ async function giveUpLosses(world: StoreWorld, note: (text: string) => void): Pr
 
 /** Prints the history as it goes, and returns its faults. It goes on after a fault, so that one run can find several. */
 export async function runStoreHistory(seed: number, kind: HistoryKind): Promise<string[]> {
-  const parameters = { seed: hash('sha256', `store ${seed}`, 'buffer').readInt32BE(), numRuns: 1, unbiased: true };
-  const choices = new Choices(fc.sample(arbitraryNumbers(499), parameters)[0]!);
+  const parameters = {
+    seed: hash('sha256', `store ${seed}`, 'buffer').readInt32BE(),
+    numRuns: 1,
+    plugins: [fc.unbiased()],
+  };
+  const choices = new Choices((await fc.sample(arbitraryNumbers(499), parameters))[0]!);
   const world = new StoreWorld(SETUPS[kind === 'troubles' ? seed % SETUPS.length : 0]!);
   const judge = new StoreJudge(world);
   const faults: string[] = [];

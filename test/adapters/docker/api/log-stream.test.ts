@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BoundedLineSplitter, FrameReader, TtyReader } from '../../../../src/adapters/docker/api/log-stream.ts';
 
@@ -18,8 +18,8 @@ const splitAt = (bytes: Buffer, cuts: readonly number[]): Buffer[] => {
 };
 
 describe('lines', () => {
-  test('do not depend on chunk boundaries', () => {
-    fc.assert(
+  test('do not depend on chunk boundaries', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat()), (cuts) => {
         const splitter = new BoundedLineSplitter();
         const lines = splitAt(Buffer.from('one\r\nzwölf\n\nlast'), cuts).flatMap((piece) => splitter.push(piece));
@@ -38,7 +38,7 @@ describe('lines', () => {
     expect(splitter.flush()).toEqual([]);
   });
 
-  test('are demultiplexed regardless of frame and chunk boundaries', () => {
+  test('are demultiplexed regardless of frame and chunk boundaries', async () => {
     const bytes = Buffer.concat([
       frame(1, 'ou'),
       frame(2, 'err\nmo'),
@@ -46,7 +46,7 @@ describe('lines', () => {
       frame(2, 're\n'),
       frame(1, 'tail'),
     ]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat()), (cuts) => {
         const reader = new FrameReader();
         const lines = splitAt(bytes, cuts).flatMap((piece) => reader.push(piece));

@@ -1,5 +1,5 @@
 // Checks with random statements that a request is ready only with enough valid approvals and no rejection.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { PolicyVersion } from '../../../../src/core/trust/policy/policy-file.ts';
 import { evaluateRequest } from '../../../../src/core/trust/request/evaluate-request.ts';
@@ -104,7 +104,7 @@ const verifyDraws = (draws: readonly Draw[]) =>
 describe('any combination of statements', () => {
   it('is never ready without an approver', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(draw(['anna', 'dora', 'mallory', 'emil']), { maxLength: 8 }), async (draws) => {
+      fc.property(fc.array(draw(['anna', 'dora', 'mallory', 'emil']), { maxLength: 8 }), async (draws) => {
         expect(evaluate(await verifyDraws(draws)).state).not.toBe('ready');
       }),
       { numRuns: 150 },
@@ -113,7 +113,7 @@ describe('any combination of statements', () => {
 
   it('is never ready with only one approver', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(draw(['anna', 'dora', 'mallory', 'bert']), { maxLength: 8 }), async (draws) => {
+      fc.property(fc.array(draw(['anna', 'dora', 'mallory', 'bert']), { maxLength: 8 }), async (draws) => {
         expect(evaluate(await verifyDraws(draws)).state).not.toBe('ready');
       }),
       { numRuns: 150 },
@@ -123,7 +123,7 @@ describe('any combination of statements', () => {
   it('is ready only with a valid request, two valid approvals and no rejection', async () => {
     let ready = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         // Start from an occasionally flawed but complete request, so that every run has ready cases.
         fc
           .tuple(
@@ -175,9 +175,9 @@ describe('any combination of statements', () => {
 
   it('gives the same result in any order', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(draw(['anna', 'bert', 'cleo', 'dora', 'mallory']), { maxLength: 8 }),
-        fc.infiniteStream(fc.nat()),
+        fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
         async (draws, noise) => {
           const statements = await verifyDraws(draws);
           const shuffled = statements
@@ -209,7 +209,7 @@ describe('any combination of statements', () => {
   });
 });
 
-it('malformed statement readings never make a request ready', () => {
+it('malformed statement readings never make a request ready', async () => {
   const statement = fc.record(
     {
       type: fc.constantFrom('request', 'approve', 'reject', 'withdraw', 'policy', 'force'),
@@ -243,7 +243,7 @@ it('malformed statement readings never make a request ready', () => {
     firstSeenMs: fc.oneof(fc.constant(NOW - HOUR), fc.constant(null), fc.double()),
     isAfterBeginning: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(seen, { maxLength: 8 }), (statements) => {
       // None of them names the policy in effect, so none can count.
       const evaluation = evaluate(statements as unknown as readonly SeenStatement[]);

@@ -1,7 +1,7 @@
 // Checks that verification neither throws nor accepts unsigned bytes when objects or trust roots are randomly
 // corrupted.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createRawObjectSource } from '../../../../src/adapters/git/objects/raw-objects.ts';
 import { readGitObject } from '../../../../src/core/trust/signature/git-object.ts';
@@ -82,7 +82,7 @@ function apply(
 describe('random damage', () => {
   it('never accepts bytes that were not signed, and never throws', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(3), damages, fc.boolean(), async (which, hits, strict) => {
+      fc.property(fc.nat(3), damages, fc.boolean(), async (which, hits, strict) => {
         const { type, bytes, payload } = samples[which]!;
         const corrupted = apply(bytes, hits);
         const verification = await verifyObjectSignature(
@@ -106,7 +106,7 @@ describe('random damage', () => {
     const { type, bytes } = samples[2]!;
     const object = { oid: objectId(type, bytes), type, bytes };
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom('keyring', 'revoked', 'signers'), damages, async (what, hits) => {
+      fc.property(fc.constantFrom('keyring', 'revoked', 'signers'), damages, async (what, hits) => {
         const corrupted = await parseTrustRoots({
           allowedSigners: what === 'signers' ? apply(Buffer.from(signers), hits).toString() : signers,
           keyring: what === 'keyring' ? apply(keyring, hits) : keyring,
@@ -122,7 +122,7 @@ describe('random damage', () => {
   it('refuses arbitrary bytes and values', async () => {
     const types = fc.constantFrom('commit', 'tag', 'blob', '');
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 300 }), types, async (bytes, type) => {
+      fc.property(fc.uint8Array({ maxLength: 300 }), types, async (bytes, type) => {
         const oid = objectId(type, Buffer.from(bytes));
         expect((await verifyObjectSignature({ oid, type, bytes }, roots, AT)).verdict).toBe('invalid');
       }),
@@ -139,7 +139,7 @@ describe('random damage', () => {
 
   it('never attributes a corrupted signature to another principal', async () => {
     await fc.assert(
-      fc.asyncProperty(damages, async (hits) => {
+      fc.property(damages, async (hits) => {
         const payload = commitPayload();
         const bytes = insertSignature(payload, apply(Buffer.from(handSign(alice, payload)), hits).toString('latin1'));
         const verification = await verifyObjectSignature(
