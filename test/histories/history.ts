@@ -104,12 +104,15 @@ export async function runHistory(variant: Variant, options: HistoryOptions): Pro
     result = outcome;
     return outcome.failure === null;
   });
+  const keepError = ({ errorInstance }: { readonly errorInstance: unknown }): void => {
+    thrown = errorInstance;
+  };
   await fc.assert(property, {
     // fast-check's first numbers are alike for seeds that are close to each other.
     seed: hash('sha256', `${variant.salt} ${options.seed}`, 'buffer').readInt32BE(),
     numRuns: 1,
     noDefaultPlugins: true,
-    plugins: [fc.unbiased(), () => ({ onAllRunsComplete: ({ errorInstance }) => void (thrown = errorInstance) })],
+    plugins: [fc.unbiased(), () => ({ onAllRunsComplete: keepError })],
     endOnFailure: !options.shrinks,
   });
   if (result === undefined) throw thrown;

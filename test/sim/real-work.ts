@@ -49,6 +49,18 @@ function watchCompression(work: Work): void {
       done(...result);
     });
   };
+  // A call such as `gzip(buffer, callback)` bypasses the stream, and stores its callback in this field.
+  Object.defineProperty(base, 'cb', {
+    set(callback: (...result: unknown[]) => void) {
+      const isRunning = () => true;
+      work.add(isRunning);
+      const value = (...result: unknown[]): void => {
+        work.delete(isRunning);
+        callback(...result);
+      };
+      Object.defineProperty(this, 'cb', { value, writable: true });
+    },
+  });
 }
 
 function watchPrograms(work: Work): void {

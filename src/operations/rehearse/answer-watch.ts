@@ -13,8 +13,8 @@ import { listNewErrors, readLoggedErrors, withServiceLog } from '../ask/service-
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { CopyOptions } from '../restore/drill/copies.ts';
+import type { ReadinessWatch } from '../restore/drill/readiness.ts';
 import type { FailedUpdate } from './failed-migration.ts';
-import type { ReadinessWatch } from './readiness.ts';
 
 type Answers = readonly ServiceAnswer[];
 type OldVersion = Awaited<ReturnType<typeof askOldVersion>>;

@@ -37,6 +37,7 @@ import {
   testCopy,
   toCopyName,
 } from '../restore/drill/copies.ts';
+import type { ReadinessWatch } from '../restore/drill/readiness.ts';
 import { acceptBrokenCopy, listLeftOut, startCopy } from '../restore/drill/sidecars.ts';
 import { askNewVersion, askOldVersion } from './answer-watch.ts';
 import type { CopyContexts } from './copy-commit.ts';
@@ -53,7 +54,6 @@ import { createRehearsalVault } from './live-secrets.ts';
 import { compareData, hasOnlyEmptyArchives, hasOnlyEmptyDatabases } from './missing-data.ts';
 import { countWithoutUpdate } from './old-version-rows.ts';
 import { chooseOwnArchive, describePurpose, hasPendingChange, type RehearsalSubject } from './plan-update.ts';
-import type { ReadinessWatch } from './readiness.ts';
 import { readRefusedLogins } from './refused-logins.ts';
 import { TableWatch } from './table-watch.ts';
 import { followVolumes, planCopyUpdate, updateCopy } from './update-copy.ts';

@@ -16,7 +16,6 @@ import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext, Readiness } from '../../context.ts';
 import { withStackAccess } from '../../guards/with-stack-run.ts';
 import { findNeighbours } from '../../links/neighbours.ts';
-import { ReadinessWatch } from '../../rehearse/readiness.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import {
   archiveStatelessNeighbours,
@@ -30,6 +29,7 @@ import {
 } from '../drill/copies.ts';
 import { findRecoveryArchive } from '../drill/drill.ts';
 import { toOpenLease } from '../drill/drill-lease.ts';
+import { ReadinessWatch } from '../drill/readiness.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { type ArchiveChoice, chooseArchives } from './choose-archives.ts';
 import { type DatabaseClient, listDatabaseClients } from './database-clients.ts';

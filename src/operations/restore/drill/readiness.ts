@@ -1,18 +1,18 @@
 // Lets the stages before a rehearsal's update go on once their services are seen to be ready. Those stages run versions
 // that have already settled on the live stack, so only the update has to wait out the settle time. An opened backup
 // goes on in the same way.
-import { listDatabases } from '../../core/databases/declared.ts';
-import { listProjectContainers } from '../../core/diff/containers.ts';
-import { ignoreFault } from '../../core/fault.ts';
-import type { ObservedContainer } from '../../core/state/observed.ts';
-import type { Health } from '../../core/status/health.ts';
-import { readHealthTimes } from '../../core/status/health-times.ts';
-import { FIRST_RANDOM_PORT, findLiveStack } from '../ask/first-answers.ts';
-import type { AskedStack } from '../ask/service-client.ts';
-import type { OperationContext, Readiness } from '../context.ts';
-import { findServer } from '../databases/find-server.ts';
-import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { listRunningContainers } from '../runtime/running-containers.ts';
+import { listDatabases } from '../../../core/databases/declared.ts';
+import { listProjectContainers } from '../../../core/diff/containers.ts';
+import { ignoreFault } from '../../../core/fault.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import type { Health } from '../../../core/status/health.ts';
+import { readHealthTimes } from '../../../core/status/health-times.ts';
+import { FIRST_RANDOM_PORT, findLiveStack } from '../../ask/first-answers.ts';
+import type { AskedStack } from '../../ask/service-client.ts';
+import type { OperationContext, Readiness } from '../../context.ts';
+import { findServer } from '../../databases/find-server.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { listRunningContainers } from '../../runtime/running-containers.ts';
 
 /** Looking for readiness may start helper containers, which would take about as long as this settle time. */
 const SHORT_SETTLE_MS = 2_000;
