@@ -10,7 +10,7 @@ export async function bundleDashboard() {
   // Vite bundles React's development build under any other value, such as the one that a test runner sets.
   process.env.NODE_ENV = 'production';
   const { build } = await import('vite');
-  await build({ configFile: path.join(source, 'vite.config.ts'), configLoader: 'runner' });
+  await build({ configFile: path.join(source, 'vite.config.ts'), configLoader: 'native' });
 }
 
 /** The dashboard also bundles functions of src/core. */
