@@ -538,6 +538,7 @@ describe('the stacks that have no page to ask for', () => {
   it('are found without a relay, and with one run of Compose for each stack', async () => {
     for (const name of ['blog', 'shop', 'wiki']) await deploy(['data:/data'], undefined, undefined, name);
     const open = vi.spyOn(world.sim.deps.relay, 'open');
+    world.sim.deps.state.recentComposeOutputs.clear();
     const resolve = vi.spyOn(world.sim.deps.engine, 'resolve');
     expect((await protect()).unasked).toHaveLength(3);
     expect(open).not.toHaveBeenCalled();

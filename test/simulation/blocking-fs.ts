@@ -39,6 +39,10 @@ export async function opendir(path: string) {
 export async function open(path: string, flags: string | number = 'r', mode?: number) {
   const fd = fs.openSync(path, flags, mode);
   let isOpen = true;
+  async function close() {
+    if (isOpen) fs.closeSync(fd);
+    isOpen = false;
+  }
   return {
     fd,
     chmod: async (newMode: number) => fs.fchmodSync(fd, newMode),
@@ -59,9 +63,7 @@ export async function open(path: string, flags: string | number = 'r', mode?: nu
       const buffer = Buffer.alloc(Math.min(fs.fstatSync(fd).size, end + 1) - start);
       yield buffer.subarray(0, fs.readSync(fd, buffer, 0, buffer.length, start));
     },
-    async close() {
-      if (isOpen) fs.closeSync(fd);
-      isOpen = false;
-    },
+    close,
+    [Symbol.asyncDispose]: close,
   };
 }
