@@ -6,6 +6,7 @@ import { decodeUtf8 } from '../../core/trust/policy/policy-file.ts';
 import { parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { Clone, FileChange } from '../../ports/clone.ts';
+import type { StackSummary } from '../stacks/status.ts';
 import { type ControllerInventory, listKnownStacks } from './known-archives.ts';
 
 /** The files that can make a folder a stack, or give it another name. */
@@ -99,3 +100,10 @@ async function isRequestTarget(clone: Clone, history: readonly FileChange[], sta
   }
   return false;
 }
+
+/** Returns a commit of the repository that these stacks come from. A restored stack runs a revision that git does not have. */
+export const findDeployedCommit = (stacks: readonly StackSummary[]): string | undefined =>
+  stacks.flatMap(({ revision, restoredVersions }) => {
+    const restored = revision && restoredVersions?.[revision];
+    return (restored ? restored.commit : revision) ?? [];
+  })[0];

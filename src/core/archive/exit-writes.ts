@@ -22,7 +22,7 @@ export const MAX_DATA_PATHS = 2_000;
 
 /** Journals, logs, locks and pid files. A numbered `.log` file holds the records of LevelDB, RocksDB or Kafka. */
 const BOOKKEEPING =
-  /(?:^|[/._-])(?:journal|shm|lock|lck|lockfile|pid|log)$|\.log(?:\.\d+|\.old)?(?:\.gz)?$|(?:^|\/)(?:logs?|locks?|pids?)\/|(?:^|\/)LOG\.old[.\d]*$/i;
+  /(?:^|[/._-])(?:journal|shm|lock|lck|lockfile|pid|log)$|\.log(?:\.\d+|\.old)?(?:\.gz)?$|(?:^|\/)(?:logs?|locks?|pids?)\/|(?:^|\/)(?:LOG\.old[.\d]*|lock\.mdb)$/i;
 const RECORD_LOG = /(?:^|\/)\d{6,}\.log$/;
 const FILE_LOG = /[-.]wal$/;
 /** The logs of PostgreSQL, MySQL and MariaDB, MongoDB and etcd. The first group is the server's folder. */

@@ -55,6 +55,7 @@ describe.concurrent('the comparison across a stop', () => {
       'rm a.pid LOCK; date | tee a.log logs/b a-journal',
       [],
     ],
+    ['the lock file of LMDB', 'true', 'date | tee dir/lock.mdb dir/data.mdb', ['dir/data.mdb']],
     ['the records of LevelDB', 'true', 'echo x >000003.log', ['000003.log']],
     ['a checkpoint', WAL, 'echo y >app.db; rm app.db-wal', []],
     ['a checkpoint that empties its log', WAL, 'echo y >app.db; : >app.db-wal', []],

@@ -2,6 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { App } from '../../../src/app/app.ts';
+import { findDeployedCommit } from '../../../src/app/clone/known-stacks.ts';
 import type { CommandContext } from '../../../src/cli/command.ts';
 import { knowsRequest } from '../../../src/cli/commands/requests/read-account.ts';
 import { buildAccount } from '../../../src/core/request/account.ts';
@@ -104,6 +105,14 @@ it('names no commit that the repository lacks', async () => {
   const { world, archive, backUp, readAccount } = await deployPlugged();
   await execute(world, await planWork(world, { archive, safety: 'none' }));
   expect((await readAccount({ archive: await backUp() })).stacks[0]?.version.commit).toBeNull();
+});
+
+it("knows the repository's commit of a restored stack", async () => {
+  const { world, archive } = await deployPlugged();
+  await execute(world, await planWork(world, { archive, safety: 'none' }));
+  const stacks = await world.sim.run(new App(world.sim.deps).stacks.list());
+  const restored = stacks.filter(({ restoredFrom }) => restoredFrom);
+  expect(findDeployedCommit(restored)).toBe(world.sim.source.head);
 });
 
 it('keeps for the outcome the account that the signer read', async () => {

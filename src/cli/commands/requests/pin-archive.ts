@@ -14,7 +14,7 @@ import {
   listKnownStacks,
   prefersGroupArchive,
 } from '../../../app/clone/known-archives.ts';
-import { checkStacks } from '../../../app/clone/known-stacks.ts';
+import { checkStacks, findDeployedCommit } from '../../../app/clone/known-stacks.ts';
 import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { compareNewestFirst } from '../../../core/archive/order.ts';
@@ -217,8 +217,8 @@ async function readLocalInventory(
       for (const { name } of await app.backups.replicas())
         for (const archive of await app.backups.list({ store: name }))
           if (!archives.some(({ id }) => id === archive.id)) archives.push(archive);
-    const revision = stacks.find((stack) => stack.revision !== null)?.revision;
-    const isOfFleet = revision ? (await clone.object(revision)) !== null : false;
+    const commit = findDeployedCommit(stacks);
+    const isOfFleet = commit !== undefined && (await clone.object(commit)) !== null;
     if (!isOfFleet && archives.length === 0) return null;
     // A trial on a laptop deploys the same commits, but it has no trust anchor.
     const isComplete = isOfFleet && (namesStateDirectory(context) || (await app.system.inspectHost()).fleet !== null);
