@@ -26,7 +26,7 @@ const EXPOSING_KEYS = ['ports', 'container_name', 'labels', 'label_file', 'loggi
 const FIXED_ADDRESS = 'has the fixed address';
 const SHARED_NETWORK = 'is shared with other stacks';
 const HOOK_KEYS = ['pre_start', 'post_start', 'pre_stop'];
-const MEMORY_KEYS = ['mem_limit', 'mem_reservation', 'memswap_limit', 'oom_kill_disable'];
+const LIMIT_KEYS = ['cpus', 'pids_limit', 'mem_limit', 'mem_reservation', 'memswap_limit', 'oom_kill_disable'];
 /**
  * A build cannot do without these keys. If one reaches the host, it is reported as an obstacle instead of being
  * dropped.
@@ -393,13 +393,16 @@ function withoutRawSockets({ cap_add: added, cap_drop: dropped }: Fields): Field
   return { ...(added ? { cap_add: others(added) } : {}), cap_drop: [...others(dropped), 'NET_RAW'] };
 }
 
+/** Compose refuses `cpus` or `pids_limit` beside `limits` that lack the same value, so they move there too. */
 function limitMemory(service: Fields, maxBytes: number): Fields {
   const deploy = asFields(service.deploy);
   const resources = asFields(deploy.resources);
   const declared = Number(asFields(resources.limits).memory ?? service.mem_limit);
   const limits = {
+    ...(service.cpus ? { cpus: service.cpus } : {}),
+    ...(service.pids_limit ? { pids: service.pids_limit } : {}),
     ...asFields(resources.limits),
     memory: String(declared > 0 ? Math.min(declared, maxBytes) : maxBytes),
   };
-  return { ...without(service, MEMORY_KEYS), deploy: { ...deploy, resources: { limits } } };
+  return { ...without(service, LIMIT_KEYS), deploy: { ...deploy, resources: { limits } } };
 }

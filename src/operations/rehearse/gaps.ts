@@ -85,6 +85,6 @@ export function listGaps(update: EvaluatedStack, manifest: Manifest): readonly s
         .map((action) => `${phase}: ${describeAction(action)} is skipped`),
     ),
     ...(listActions(update, 'test').every(isHttpAction) ? ['no `test` hook checks the result'] : []),
-    ...(resolved.desired.services.some(({ ports }) => ports.length > 0) ? ['no port is published'] : []),
+    ...(resolved.desired.services.some(({ ports }) => ports.length > 0) ? ['the copy publishes no port'] : []),
   ];
 }

@@ -203,6 +203,13 @@ describe('a sandboxed project', () => {
       deploy: { resources: { limits: { memory } } },
     });
   });
+
+  it('writes the other limits of a rehearsal in one place, as Compose demands', () => {
+    const { web } = sandbox({ services: { web: { image: 'web:1', cpus: 0.5, pids_limit: 500 } } }, { rehearsal }).model
+      .services;
+    expect(web.deploy.resources.limits).toEqual({ cpus: 0.5, pids: 500, memory: '1000' });
+    expect([web.cpus, web.pids_limit]).toEqual([undefined, undefined]);
+  });
 });
 
 describe('a job of a sandboxed stack', () => {
