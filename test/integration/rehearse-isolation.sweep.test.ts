@@ -36,7 +36,7 @@ echo "version $(cat /version) with $(cat /rows/count) rows"
 
 const declare = (version, script = 'sh /probe.sh') => ({
   [`stacks/${SHOP}/Dockerfile`]: `FROM ${IMAGE}\nRUN echo ${version} >/version\nVOLUME /cache\n`,
-  [`stacks/${SHOP}/compose.yaml`]: `x-common: &common { image: ${SHOP}:own, command: sleep 3600, stop_grace_period: 0s }
+  [`stacks/${SHOP}/compose.yaml`]: `x-common: &common { image: ${SHOP}:own, command: sleep 3600, stop_grace_period: 0s, cpus: 1, pids_limit: 500 }
 services:
   app: { <<: *common, build: ., network_mode: none, labels: { traefik.enable: "true" } }
   worker:
