@@ -5,6 +5,7 @@ import {
   drawInput,
   drawService,
   drawStorage,
+  findHostFolder,
   IMAGE_KINDS,
   isValid,
   listActive,
@@ -86,7 +87,9 @@ export const EDITS = {
     moveInput,
     (project, service, choices) => {
       if (!service.storage) return null;
-      service.storage = drawStorage(project, choices);
+      const storage = drawStorage(project, choices);
+      const passedOn = storage.kind === 'anonymous volume' ? findHostFolder(service.storage) : undefined;
+      service.storage = { ...storage, passedOn };
       return `put the data of ${service.name} in ${service.storage.kind} ${service.storage.name}`;
     },
   ],

@@ -15,7 +15,13 @@ export interface Input {
 export interface Storage {
   readonly kind: (typeof STORAGE_KINDS)[number];
   readonly name: string;
+  /** The host folder that Compose passes on to this anonymous volume, which has taken its place. */
+  readonly passedOn?: string | undefined;
 }
+
+/** Returns the host folder that holds the data, if there is one. */
+export const findHostFolder = ({ kind, name, passedOn }: Storage): string | undefined =>
+  kind === 'host folder' ? name : passedOn;
 
 export interface Service {
   /** Stays the same when the service is renamed. */

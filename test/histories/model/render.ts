@@ -1,6 +1,6 @@
 // Writes a project as the files of a repository.
 import { stringify } from 'yaml';
-import { getJobService, type Input, listServers, type Project, type Service } from './project.ts';
+import { findHostFolder, getJobService, type Input, listServers, type Project, type Service } from './project.ts';
 import { getJobScript, getServiceScript } from './scripts.ts';
 
 export type Files = Record<string, string | { readonly linkTo: string }>;
@@ -71,7 +71,9 @@ export function renderCompose(project: Project, site: Site): Files {
 export function renderSettings(project: Project, site: Site, declared: object): Files {
   const storages = project.services.flatMap(({ storage }) => storage ?? []);
   const volumes = storages.filter(({ kind }) => kind === 'volume');
-  const hostPaths = storages.filter(({ kind }) => kind === 'host folder').map(({ name }) => `${site.hostData}/${name}`);
+  const hostPaths = storages
+    .flatMap((storage) => findHostFolder(storage) ?? [])
+    .map((name) => `${site.hostData}/${name}`);
   const stack = {
     apiVersion: 'windlass/v1',
     kind: 'Stack',

@@ -30,16 +30,7 @@ const isReadyWithData = (model: Model, { head }: World): boolean =>
 const hasSameStorage = ({ version }: Backup, { head }: World): boolean =>
   listDataKeys(version.project).join() === listDataKeys(head.project).join();
 
-/**
- * Leaves out a folder that Compose has passed on to the anonymous volume that took its place. Git no longer lists it
- * in `backup.hostPaths`, so the archive is partial.
- */
-const listCaptured = (records: Sightings): string =>
-  [...records]
-    .filter(([, { key, name, path }]) => !(key?.startsWith('anonymous') && name === path))
-    .map(([number]) => number)
-    .sort()
-    .join();
+const listCaptured = (records: Sightings): string => [...records.keys()].sort().join();
 
 async function readLiveData({ world, judge }: Scene): Promise<LiveData> {
   const { project } = world.head;
