@@ -55,7 +55,8 @@ export async function findLastChange(
 
 /**
  * Like `findLastChange`, for a deploy of `revision` that a commit has caused. The deploy knows that the stack differs
- * from the applied one, so that Compose is asked only if several commits have touched its files since.
+ * from the applied one, so that Compose is asked only if several commits have touched its files since. An install
+ * replaces no version, so it takes the last commit that touched the stack's own files.
  */
 export async function findDeployedChange(
   ctx: OperationContext,
@@ -66,10 +67,8 @@ export async function findDeployedChange(
   const { store, state } = ctx.deps;
   const applied = store.applied(stack)?.revision;
   const isComparable = applied !== undefined && !findRestoredVersion(state, applied);
-  const paths = listPaths(fleet, stack);
-  const declaration = fleet.stacks.get(stack)?.place.file;
-  const known = isComparable ? { differsFrom: applied } : { declaration };
-  return (await searchHistory(ctx, stack, paths, revision, known).catch(ignoreFault)) ?? revision;
+  const known = isComparable ? { differsFrom: applied } : { isInstall: applied === undefined };
+  return (await searchHistory(ctx, stack, listPaths(fleet, stack), revision, known).catch(ignoreFault)) ?? revision;
 }
 
 /** Skips the commits since the deployed version first ran, unless a revert in git has brought that version back. */
@@ -118,8 +117,8 @@ interface SearchOptions {
   readonly onCandidate?: ((commit: CommitSummary | null) => void) | undefined;
   /** A revision at which the stack is known to differ from that at the start of the search. */
   readonly differsFrom?: string;
-  /** The search ends at the commit that added this file. */
-  readonly declaration?: string | undefined;
+  /** Any edit of the stack's own files ends the search, and later searches get the same answer. */
+  readonly isInstall?: boolean;
 }
 
 /**
@@ -131,17 +130,18 @@ async function searchHistory(
   stack: string,
   paths: readonly string[],
   start: string,
-  { onCandidate, differsFrom, declaration }: SearchOptions,
+  { onCandidate, differsFrom, isInstall }: SearchOptions,
 ): Promise<string> {
   const { source } = ctx.deps;
   const known = remembered.get(source) ?? new Map<string, string>();
   remembered.set(source, known);
   if (known.size > MAX_REMEMBERED) known.clear();
-  const selected = new Set(paths);
-  const readContent = async (commit: string): Promise<string> => {
+  const ownPaths = paths.filter((path) => path !== FLEET_FILE);
+  const readContent = async (commit: string, only = paths): Promise<string> => {
     const { entries, trees } = await source.list(commit);
+    const selected = new Set(only);
     const files = entries.filter(({ path }) => selected.has(path)).map(({ path, mode, oid }) => [path, mode, oid]);
-    return JSON.stringify([files, paths.map((path) => trees.get(path))]);
+    return JSON.stringify([files, only.map((path) => trees.get(path))]);
   };
   const passed = [start];
   let result = known.get(`${stack} ${start}`);
@@ -157,7 +157,8 @@ async function searchHistory(
     }
     for (const [parent, parentContent] of unchanged === undefined ? parents : []) {
       if (differsFrom && (await readContent(differsFrom).catch(ignoreFault)) === parentContent) return commit;
-      if (declaration && !(await source.list(parent)).entries.some(({ path }) => path === declaration)) return commit;
+      if (isInstall && (await readContent(parent, ownPaths)) !== (await readContent(commit, ownPaths)))
+        storeComparison(ctx.deps, stack, parent, commit, true);
       // Usually only one commit has touched the files between two deploys, and then Compose need not be asked.
       const replaced = findReplacedRevision(ctx.deps, stack, start);
       if (replaced && (await readContent(replaced).catch(ignoreFault)) === parentContent) continue;
@@ -206,9 +207,7 @@ async function changesStack(
   commit: string,
 ): Promise<boolean | null> {
   const { store, state, source } = ctx.deps;
-  const { comparedCommits } = state.stack;
-  const key = `${parent.slice(0, 12)} ${commit.slice(0, 12)}`;
-  const stored = comparedCommits.get(stack)?.[key];
+  const stored = state.stack.comparedCommits.get(stack)?.[toComparisonKey(parent, commit)];
   if (stored !== undefined) return stored;
   // The history is needed most during an outage, and must not wait for the node.
   if (store.conditions(stack).some(({ reason }) => reason === 'EngineUnreachable')) return null;
@@ -217,7 +216,21 @@ async function changesStack(
   if (accepted !== null && !(await source.descends(accepted, commit))) return null;
   const comparison = await ctx.versions.compare(stack, parent, commit);
   if (comparison === 'unknown') return null;
-  const kept = Object.entries(comparedCommits.get(stack) ?? {}).slice(1 - MAX_STORED_COMPARISONS);
-  if (store.applied(stack)) comparedCommits.put(stack, { ...Object.fromEntries(kept), [key]: comparison !== 'same' });
+  if (store.applied(stack) ?? store.attempt(stack))
+    storeComparison(ctx.deps, stack, parent, commit, comparison !== 'same');
   return comparison !== 'same';
+}
+
+const toComparisonKey = (parent: string, commit: string): string => `${parent.slice(0, 12)} ${commit.slice(0, 12)}`;
+
+function storeComparison(
+  { state }: Dependencies,
+  stack: string,
+  parent: string,
+  commit: string,
+  isChanged: boolean,
+): void {
+  const { comparedCommits } = state.stack;
+  const kept = Object.entries(comparedCommits.get(stack) ?? {}).slice(1 - MAX_STORED_COMPARISONS);
+  comparedCommits.put(stack, { ...Object.fromEntries(kept), [toComparisonKey(parent, commit)]: isChanged });
 }

@@ -6,6 +6,7 @@ import { App } from '../../../src/app/app.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { findCommitUrlPrefix } from '../../../src/core/forge/address.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
+import { StackVersions } from '../../../src/operations/reconcile/stack-versions.ts';
 import { findLastChange } from '../../../src/operations/source/last-change.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -20,6 +21,7 @@ const shop = (tag: string) => ({
 });
 const FLEET = 'apiVersion: windlass/v1\nkind: Fleet\n';
 const install = () => sim.source.push({ ...shop('1'), 'shared/a': '1', 'shared/b': '1', 'stacks/shop/note': '' });
+const bind = (target: object, value: unknown) => (typeof value === 'function' ? value.bind(target) : value);
 
 async function find(revision: string) {
   return (await findLastChange(sim.ctx, (await sim.ctx.reader.read(revision)).fleet, 'shop', revision))?.id;
@@ -102,6 +104,27 @@ it('names the same commit in the history and the overview, also after a heal at 
   expect(await app.stacks.overview({ stack: 'shop' })).toMatchObject({ change: commit, pendingChange: null });
 });
 
+it('names the last edit of a stack as its first version, and runs Compose for no other commit', async () => {
+  sim.source.push({ ...shop('1'), 'shared/a': '1', 'fleet.yaml': FLEET });
+  const edit = sim.source.push(shop('2'));
+  sim.source.push({ 'README.md': 'text' });
+  const compare = vi.spyOn(StackVersions.prototype, 'compare');
+  await sim.apply();
+  const source = new Proxy(sim.deps.source, { get: (target, key) => bind(target, Reflect.get(target, key)) });
+  const [run] = await new App({ ...sim.deps, source }).stacks.history({ limit: 1 });
+  expect(run?.commit?.id).toBe(edit);
+  expect(sim.deps.store.applied('shop')?.commitId).toBe(edit);
+  expect(compare).not.toHaveBeenCalled();
+  compare.mockRestore();
+});
+
+it('does not name an edit of fleet.yaml that leaves a new stack as it is', async () => {
+  const id = sim.source.push({ ...shop('1'), 'shared/a': '1', 'fleet.yaml': FLEET });
+  sim.source.push({ 'fleet.yaml': `${FLEET}vars: { OTHER: 2 }` });
+  await sim.apply();
+  expect(sim.deps.store.applied('shop')?.commitId).toBe(id);
+});
+
 describe('the history of a stack with a .env outside git', () => {
   const writeDotenv = (id: number) => writeFileSync(join(sim.dir, 'checkout/stacks/shop/.env'), `ID=${id}\n`);
   const comment = (tag: string) => ({ 'stacks/shop/compose.yaml': `${shop(tag)['stacks/shop/compose.yaml']} # text` });
@@ -113,7 +136,6 @@ describe('the history of a stack with a .env outside git', () => {
     const runs = await new App({ ...sim.deps, source }).stacks.history({ limit: 5 });
     return runs.map(({ commit }) => commit?.id);
   }
-  const bind = (target: object, value: unknown) => (typeof value === 'function' ? value.bind(target) : value);
 
   beforeEach(async () => {
     mkdirSync(join(sim.dir, 'checkout/stacks/shop'), { recursive: true });
