@@ -11,10 +11,10 @@ import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
 
 /**
- * The command whose functions are cached, because most other commands start with the same work. Every cached function
- * takes time to load, so the cache does not collect those of all commands.
+ * The commands that have a cache of their own functions. Every cached function takes time to load, so no cache collects
+ * those of all commands. The others use that of the first, because most of them start with the same work.
  */
-const TRAINING_COMMAND = 'plan';
+const TRAINING_COMMANDS = ['plan', 'backup', 'request', 'approve'] as const;
 
 /**
  * A cache file starts with a checksum of the source and the rest of the file, because V8 can crash on code that does
@@ -33,8 +33,10 @@ export function runCachedScript(filename: string): unknown {
   const source = readFileSync(filename);
   const folder = getCompileCacheDir();
   if (folder === undefined) return new Script(source.toString(), { filename }).runInThisContext();
+  const command = TRAINING_COMMANDS.find((name) => name === process.argv[2]);
+  const stem = `${basename(filename)}.${command ?? TRAINING_COMMANDS[0]}`;
   // The tag changes with V8's flags, which the controller sets after it has started.
-  const getPath = (): string => join(folder, `${basename(filename)}.${cachedDataVersionTag()}`);
+  const getPath = (): string => join(folder, `${stem}.${cachedDataVersionTag()}`);
   const sourceChecksum = crc32(source);
   const found = readCache(getPath(), sourceChecksum);
   const script = new Script(source.toString(), { filename, ...(found && { cachedData: found.code }) });
@@ -42,7 +44,7 @@ export function runCachedScript(filename: string): unknown {
   const save = (isTrained: boolean): void =>
     writeCache(getPath(), sourceChecksum, () => ({ code: script.createCachedData(), isTrained }));
   if (!accepted) save(false);
-  if (!accepted?.isTrained && process.argv[2] === TRAINING_COMMAND)
+  if (!accepted?.isTrained && command !== undefined)
     process.once('exit', (exitCode) => {
       // A command that failed may have ended before it reached most functions.
       if (exitCode === 0) save(true);

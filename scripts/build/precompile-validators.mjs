@@ -25,9 +25,11 @@ export async function generateValidators() {
   const { createAjv } = await importSource('validate/validator.ts');
   const { default: toStandaloneCode } = await import('ajv/dist/standalone/index.js');
   const { MANIFEST_SCHEMAS } = await importSource('../archive/manifest.ts');
+  const { StatusDocumentSchema } = await importSource('status-schema.ts');
+  const otherSchemas = { ...MANIFEST_SCHEMAS, StatusDocument: StatusDocumentSchema };
   const documentSchemas = Object.keys(KINDS).map((kind) => [kind, getJsonSchema(kind)]);
   return new Map(
-    [...documentSchemas, ...Object.entries(MANIFEST_SCHEMAS)].map(([kind, schema]) => {
+    [...documentSchemas, ...Object.entries(otherSchemas)].map(([kind, schema]) => {
       const ajv = createAjv({ allowUnionTypes: true, messages: false, code: { source: true } });
       return [kind, toStandaloneCode(ajv, ajv.compile(schema))];
     }),

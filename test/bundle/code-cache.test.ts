@@ -67,6 +67,16 @@ it('caches the called functions once, after the first plan that succeeds', async
   expect(listCacheFiles()).toHaveLength(1);
 });
 
+it('gives a backup its own cache, and leaves that of a plan alone', async () => {
+  await build();
+  run('plan');
+  const [ofPlan] = listCacheFiles() as [string];
+  const { mtimeMs } = statSync(ofPlan);
+  expect([run('backup'), run('backup')]).toEqual([OUTPUT, OUTPUT]);
+  expect(listCacheFiles()).toHaveLength(2);
+  expect(statSync(ofPlan).mtimeMs).toBe(mtimeMs);
+});
+
 it('runs the new code after an edit that keeps the length of the script', async () => {
   await build();
   run('plan');

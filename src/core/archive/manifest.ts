@@ -6,7 +6,6 @@ import { Fault, getErrorMessage } from '../fault.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
-import { isKnownValid } from '../spec/validate/precompiled.ts';
 import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical-json.ts';
 import { CAVEAT_KINDS, MAX_CAVEAT_LENGTH, MAX_CAVEATS } from './caveats.ts';
 import { COVERAGE_STATUSES, MOUNT_TYPES } from './coverage.ts';
@@ -386,7 +385,7 @@ export const MANIFEST_SCHEMAS = { Manifest, GroupManifest: Group };
 type SchemaName = keyof typeof MANIFEST_SCHEMAS;
 
 const findShapeError = (name: SchemaName, value: unknown): string | null =>
-  isKnownValid(name, value) ? null : findSchemaError(MANIFEST_SCHEMAS[name], value);
+  findSchemaError(name, MANIFEST_SCHEMAS[name], value);
 
 export interface ParsedArchive {
   readonly kind: 'archive';

@@ -24,6 +24,6 @@ export function parseStatusDocument(
   const format = (value as { format?: unknown } | null)?.format;
   if (typeof format === 'number' && format !== STATUS_FORMAT)
     return { error: `it has format ${format}, which needs another version of Windlass` };
-  const error = findSchemaError(StatusDocumentSchema, value);
+  const error = findSchemaError('StatusDocument', StatusDocumentSchema, value);
   return error === null ? { document: value as StatusDocument } : { error: oneLine(error) };
 }
