@@ -35,6 +35,7 @@ const SEARCH_MINUTES = 5;
 /** Matches an exclusion such as `*-wal` or `app.db-*`. */
 const LOG_EXCLUSION = /[-.]wal\*?$|\.(?:db|sqlite3?)-\*$/;
 const UNPROVEN = 'no stop has shown yet that it saves nothing on exit';
+const OUTDATED = 'no recent stop has shown that it saves nothing on exit';
 
 /** On Swarm, the `payloads` port of `ctx` must reach the node of each source. */
 export class ServerInspector {
@@ -133,8 +134,9 @@ export class ServerInspector {
     const { stack, locations } = this.#query;
     const evidence = readStopEvidence(this.#ctx.deps, stack, service);
     const targets = listWrittenMounts(locations, service).map(({ target }) => target);
+    const lack = evidence?.proven && evidence.unchanged.length === 0 ? OUTDATED : UNPROVEN;
     if (!targets.every((target) => evidence?.unchanged.includes(target)))
-      this.#unproven.set(service, evidence?.doubt ? `${UNPROVEN}; at its last stop, ${evidence.doubt}` : UNPROVEN);
+      this.#unproven.set(service, evidence?.doubt ? `${lack}; at its last stop, ${evidence.doubt}` : lack);
     return describeExitSave(evidence, targets);
   }
 

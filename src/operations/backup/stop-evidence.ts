@@ -24,6 +24,11 @@ const MAX_PATH_LENGTH = 200;
  * nothing. So a stop within this time of the first write is repeated once, when as much time has passed.
  */
 const NEW_DATA_MS = 3 * 86_400_000;
+/**
+ * A stop may have come at an idle moment, and a new version or setting may begin to hold data back, so no proof lasts
+ * for good. An update does not end the proof at once, or a service that is updated daily would be stopped every night.
+ */
+const PROOF_DAYS = { unchanged: 30, updated: 7 } as const;
 
 const findHash = ({ store }: Dependencies, stack: string, service: string): string =>
   store.applied(stack)?.desired.services.find(({ name }) => name === service)?.hash ?? '';
@@ -34,6 +39,11 @@ export function readStopEvidence(deps: Dependencies, stack: string, service: str
   const evidence = state.stack.stopEvidence.get(`${stack}/${service}`);
   if (evidence?.killedWith !== undefined && evidence.killedWith !== findHash(deps, stack, service))
     return { ...evidence, unchanged: [], doubt: 'it was killed, and it has been updated since' };
+  if (evidence?.proven) {
+    const days = evidence.proven.hash === findHash(deps, stack, service) ? PROOF_DAYS.unchanged : PROOF_DAYS.updated;
+    // A proof that was dated by a clock that ran ahead must end too.
+    if (Math.abs(clock.nowMs() - evidence.proven.atMs) >= days * 86_400_000) return { ...evidence, unchanged: [] };
+  }
   if (evidence?.recheckAtMs === undefined || clock.nowMs() < evidence.recheckAtMs) return evidence;
   return { ...evidence, unchanged: [], doubt: evidence.doubt ?? 'its data was new, so it may not have been in use' };
 }
@@ -152,12 +162,14 @@ export async function observeStop(
       proven.length > 0 ? scheduleRecheck(previous, mounts, ctx.deps.clock.nowMs()) : previous?.recheckAtMs;
     const isKilled = own.some(({ id }) => exitCodes.get(id) === KILLED_EXIT_CODE);
     const hasNewProof = proven.some((target) => !previous?.unchanged.includes(target));
-    const killedWith = isKilled && hasNewProof ? findHash(ctx.deps, stack, service) : previous?.killedWith;
+    const stop = { atMs: ctx.deps.clock.nowMs(), hash: findHash(ctx.deps, stack, service) };
+    const killedWith = isKilled && hasNewProof ? stop.hash : previous?.killedWith;
     store.put(`${stack}/${service}`, {
       saved: { ...previous?.saved, ...Object.fromEntries(saved) },
       unchanged: [...new Set([...(previous?.unchanged ?? []), ...proven])],
       ...(recheckAtMs !== undefined && { recheckAtMs }),
       ...(killedWith !== undefined && (isKilled || proven.length === 0) && { killedWith }),
+      ...dateProof(previous, stop, { hasNewProof, isKilled }),
       ...(doubt !== null && { doubt }),
     });
     if (saved.length > 0) note(`${service} saved data on exit, so every backup will stop it`);
@@ -178,7 +190,17 @@ export async function observeStop(
   };
 }
 
-/** Returns when a stop that has saved nothing is to be repeated. Only a service's first proof ever is. */
+/** A service that had to be killed saves nothing until an update, so its proof gets no date and does not age. */
+function dateProof(
+  previous: StopEvidence | null,
+  stop: NonNullable<StopEvidence['proven']>,
+  { hasNewProof, isKilled }: { readonly hasNewProof: boolean; readonly isKilled: boolean },
+): Pick<StopEvidence, 'proven'> {
+  if (hasNewProof) return isKilled ? {} : { proven: stop };
+  return previous?.proven ? { proven: previous.proven } : {};
+}
+
+/** Returns when a stop that has saved nothing is to be repeated early. Only a service's first proof ever is. */
 function scheduleRecheck(
   previous: StopEvidence | null,
   mounts: readonly Comparison[],
@@ -186,7 +208,7 @@ function scheduleRecheck(
 ): number | undefined {
   if (previous?.recheckAtMs !== undefined) return nowMs < previous.recheckAtMs ? previous.recheckAtMs : undefined;
   const isNew = mounts.every(({ oldestChangeMs }) => nowMs - oldestChangeMs < NEW_DATA_MS);
-  return isNew && !previous?.unchanged.length ? nowMs + NEW_DATA_MS : undefined;
+  return isNew && !previous?.unchanged.length && !previous?.proven ? nowMs + NEW_DATA_MS : undefined;
 }
 
 /**

@@ -46,6 +46,8 @@ export interface StopEvidence {
   readonly recheckAtMs?: number;
   /** Its definition's hash if that stop ended in a kill. An update may let it handle its signal, and so ends the proof. */
   readonly killedWith?: string;
+  /** When a stop without a kill last gave the proof, and its definition's hash then. Both decide when the proof ends. */
+  readonly proven?: { readonly atMs: number; readonly hash: string };
   /** Why its last stop proved nothing. */
   readonly doubt?: string;
 }

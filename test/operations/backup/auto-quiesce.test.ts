@@ -295,7 +295,41 @@ describe('the evidence of a stop', () => {
     control.onStep = (step) => void (step === 'stop db' && write('data'));
     expect(await listStopsAfter(2)).toEqual([]);
     expect(await listStopsAfter(1)).toEqual(rechecked);
-    expect(await listStopsAfter(30)).toEqual(later);
+    expect(await listStopsAfter(26)).toEqual(later);
+  });
+
+  it('is gathered again after 30 days, which finds a service that was idle at its first stop', async () => {
+    const { sim, control, write, listNextStops } = await setUpUnproven();
+    await listNextStops();
+    control.onStep = (step) => void (step === 'stop db' && write('data'));
+    await sim.clock.advance(29 * DAY_MS);
+    expect(await listNextStops()).toEqual([]);
+    await sim.clock.advance(DAY_MS);
+    // Files that have all changed lately do not make the service a new installation again.
+    control.oldestChangeMs = sim.clock.nowMs();
+    expect(await listNextStops()).toEqual(['stop db', 'stop web']);
+    await sim.clock.advance(29 * DAY_MS);
+    expect(await listNextStops()).toEqual(['stop db']);
+  });
+
+  it('is gathered again for an updated service, but at most once a week', async () => {
+    const { sim, listNextStops, update } = await setUpUnproven();
+    await listNextStops();
+    const stops: string[] = [];
+    for (let day = 1; day <= 14; day++) {
+      await update(declareServices(`[serve, --release-${day}]`));
+      await sim.clock.advance(DAY_MS);
+      stops.push(...(await listNextStops()).map((stop) => `day ${day}: ${stop}`));
+    }
+    expect(stops).toEqual(['day 7: stop db', 'day 14: stop db']);
+  });
+
+  it('does not age if the service had to be killed', async () => {
+    const { sim, control, listNextStops } = await setUpUnproven();
+    control.exitCode = 137;
+    await listNextStops();
+    await sim.clock.advance(60 * DAY_MS);
+    expect(await listNextStops()).not.toContain('stop db');
   });
 
   it('is gathered again for a new mount', async () => {

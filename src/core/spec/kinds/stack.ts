@@ -114,7 +114,7 @@ export const QUIESCE = ['stop', 'pause', 'none'] as const;
 
 export const AutoQuiesce = Type.Literal('auto', {
   description:
-    '`auto`: a backup stops a service only if its data changes while it is copied, or if it may save data on exit, which one stop finds out',
+    '`auto`: a backup stops a service only if its data changes while it is copied, or if it may save data on exit, which a stop finds out about once a month',
 });
 
 const QuiesceByService = Type.Unsafe<Record<string, (typeof QUIESCE)[number] | 'auto'>>({
