@@ -41,3 +41,38 @@ export function withoutPasswords(options: ManifestVolume['driverOpts']): Manifes
     ]),
   );
 }
+
+type VolumeSettings = Pick<ManifestVolume, 'driver' | 'driverOpts' | 'labels'>;
+
+const MANAGED_LABEL = /^(?:com\.docker|dev\.windlass)\./;
+const LOCATING_OPTION = /^(?:addr=|r?bind$)/;
+
+/**
+ * Drops the labels and options that show a secret under any name. If the Compose file defines the volume, a restore takes
+ * the options from there, and needs from the manifest only where the data of the `local` driver lies. It creates any
+ * other volume with the archived options, so those lose only their passwords.
+ */
+export function withoutSecrets(
+  volume: VolumeSettings,
+  isDefined: boolean,
+  redact: (text: string) => string,
+): VolumeSettings {
+  const { driver, driverOpts, labels } = volume;
+  const showsSecret = (text: string): boolean => redact(text) !== text;
+  const cleanOption = (value: string, key: string): string => {
+    if (!isDefined || !isStoredOutsideDocker(volume) || !showsSecret(value)) return value;
+    if (driver !== 'local') return '';
+    return key === 'o'
+      ? value
+          .split(',')
+          .filter((option) => LOCATING_OPTION.test(option))
+          .join(',')
+      : value;
+  };
+  // The passwords go first, so that the other options of a share stay if they hold no secret.
+  const options = Object.entries(withoutPasswords(driverOpts)).map(([key, value]) => [key, cleanOption(value, key)]);
+  const kept = Object.entries(labels).filter(
+    ([key, value]) => MANAGED_LABEL.test(key) || !showsSecret(`${key}=${value}`),
+  );
+  return { driver, driverOpts: Object.fromEntries(options), labels: Object.fromEntries(kept) };
+}

@@ -1,6 +1,6 @@
 // Builds a backup's manifest and stores the encrypted secrets that it references.
 
-import { isTmpfsVolume, withoutPasswords } from '../../core/archive/archived-volumes.ts';
+import { isTmpfsVolume, withoutSecrets } from '../../core/archive/archived-volumes.ts';
 import type { Hostnames } from '../../core/archive/caveats.ts';
 import { limitCaveats, type RestoreCaveat } from '../../core/archive/caveats.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
@@ -90,7 +90,8 @@ export async function prepareManifest(
       const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
       if (isUndeclared && payload === null) return [];
       const { driver = 'local', driverOpts = {}, labels = {} } = facts ?? {};
-      return { key, name, external, driver, driverOpts: withoutPasswords(driverOpts), labels: { ...labels }, payload };
+      const shown = withoutSecrets({ driver, driverOpts, labels }, !external && !isUndeclared, deps.redact);
+      return { key, name, external, ...shown, payload };
     });
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;

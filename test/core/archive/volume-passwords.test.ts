@@ -1,6 +1,6 @@
-// A manifest has the options of a volume without their passwords.
+// A manifest has the options of a volume without their passwords, and no label or option that shows a secret.
 import { expect, it } from 'vitest';
-import { withoutPasswords } from '../../../src/core/archive/archived-volumes.ts';
+import { withoutPasswords, withoutSecrets } from '../../../src/core/archive/archived-volumes.ts';
 
 it.each([
   [
@@ -17,4 +17,25 @@ it.each([
   ],
 ])('archives %j as %j', (options, archived) => {
   expect(withoutPasswords(options)).toEqual(archived);
+});
+
+const redact = (text: string): string => text.replaceAll('s3,cret', '***');
+
+it.each([
+  ['rclone', { url: 'https://shop:s3,cret@dav', vendor: 'other' }, { url: '', vendor: 'other' }],
+  [
+    'local',
+    { type: 'cifs', device: '//nas/files', o: 'addr=nas,username=s3,cret,vers=3.0' },
+    { type: 'cifs', device: '//nas/files', o: 'addr=nas' },
+  ],
+  [
+    'local',
+    { type: 'cifs', device: '//nas/files', o: 'addr=nas,password=abcd,vers=3.0' },
+    { type: 'cifs', device: '//nas/files', o: 'addr=nas,password=,vers=3.0' },
+  ],
+])('archives the options of %s, %j, as %j', (driver, driverOpts, archived) => {
+  expect(withoutSecrets({ driver, driverOpts, labels: {} }, true, redact).driverOpts).toEqual(archived);
+  expect(withoutSecrets({ driver, driverOpts, labels: {} }, false, redact).driverOpts).toEqual(
+    withoutPasswords(driverOpts),
+  );
 });
