@@ -77,7 +77,7 @@ export function listUndeclaredDatabases(deps: Dependencies, stack: LoadedStack, 
 }
 
 /** Whether a service uses a database's image only for its tools, as a migration or a loop around `pg_dump` does. */
-function isDatabaseClient(service: DesiredService): boolean {
+export function isDatabaseClient(service: DesiredService): boolean {
   if (service.oneShot) return true;
   if (!hasField(service, /^(?:command|entrypoint)\./)) return false;
   // A server can have a command too, for its options.

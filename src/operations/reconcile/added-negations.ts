@@ -7,7 +7,7 @@ import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { FleetAccess } from './node-handover.ts';
 
-const listNegations = (stack: LoadedStack): readonly Diagnostic[] =>
+export const listNegations = (stack: LoadedStack): readonly Diagnostic[] =>
   [loadBackupSpec(stack), stack.backup].flatMap((settings) =>
     checkNegatedExclusions(settings ?? {}, () => stack.place),
   );

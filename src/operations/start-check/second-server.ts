@@ -215,7 +215,7 @@ async function findClash(node: ObservedNode, newcomer: Newcomer, container: Obse
 }
 
 /** The mounts that servers share on purpose, or that they only read. */
-const NO_DATABASE =
+export const NO_DATABASE =
   /backup|dump|archive|upload|media|\.d$|\.\w+$|^\/(?:etc|tmp|run|var\/(?:log|run))\b|\/(?:logs?|certs|ssl)\b/i;
 
 function locateFiles(server: Server, uses: readonly Use[], lines: readonly string[], settings: ContainerSettings) {

@@ -1,5 +1,6 @@
 // Tests that Swarm opens no new port whose Compose file names one address, and keeps the stacks that have one working.
 import { expect, it, onTestFinished } from 'vitest';
+import { checkStacks } from '../../../src/app/system/doctor/stack-checks.ts';
 import { SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 
 const declareShop = (ports: readonly string[], version = '1') => ({
@@ -48,6 +49,7 @@ it('updates and restores a stack that an older release deployed with such a port
   store.putApplied({ ...applied, desired: { ...applied.desired, swarm } });
   for (const version of ['2', '3']) await world.deploy(declareShop(['127.0.0.1:8080:80'], version));
   expect(await listErrors(world, ['127.0.0.1:8080:80', '127.0.0.1:8082:82'])).toEqual(['SWARM_KEY_UNSUPPORTED']);
+  expect(await world.sim.run(checkStacks(world.ctx))).toMatchObject([{ check: 'ports', ok: true, warning: true }]);
   world.fill('w1', 'shop_db', 'old');
   const restore = { kind: 'Restore', stack: 'shop', archive: await world.backUp() };
   await world.execute(restore);

@@ -34,6 +34,7 @@ import { checkReplicaRetention } from './replica-check.ts';
 import { checkResticOnNodes, checkResticProgram } from './restic-check.ts';
 import { checkSecretFiles } from './secret-files-check.ts';
 import { checkSettings } from './settings-check.ts';
+import { checkStacks } from './stack-checks.ts';
 import { checkStoreHealth } from './store-health-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
@@ -91,6 +92,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   results.push(...(await checkResticOnNodes(ctx, signal)));
   results.push(...(await (await import('./space-checks.ts')).checkSpace(ctx, results, signal)));
   results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
+  results.push(...(await checkStacks(ctx).catch((error: unknown) => [toFailedCheck('stacks', error, '')])));
   results.push(...(await checkRecovery(ctx.deps)));
   if (tip !== '') results.push(...(await checkApps(ctx, tip, signal)));
   results.push(...checkReceivers(ctx.deps));

@@ -12,7 +12,7 @@ export const command: Command = {
   path: ['doctor'],
   summary: 'check the installation for problems',
   details:
-    'Checks the state directory, settings, Docker engine, Compose, source, clock, vault, trust, archive stores, recovery kit, locks and controller. Prints the failures, the warnings and the fingerprint of the status key, and counts the other checks. The JSON has them all.',
+    'Checks the state directory, settings, Docker engine, Compose, source, clock, vault, trust, archive stores, stacks, recovery kit, locks and controller. Prints the failures, the warnings and the fingerprint of the status key, and counts the other checks. The JSON has them all.',
   usage: '',
   example: 'windlass doctor',
   flags: {
