@@ -137,10 +137,11 @@ export class TableWatch {
     const counts = remaining.map(async ({ label, database, provider, before, isMarked }) => {
       const server = await findServer(ctx, provider ?? desired, database, signal);
       if (before && this.#recountFromMs === null) await server?.waitUntilReady(READY_TIMEOUT_MS).catch(ignoreFault);
-      const after = await count(server, label);
+      const needsMark = !trustsFiles && provider === null && isMarked;
+      const [after, hasMark] = await Promise.all([count(server, label), server && needsMark ? mark(server) : null]);
       if (before && !after) this.#obstacle = `cannot count the rows of database ${label} after the update`;
       if (!before || !server || !after) return { label, before: [], after: after ?? [], isEmpty: false };
-      const hasSameFiles = trustsFiles || provider !== null || (isMarked ? await mark(server) : null);
+      const hasSameFiles = trustsFiles || provider !== null || hasMark;
       return { label, before, after, isEmpty: judgeUpdate(before, after, hasSameFiles).isEmpty };
     });
     const [files, ...servers] = await Promise.all([this.#sqlite!.compare(desired), ...counts]);

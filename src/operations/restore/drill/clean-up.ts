@@ -2,7 +2,7 @@
 
 import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import { isSameReference } from '../../../core/images/pins.ts';
-import type { ObservedImage } from '../../../core/state/observed.ts';
+import type { ObservedContainer, ObservedImage } from '../../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { isAnonymousName } from '../../../core/storage/location.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
@@ -122,7 +122,7 @@ async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, si
   for (const name of names) {
     const runtime = onSwarm.includes(name) ? ctx.node.runtime('swarm') : ctx.runtimeFor(name);
     state.clearStack(name, 'reset');
-    if (!onSwarm.includes(name)) await killContainers(ctx, name, signal);
+    if (!onSwarm.includes(name)) await discardContainers(ctx, name, signal);
     await runtime.remove({ project: getProjectName(name) }, signal);
   }
   for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
@@ -140,12 +140,17 @@ async function cleanUpDrill(ctx: OperationContext, record: ActiveDrillRecord, si
   state.archive.activeDrills.delete(record.id);
 }
 
-/** The data of a temporary stack is thrown away, so its services need no grace period. */
-async function killContainers(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
-  const running = (await observeProjectContainers(ctx, getProjectName(name))).filter(
-    ({ state }) => state === 'running',
+/** The data of a temporary stack is thrown away, so its services need neither a grace period nor an order. */
+async function discardContainers(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
+  const { engine } = ctx.deps;
+  const discard = async ({ id }: ObservedContainer): Promise<void> => {
+    await engine.kill(id, 'SIGKILL', signal);
+    await engine.remove(id, signal);
+  };
+  const containers = await observeProjectContainers(ctx, getProjectName(name));
+  await Promise.all(
+    containers.filter(({ state }) => state === 'running').map((one) => discard(one).catch(ignoreFault)),
   );
-  await Promise.all(running.map(({ id }) => ctx.deps.engine.kill(id, 'SIGKILL', signal).catch(ignoreFault)));
 }
 
 /**
