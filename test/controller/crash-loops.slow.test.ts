@@ -1,5 +1,6 @@
 // Between two crashes a container looks well. These tests look at the stack's health throughout a crash loop.
 import { afterEach, expect, it } from 'vitest';
+import { listStacks } from '../../src/app/stacks/status.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { OutageFleet } from './notifications/outage-fleet.ts';
 
@@ -59,4 +60,48 @@ it.each([
   fleet.sim.world.setBehaviour('shop/web', null);
   await reconcileLater();
   expect(fleet.readHealthy()?.status).toBe('True');
+});
+
+it.each([
+  ['rollback', 700],
+  ['rollback', 20_000],
+  ['fix', 700],
+  ['fix', 20_000],
+])('does not blame the container of a %s for crashes every %i ms, if the engine is slow', async (cure, afterMs) => {
+  fleet = new OutageFleet();
+  const { world, clock, deps, ctx } = fleet.sim;
+  world.setBehaviour('windlass-test/web:2', { kind: 'exit', code: 1, afterMs });
+  await fleet.install(fleet.shop({ web }));
+  fleet.push(fleet.shop({ version: 2, web }));
+  await fleet.pass(100_000);
+  const readProblem = () => listStacks(ctx).find(({ name }) => name === 'shop')?.summary.problem;
+  expect(readProblem()?.reason).toBe('CrashLoop');
+
+  const { observe, observeProject } = deps.engine;
+  const delay = async <T>(observed: T): Promise<T> => {
+    await clock.sleep(1_500);
+    return observed;
+  };
+  deps.engine.observe = (...args) => observe(...args).then(delay);
+  deps.engine.observeProject = (...args) => observeProject(...args).then(delay);
+  let rollback: Promise<unknown> | undefined;
+  if (cure === 'fix') fleet.push(fleet.shop({ web: `${web}, hostname: fixed` }));
+  else rollback = windlass({ deps, run: (work) => work }, ['rollback', 'shop', '--yes']);
+  const { runs } = deps.store;
+  const countDeploys = (): number => runs({ stack: 'shop', outcome: 'succeeded' }).length;
+  const deploys = countDeploys();
+  let hasBegun = false;
+  for (let ms = 0; ms < 40_000; ms += 100) {
+    const attempt = deps.store.attempt('shop');
+    hasBegun ||= attempt?.lastFault === null && attempt.count === 1;
+    const problem = readProblem();
+    if (hasBegun && problem?.reason === 'CrashLoop') {
+      expect(problem.condition, `after ${ms} ms`).toBe('Healthy');
+      expect(attempt, `after ${ms} ms`).not.toBeNull();
+    }
+    await fleet.pass(100);
+  }
+  await rollback;
+  expect(hasBegun).toBe(true);
+  expect(countDeploys()).toBe(deploys + 1);
 });

@@ -2,6 +2,7 @@
 import type { Condition, Reason } from './condition.ts';
 import { shortenRevision } from './format-condition.ts';
 import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal-backoff.ts';
+import { isServiceFailure } from './next-step.ts';
 import type { HealthSummary, Requeue, StatusFacts } from './outcome.ts';
 
 export interface ConditionValue {
@@ -41,13 +42,13 @@ export function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResul
     : { status: 'False', reason: 'Idle', message: '' };
 }
 
-const HEALTH_REASONS: ReadonlySet<Reason> = new Set(['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout']);
+export const SETTLED: ConditionValue = { status: 'True', reason: 'Settled', message: '' };
 
 export function describeHealth(
   { state, detail, reason }: HealthSummary,
   failure: Reason = 'Unhealthy',
 ): ConditionValue {
-  if (state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
+  if (state === 'healthy') return SETTLED;
   if (state === 'failed') return { status: 'False', reason: reason ?? failure, message: detail };
   return { status: 'Unknown', reason: reason ?? 'Progressing', message: detail };
 }
@@ -60,10 +61,9 @@ export function computeHealthy(
   const isUnobserved = outcome.kind === 'unknown' && ready.reason !== 'Unknown' && ready.reason !== 'SourceUnreachable';
   if (isUnobserved) return { status: 'Unknown', reason: ready.reason, message: ready.message };
   if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };
-  if (health) return describeHealth(health, HEALTH_REASONS.has(ready.reason) ? ready.reason : 'Unhealthy');
+  if (health) return describeHealth(health, isServiceFailure(ready.reason) ? ready.reason : 'Unhealthy');
   // The deploy's settle step has already checked the health.
-  if (outcome.kind === 'deployed' || outcome.kind === 'healed')
-    return { status: 'True', reason: 'Settled', message: '' };
+  if (outcome.kind === 'deployed' || outcome.kind === 'healed') return SETTLED;
   const before = previous.find(({ type }) => type === 'Healthy');
   if (before && appliedRevision !== '') return before;
   const message = appliedRevision === '' ? 'nothing is deployed yet' : 'health was not checked';

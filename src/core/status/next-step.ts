@@ -65,6 +65,9 @@ const SERVICE_FAILURES: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotF
 export const isServiceFailure = (reason: Reason | undefined): boolean =>
   reason !== undefined && SERVICE_FAILURES.includes(reason);
 
+/** Whether the reason blames a version's services or hooks, so that another version may end the failure. */
+export const isVersionFailure = (reason: Reason): boolean => isServiceFailure(reason) || reason === 'HookFailed';
+
 /**
  * The help for reasons that no error code explains. In all help, `STACK` stands for the stack's ID, and `push a fix`
  * for the repair that fits the causes of the failure.

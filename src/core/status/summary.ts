@@ -4,7 +4,7 @@
 import type { FaultCode } from '../fault.ts';
 import { type Condition, findCondition } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
-import { findProblem, isServiceFailure, type NextStep, type StackProblem, toNextStep } from './next-step.ts';
+import { findProblem, isServiceFailure, isVersionFailure, type NextStep, type StackProblem, toNextStep } from './next-step.ts';
 import { followRequest, isWaitingChangeNext, listHolds, type StackHold } from './stack-holds.ts';
 import { isFailure } from './status-events.ts';
 import type { FailedChange, RunningVersion, SummaryFacts, WaitingChange } from './summary-facts.ts';
@@ -79,7 +79,7 @@ function findPause({ rollback, waiting }: SummaryFacts, holds: readonly StackHol
 /** Whether the problem is that of the version which a rollback is about to replace. */
 function awaitsRollback({ rollback, attempt }: SummaryFacts, { reason }: StackProblem): boolean {
   const hasFailed = attempt?.operation === 'rollback' && (attempt.lastFault !== null || attempt.count > 1);
-  return rollback?.isDone === false && !hasFailed && (isServiceFailure(reason) || reason === 'HookFailed');
+  return rollback?.isDone === false && !hasFailed && isVersionFailure(reason);
 }
 
 function findNextStep(facts: SummaryFacts, holds: readonly StackHold[], problem: StackProblem | null): NextStep | null {

@@ -4,6 +4,7 @@
 import { withDeployInProgress } from '../../core/status/compute-status.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import type { HealthProblem } from '../../core/status/health.ts';
+import { isVersionFailure } from '../../core/status/next-step.ts';
 import { isFailure } from '../../core/status/status-events.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -50,8 +51,8 @@ export const showProgress = ({ store }: Dependencies, stack: string, message: st
   showMessage(store, stack, message, ({ reason }) => reason === 'Progressing');
 
 /**
- * Returns the conditions without the error of the attempt before the running one, or null if no retry runs. The stored
- * conditions keep that error until the retry ends, so that its alert and events are not repeated.
+ * Returns the conditions without the error that the running deploy retries or replaces, or null if there is none. The
+ * stored conditions keep that error until the deploy ends, so that its alert and events are not repeated.
  */
 export function dropRetriedFailure(
   deps: Dependencies,
@@ -60,11 +61,14 @@ export function dropRetriedFailure(
 ): readonly Condition[] | null {
   const ready = findCondition(conditions, 'Ready');
   const attempt = isFailure(ready) ? deps.store.attempt(stack) : null;
-  if (!attempt || attempt.lastFault !== null || attempt.count === 1) return null;
+  if (!ready || !attempt || attempt.lastFault !== null || !isLocked(deps, stack)) return null;
+  const { count, operation, revision } = attempt;
   // A heal of the deployed revision is no retry of the newer one that the status is about.
-  const isRollback = attempt.operation === 'rollback' && ready?.reason === 'RollbackFailed';
-  if ((attempt.revision !== ready?.revision && !isRollback) || !isLocked(deps, stack)) return null;
-  return withDeployInProgress(conditions, `attempt ${attempt.count} is in progress`, deps.clock.nowMs());
+  const isRetry = revision === ready.revision || (operation === 'rollback' && ready.reason === 'RollbackFailed');
+  const isReplacement = (operation === 'rollback' || operation === 'update') && isVersionFailure(ready.reason);
+  if (!(count > 1 ? isRetry : isReplacement)) return null;
+  const work = count > 1 ? `attempt ${count}` : `the ${operation}`;
+  return withDeployInProgress(conditions, `${work} is in progress`, deps.clock.nowMs());
 }
 
 function showMessage(

@@ -1,6 +1,10 @@
 // Records what a deploy or a command is about to do on purpose, so that `judgeHealth` can tell it from an outage.
 import { isSafeRepair } from '../../core/diff/safe-repairs.ts';
+import { buildCondition } from '../../core/status/compute-status.ts';
+import { findCondition } from '../../core/status/condition.ts';
+import { SETTLED } from '../../core/status/derived-conditions.ts';
 import type { HealthRecord } from '../../core/status/judge-health.ts';
+import { isServiceFailure } from '../../core/status/next-step.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
@@ -40,13 +44,20 @@ export function expectChanges(deps: Dependencies, { name, applied, diff, resolve
 }
 
 /**
- * Call this when a deploy or heal has settled. After a deploy, the recorded crashes are cleared, because they say
- * nothing about the new version. After a heal they stay, because the heal may be just one turn of a crash loop.
+ * Call this when a deploy or heal has settled. After a deploy, the recorded crashes and a failed Healthy condition are
+ * cleared, because they say nothing about the new version. After a heal they stay, because the heal may be just one
+ * turn of a crash loop.
  */
-export function recordSettled(deps: Deps, stack: string, isHeal: boolean): void {
+export function recordSettled(deps: Dependencies, stack: string, isHeal: boolean): void {
   updateHealthRecord(deps, stack, {
     unproven: undefined,
     replicas: undefined,
     ...(isHeal ? {} : { crashes: undefined }),
   });
+  const previous = deps.store.conditions(stack);
+  const failed = findCondition(previous, 'Healthy');
+  if (isHeal || !failed || !isServiceFailure(failed.reason)) return;
+  const facts = { previous, nowMs: deps.clock.nowMs() };
+  const healthy = buildCondition(facts, 'Healthy', SETTLED, deps.store.applied(stack)?.revision ?? '');
+  deps.store.putConditions(stack, previous.with(previous.indexOf(failed), healthy));
 }
