@@ -26,8 +26,8 @@ export interface RuleResult {
 export function computeReconciling(facts: StatusFacts, { reconciling, ready }: RuleResult): ConditionValue {
   if (reconciling === null) return { status: 'False', reason: 'Idle', message: '' };
   const isRetry = facts.isFailing || reconciling === 'Retrying';
-  const message =
-    facts.failures > 0 && isRetry ? `retrying automatically; failed attempts: ${facts.failures}` : ready.message;
+  // The attempts are counted in the stack's attempt record. `failures` starts again with every commit.
+  const message = facts.failures > 0 && isRetry ? 'retrying automatically' : ready.message;
   return { status: 'True', reason: isRetry ? 'Retrying' : reconciling, message };
 }
 

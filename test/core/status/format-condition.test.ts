@@ -28,7 +28,7 @@ it('formats conditions as a table', () => {
     [
       'CONDITION    STATUS   REASON          AGE  REVISION  MESSAGE',
       'Ready        False    ImageMissing    3m   4be1c2d   no image web:2 …',
-      'Reconciling  True     Retrying        3m   4be1c2d   retrying automatically; failed attempts: 2',
+      'Reconciling  True     Retrying        3m   4be1c2d   retrying automatically',
       'Stalled      False    Idle            3m   4be1c2d',
       'Healthy      True     Settled         3m   4be1c2d',
       'Drifted      Unknown  Unknown         3m   4be1c2d   drift was not checked',
