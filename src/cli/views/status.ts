@@ -270,7 +270,7 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
   if (applied) {
     const { commit, restored, isPartlyReplaced } = status.summary.running ?? {};
     const version = restored ? formatRestored(restored) : commit ? formatChange(commit) : applied.revision.slice(0, 12);
-    const note = isPartlyReplaced ? '; partly replaced since' : '';
+    const note = isPartlyReplaced ? '; an unfinished deploy has changed containers since' : '';
     rows.push(['deployed', `${version}, ${formatAge(nowMs - getDeployTime(applied))} ago${note}`]);
     for (const { name, image, replicas } of liveServices || swarm?.services?.length ? [] : applied.desired.services)
       rows.push([

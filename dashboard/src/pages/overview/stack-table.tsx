@@ -64,8 +64,10 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
   );
 }
 
-function Version({ stack: { summary, images = [] } }: Pick<StackRow, 'stack'>) {
+function Version({ stack: { summary, images: deployed = [] } }: Pick<StackRow, 'stack'>) {
   const { revision, commitId = revision, restored, isPartlyReplaced } = summary.running ?? {};
+  // After an unfinished deploy, no container may have the images of the last successful one.
+  const images = isPartlyReplaced ? [] : deployed;
   return (
     <td className="stack-version" title={images.map(({ image }) => image).join('\n')}>
       {images.slice(0, SHOWN_IMAGES).map((image) => (
@@ -78,7 +80,7 @@ function Version({ stack: { summary, images = [] } }: Pick<StackRow, 'stack'>) {
         {restored ? 'archive ' : revision && 'commit '}
         <span className="mono">{restored?.archive.slice(0, 12) ?? commitId?.slice(0, 7) ?? '–'}</span>
       </span>
-      {isPartlyReplaced && <span className="dimmed">partly replaced</span>}
+      {isPartlyReplaced && <span className="dimmed">containers changed since</span>}
     </td>
   );
 }

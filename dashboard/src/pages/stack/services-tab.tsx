@@ -88,12 +88,21 @@ function ServiceCard({
   const canRestart = useMayAct(stack) && !isOneShot && instances.length > 0;
   const livePorts = instances.flatMap(({ ports }) => ports).filter(({ published }) => published > 0);
   const ports = formatPorts(livePorts.length > 0 ? livePorts : service.ports);
+  // A container's image may have a digest appended.
+  const nameImage = (instance: ServiceInstance): string => (instance.image.startsWith(image) ? image : instance.image);
+  const images = instances.length > 0 ? [...new Set(instances.map(nameImage))] : [image];
   const obstacle = service.restartObstacle && `${name} is not running, and ${service.restartObstacle}`;
   return (
     <Panel title={name} actions={<StatusBadge tone={tone}>{label}</StatusBadge>}>
       <dl className="field-list">
         <dt>Image</dt>
-        <dd className="mono">{image}</dd>
+        <dd className="mono">{images.join(', ')}</dd>
+        {!images.includes(image) && (
+          <>
+            <dt>Last deployed</dt>
+            <dd className="mono">{image}</dd>
+          </>
+        )}
         <dt>Ports</dt>
         <dd>
           {ports.length === 0 ? (
@@ -125,11 +134,7 @@ function ServiceCard({
                   {state.label}
                 </StatusBadge>
                 {instance.state === 'running' && <Usage usage={usage?.find(({ id }) => id === instance.id)} />}
-                {!instance.image.startsWith(image) && (
-                  <span className="whole-row dimmed">
-                    runs <span className="mono">{instance.image}</span>
-                  </span>
-                )}
+                {images.length > 1 && <span className="whole-row dimmed mono">{nameImage(instance)}</span>}
                 {instance.error && (
                   <span className="whole-row toned" data-tone="bad">
                     {instance.error}

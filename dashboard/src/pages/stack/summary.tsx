@@ -332,7 +332,7 @@ export function StackSummary({ status, actions }: Props) {
             applied && (
               <>
                 {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={getDeployTime(applied)} />
-                {running?.isPartlyReplaced && ', and partly replaced since'}
+                {running?.isPartlyReplaced && '; an unfinished deploy has changed containers since'}
               </>
             )
           }
