@@ -4,6 +4,8 @@ import { getStack } from '../../src/app/stacks/details.ts';
 import { findFailingChange } from '../../src/app/stacks/failing-change.ts';
 import { listStacks } from '../../src/app/stacks/status.ts';
 import { getDeployTime } from '../../src/core/state/applied.ts';
+import { findCondition } from '../../src/core/status/condition.ts';
+import { formatReason } from '../../src/core/status/format-reason.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { declare, READY } from './node-fleet.ts';
 import { NotifyFleet } from './notifications/notify-fleet.ts';
@@ -109,4 +111,24 @@ it('names the image that the containers have while a deploy fails', async () => 
   await fleet.until({ shop: 'False CrashLoop' });
   const services = (await fleet.run('get', 'shop')).match(/^service .*/gm);
   expect(services).toEqual([expect.stringContaining(NEW)]);
+});
+
+it('compares the stack with git in the same way in the list and in the details', async () => {
+  const fleet = await Shop.deploy();
+  const expectSync = async (sync: string): Promise<void> => {
+    expect((await fleet.read()).summary.sync).toBe(sync);
+    expect(listStacks(fleet.sim.ctx).find(({ name }) => name === 'shop')?.summary.sync).toBe(sync);
+  };
+  await expectSync('synced');
+  fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await expectSync('pending');
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  await expectSync('pending');
+  const drifted = findCondition((await fleet.read()).conditions, 'Drifted');
+  expect(formatReason(drifted!.reason)).toBe('No drift');
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await expectSync('synced');
 });

@@ -30,7 +30,7 @@ describe('describeStack', () => {
     ['deploying', summarize('a', { kind: 'progressing' }), 'progressing', 'unknown', 'unknown'],
     [
       'new',
-      { conditions: [], summary: { running: null, holds: [], problem: null } },
+      { conditions: [], summary: { running: null, holds: [], sync: 'pending' as const, problem: null } },
       'progressing',
       'unknown',
       'pending',

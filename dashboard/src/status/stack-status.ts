@@ -61,8 +61,6 @@ const WORKING_REASONS: readonly Reason[] = [
   'WaitingForJob',
   'WaitingForBackup',
 ];
-/** The stack is not ready for these reasons although it runs what git declares. */
-const RUNTIME_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'BackingUp'];
 
 export const findCondition = (
   { conditions }: Pick<StackFacts, 'conditions'>,
@@ -82,7 +80,7 @@ export function describeStack(stack: StackFacts): StackState {
 }
 
 function describeConditions(stack: StackFacts): StackState {
-  const { problem, running } = stack.summary;
+  const { problem, sync } = stack.summary;
   const condition = findCondition(stack, 'Ready');
   // During a retry, the condition says only that a deploy is in progress.
   const ready: Condition | undefined =
@@ -103,7 +101,7 @@ function describeConditions(stack: StackFacts): StackState {
     message: shortenIds((outage ?? warning ?? ready)?.message ?? ''),
     sinceMs: (outage ?? warning ?? ready)?.sinceMs ?? null,
     health: getHealth(healthy),
-    sync: getSync(ready, findCondition(stack, 'Drifted'), running?.revision ?? null),
+    sync,
   };
 }
 
@@ -146,17 +144,4 @@ function getHealth(healthy: Condition | undefined): StackState['health'] {
   if (healthy?.status === 'True') return 'healthy';
   if (healthy?.status === 'False') return healthy.reason === 'Stopped' ? 'stopped' : 'unhealthy';
   return 'unknown';
-}
-
-function getSync(
-  ready: Condition | undefined,
-  drifted: Condition | undefined,
-  deployed: string | null,
-): StackState['sync'] {
-  if (drifted?.status === 'True') return 'drifted';
-  if (ready?.status === 'True') return 'synced';
-  if (deployed === null) return 'pending';
-  if (ready?.status !== 'False' || HOLD_REASONS.includes(ready.reason)) return 'unknown';
-  if (RUNTIME_REASONS.includes(ready.reason)) return ready.revision === deployed ? 'synced' : 'unknown';
-  return 'pending';
 }

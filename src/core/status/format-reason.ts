@@ -19,6 +19,8 @@ const REASONS: Partial<Record<EventReason, string>> = {
   UninstallFailed: 'Removal failed',
   PruneGuarded: 'Removal needs confirmation',
   NotVerified: 'Commit not verified',
+  // The reason compares the containers with the deployed version, and not with git.
+  InSync: 'No drift',
   Held: 'On hold',
   Removed: 'Removed, data kept',
 };

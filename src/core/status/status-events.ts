@@ -120,7 +120,7 @@ export function findDriftEvent(
     current.status === 'False' && (before?.reason === 'DriftDetected' || before?.reason === 'PersistentDrift');
   // A deploy that ends drift has its own event.
   if (hasEnded && outcome.kind === 'in-sync')
-    return { level: 'info', reason: 'DriftEnded', message: 'the stack is in sync again' };
+    return { level: 'info', reason: 'DriftEnded', message: 'the containers match the deployed version again' };
   return null;
 }
 

@@ -2,7 +2,7 @@
 // `windlass get`, the dashboard, alerts and pull requests render this summary, so that they cannot disagree.
 
 import type { FaultCode } from '../fault.ts';
-import { type Condition, findCondition } from './condition.ts';
+import { type Condition, findCondition, type Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import { findProblem, isServiceFailure, isVersionFailure, type NextStep, type StackProblem, toNextStep } from './next-step.ts';
 import { followRequest, isWaitingChangeNext, listHolds, type StackHold } from './stack-holds.ts';
@@ -16,6 +16,8 @@ export interface StatusSummary {
   readonly waiting: WaitingChange | null;
   /** Everything that keeps the stack from git's version, in the order in which it must end. */
   readonly holds: readonly StackHold[];
+  /** Whether the stack runs what git declares. `pending` means that it does not, and `drifted` that a container differs. */
+  readonly sync: 'synced' | 'pending' | 'drifted' | 'unknown';
   /** The most urgent thing that is wrong. A failure stays here while it is retried. */
   readonly problem: Omit<StackProblem, 'help'> | null;
   /** Null if the stack is ready, or on its way there. */
@@ -23,7 +25,7 @@ export interface StatusSummary {
 }
 
 /** The part that a list of stacks has. A list does not read git, so it lacks the hold `suspended-in-git`. */
-export type BriefSummary = Pick<StatusSummary, 'running' | 'holds' | 'problem'>;
+export type BriefSummary = Pick<StatusSummary, 'running' | 'holds' | 'sync' | 'problem'>;
 
 export function summarizeStatus(facts: SummaryFacts): StatusSummary {
   const { running, waiting, rollback } = facts;
@@ -32,9 +34,24 @@ export function summarizeStatus(facts: SummaryFacts): StatusSummary {
   const holds = listHolds(facts);
   const found = findCurrentProblem(facts);
   const nextStep = findNextStep(facts, holds, found);
-  if (!found) return { running, failed, waiting, holds, problem: null, nextStep };
+  const sync = judgeSync(facts, holds);
+  if (!found) return { running, failed, waiting, holds, sync, problem: null, nextStep };
   const { help: _help, ...problem } = found;
-  return { running, failed, waiting, holds, problem, nextStep };
+  return { running, failed, waiting, holds, sync, problem, nextStep };
+}
+
+/** With these reasons, Ready is False whether or not the stack runs git's version. */
+const UNCOMPARED: readonly Reason[] = ['Stopped', 'Held', 'VolumeChanged', 'HookFailed', 'RestoreFailed'];
+
+function judgeSync(facts: SummaryFacts, holds: readonly StackHold[]): StatusSummary['sync'] {
+  const { conditions, running, waiting, attempt, rollback } = facts;
+  if (findCondition(conditions, 'Drifted')?.status === 'True') return 'drifted';
+  if (!running || waiting || rollback?.isDone || (attempt && attempt.operation !== 'heal')) return 'pending';
+  const ready = findCondition(conditions, 'Ready');
+  // The stack is compared with the newest verified commit, and not with one that was refused.
+  const converged = holds.some(({ kind }) => kind === 'unverified') ? 'unknown' : 'synced';
+  if (ready?.status === 'True' || isServiceFailure(ready?.reason)) return converged;
+  return ready?.status !== 'False' || UNCOMPARED.includes(ready.reason) ? 'unknown' : 'pending';
 }
 
 function findCurrentProblem(facts: SummaryFacts): StackProblem | null {

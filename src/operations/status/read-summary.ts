@@ -36,8 +36,8 @@ const HOLD_CODES: readonly string[] = [...STAKE_CODES, 'REHEARSAL_INCONCLUSIVE']
 
 /** Uses only the stored state. */
 export function readBriefSummary(deps: Dependencies, stack: string, shown?: ShownStatus): BriefSummary {
-  const { running, holds, problem } = summarizeStatus(readStoredFacts(deps, stack, shown));
-  return { running, holds, problem };
+  const { running, holds, sync, problem } = summarizeStatus(readStoredFacts(deps, stack, shown));
+  return { running, holds, sync, problem };
 }
 
 /** If git cannot be read, the summary names no commits. */
