@@ -9,3 +9,6 @@ export function formatSize(bytes: number): string {
   }
   return `${unit === 0 ? size : size.toFixed(1)} ${units[unit]}`;
 }
+
+/** The result of a backup counts only the data, whereas the size in a list of archives also counts the configuration. */
+export const formatDataSize = (bytes: number): string => `${formatSize(bytes)} of data (not counting configuration)`;

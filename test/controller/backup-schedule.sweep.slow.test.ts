@@ -192,7 +192,9 @@ describe('a scheduled backup that fails', () => {
       failing: { failures: failed.length, code: 'PAYLOAD_FAILED' },
     });
     const shown = formatStatus({ paint: (_, text) => text }, status, sim.clock.nowMs());
-    expect(shown).toMatch(/^backup {4}[0-9a-f]{12}, 1h\d*m? ago, \d+ B of stored data, took \S+, never verified$/m);
+    expect(shown).toMatch(
+      /^backup {4}[0-9a-f]{12}, 1h\d*m? ago, \d+ B of data \(not counting configuration\), took \S+, never verified$/m,
+    );
     expect(shown).toMatch(/^schedule {2}0 \* \* \* \* UTC, next 2026-01-01T04:00Z$/m);
     expect(shown).toMatch(/^failing {3}\d attempts in \d+m: PAYLOAD_FAILED file: permission denied$/m);
 

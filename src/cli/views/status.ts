@@ -5,7 +5,7 @@ import type { ServiceStatus } from '../../app/stacks/services.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatRequestActivity } from '../../core/request/activity.ts';
-import { formatSize } from '../../core/size.ts';
+import { formatDataSize } from '../../core/size.ts';
 import { getDeployTime } from '../../core/state/applied.ts';
 import { formatUnsetNames } from '../../core/state/desired.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
@@ -392,7 +392,7 @@ function formatBackup(
   if (last)
     rows.push([
       'backup',
-      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatSize(last.sizeBytes)} of stored data, took ${formatElapsed(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
+      `${last.archive.slice(0, 12)}, ${formatAge(nowMs - last.atMs)} ago, ${formatDataSize(last.sizeBytes)}, took ${formatElapsed(last.durationMs)}, ${last.readAtMs === null ? '' : `integrity checked ${formatAge(nowMs - last.readAtMs)} ago, `}${last.verifiedAtMs === null ? 'never verified' : `verified ${formatAge(nowMs - last.verifiedAtMs)} ago`}`,
     ]);
   else rows.push(['backup', io.paint('yellow', 'none yet')]);
   if (timing.schedule !== null) rows.push(['schedule', formatTiming(timing)]);

@@ -3,7 +3,7 @@
 import type { BackupResult } from '../../../app/backups/create.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
-import { formatSize } from '../../../core/size.ts';
+import { formatDataSize } from '../../../core/size.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type CommandContext, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -49,10 +49,10 @@ export const backup: Command = {
         : await (await openApp()).backups.createGroup({ group, full }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(result.archive);
-    const size = formatSize(
+    const size = formatDataSize(
       ('members' in result ? result.members : [result]).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     );
-    const summary = `${stack ?? `group ${group}`}: ${size} of data in ${formatElapsed(Date.now() - startedAtMs)}`;
+    const summary = `${stack ?? `group ${group}`}: ${size} in ${formatElapsed(Date.now() - startedAtMs)}`;
     io.log(result.partial ? `backed up only a part of ${summary}` : `backed up ${summary}`);
     return result.partial ? EXIT.failed : EXIT.done;
   },
@@ -93,4 +93,4 @@ export const prefixNotes = (context: CommandContext, stack: string): CommandCont
 });
 
 export const formatNewArchive = ({ archive, sizeBytes, partial }: BackupResult): string =>
-  `archive ${archive.slice(0, 12)}, ${formatSize(sizeBytes)}${partial ? ', partial' : ''}`;
+  `archive ${archive.slice(0, 12)}, ${formatDataSize(sizeBytes)}${partial ? ', partial' : ''}`;
