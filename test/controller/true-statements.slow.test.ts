@@ -132,3 +132,20 @@ it('compares the stack with git in the same way in the list and in the details',
   await fleet.until({ shop: READY });
   await expectSync('synced');
 });
+
+it('describes only the present container when a rolled back and suspended stack goes down', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW, 'echo boom; sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  expect((await fleet.read()).keptLog?.lines).toEqual(['boom']);
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  await fleet.until({ shop: 'Unknown Suspended' });
+  fleet.sim.world.kill('shop-web-1');
+  await fleet.wait(20_000);
+  const { keptLog, conditions, liveServices } = await fleet.read();
+  expect(keptLog).toBeUndefined();
+  expect(findCondition(conditions, 'Drifted')?.status).toBe('Unknown');
+  expect(liveServices?.[0]?.running).toBe(0);
+});

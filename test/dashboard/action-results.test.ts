@@ -1,6 +1,6 @@
 // What the stack's page says about the result of an action, and when that result is outdated.
 import { expect, it } from 'vitest';
-import { describeReconcile, identifyFailure } from '../../dashboard/src/status/action-results.ts';
+import { describeReconcile, identifyFailure, identifyHolds } from '../../dashboard/src/status/action-results.ts';
 import type { StackHold } from '../../src/core/status/stack-holds.ts';
 import type { StatusSummary } from '../../src/core/status/summary.ts';
 
@@ -28,4 +28,11 @@ it('takes another failure for a new one, but not a retry, a pause or a finished 
   expect(identify('HookFailed', 'error', 1)).toBe(identify('HookFailed', 'error', 2));
   expect(identify('Suspended', 'info')).toBeNull();
   expect(identify('RolledBack', 'warning')).toBeNull();
+});
+
+it('tells a new suspension from the one that a resume has ended', () => {
+  const suspend = (sinceMs: number) =>
+    identifyHolds({ holds: [{ kind: 'suspended', reason: '', service: '', untilMs: 0, sinceMs }] });
+  expect(suspend(1)).toEqual(suspend(1));
+  expect(suspend(2)).not.toEqual(suspend(1));
 });

@@ -1,5 +1,6 @@
 // Judges the result of an action on a stack by the stack's summary.
 
+import type { StackStatus } from '../../../src/app/stacks/details.ts';
 import type { StatusSummary } from '../../../src/core/status/summary.ts';
 import type { Appearance } from './stack-status.ts';
 
@@ -19,3 +20,9 @@ export function identifyFailure(summary: Pick<StatusSummary, 'problem' | 'failed
   if (problem.reason === 'RolledBack' && problem.level === 'warning') return null;
   return `${problem.reason} ${failed?.commit?.id ?? ''}`;
 }
+
+/** Returns a value for each hold. A hold that was not there when a resume ended outdates the result of that resume. */
+export const identifyHolds = (status: Pick<StackStatus, 'holds' | 'rollback'> | undefined): readonly string[] => [
+  ...(status?.holds ?? []).map(({ kind, service, sinceMs }) => `${kind} ${service} ${sinceMs}`),
+  ...(status?.rollback ? [`rollback ${status.rollback.to}`] : []),
+];

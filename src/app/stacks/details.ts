@@ -77,7 +77,7 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly keptLog?: KeptLog;
   /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
   readonly swarm?: SwarmStatus;
-  /** The containers of a Compose stack, while an unfinished deploy or drift may make them differ from `applied`. */
+  /** The containers of a Compose stack, while an unfinished deploy, drift or an outage may make them differ from `applied`. */
   readonly liveServices?: readonly ServiceStatus[];
 }
 
@@ -171,7 +171,9 @@ async function readLiveServices(
   { name: stack, conditions }: StackSummary,
   attempt: Attempt | null,
 ): Promise<Pick<StackStatus, 'liveServices'>> {
-  const mayDiffer = attempt?.touched || attempt?.changedBy || findCondition(conditions, 'Drifted')?.status === 'True';
+  const isDrifted = findCondition(conditions, 'Drifted')?.status === 'True';
+  const isDown = findCondition(conditions, 'Healthy')?.status === 'False';
+  const mayDiffer = attempt?.touched || attempt?.changedBy || isDrifted || isDown;
   if (!mayDiffer || findCondition(conditions, 'Ready')?.reason === 'EngineUnreachable') return {};
   const { services, error } = await listStackServices(ctx, { stack });
   return error ? {} : { liveServices: services };
@@ -202,12 +204,16 @@ async function describeBlindSpot(ctx: OperationContext, name: string): Promise<P
 function describeFailure(
   { deps }: OperationContext,
   name: string,
-  { holds }: StatusSummary,
+  { holds, problem }: StatusSummary,
 ): Pick<StackStatus, 'rollback' | 'keptLog'> {
   const { store } = deps;
   const rollback = holds.some(({ kind }) => kind === 'rollback') ? readRollback(deps, name) : null;
   const requestedBy = rollback && getRequester(rollback);
-  const keptLog = rollback || store.attempt(name) ? findKeptLog(store, name) : undefined;
+  const attempt = store.attempt(name);
+  // Once the rollback is done, the log is that of a removed container, and must not be taken for a later problem's.
+  const isRelevant = attempt || (rollback && (problem?.reason === 'RolledBack' || problem?.level === 'info'));
+  const isDown = !attempt && findCondition(store.conditions(name), 'Healthy')?.status === 'False';
+  const keptLog = isRelevant && !isDown ? findKeptLog(store, name) : undefined;
   return {
     ...(rollback && {
       rollback: {

@@ -111,6 +111,9 @@ export function computeDrifted(facts: DriftFacts): ConditionValue {
     default:
       if (outcome.kind === 'failed' && facts.drift !== undefined && facts.drift > 0)
         return { status: 'True', reason: 'DriftDetected', message: `${formatChangeCount(facts.drift)} not healed` };
+      // Nothing looks for drift during these holds, so its absence is no longer known.
+      if (before?.status === 'False' && (outcome.kind === 'suspended' || outcome.kind === 'stopped'))
+        return { status: 'Unknown', reason: 'Unknown', message: 'drift was not checked' };
       if (before !== undefined) return before;
       return {
         status: 'Unknown',

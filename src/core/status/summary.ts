@@ -4,7 +4,14 @@
 import type { FaultCode } from '../fault.ts';
 import { type Condition, findCondition, type Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
-import { findProblem, isServiceFailure, isVersionFailure, type NextStep, type StackProblem, toNextStep } from './next-step.ts';
+import {
+  findProblem,
+  isServiceFailure,
+  isVersionFailure,
+  type NextStep,
+  type StackProblem,
+  toNextStep,
+} from './next-step.ts';
 import { followRequest, isWaitingChangeNext, listHolds, type StackHold } from './stack-holds.ts';
 import { isFailure } from './status-events.ts';
 import type { FailedChange, RunningVersion, SummaryFacts, WaitingChange } from './summary-facts.ts';

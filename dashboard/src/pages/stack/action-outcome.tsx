@@ -6,21 +6,20 @@ import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import { plural } from '../../../../src/core/plural.ts';
-import { formatSize } from '../../../../src/core/size.ts';
 import { nameActivity } from '../../../../src/core/status/activity.ts';
 import { describeNextDeploy } from '../../../../src/core/status/describe-resume.ts';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { ApiError, OutcomeUnknown } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState } from '../../components/states.tsx';
-import { describeReconcile, identifyFailure } from '../../status/action-results.ts';
+import { describeReconcile, identifyFailure, identifyHolds } from '../../status/action-results.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import type { Actions } from './use-actions.ts';
 
 const succeed = (label: string): Appearance => ({ label, tone: 'good' });
 
-function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult): Appearance {
-  const name = `${archive.slice(0, 12)}, ${formatSize(sizeBytes)} of stored data`;
+function describeBackup({ archive, partial, gaps = [] }: BackupResult): Appearance {
+  const name = archive.slice(0, 12);
   if (!partial) return succeed(`Backed up to archive ${name}`);
   const reasons = gaps.map(({ detail, help }) => `${detail}: ${help}`);
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
@@ -98,7 +97,10 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
         <Outcome
           key={outcome.goal}
           {...outcome}
-          failure={identifyFailure(status?.summary)}
+          obstacles={[
+            identifyFailure(status?.summary) ?? [],
+            outcome.call === resume ? identifyHolds(status) : [],
+          ].flat()}
           onPlanAgain={outcome.call === rollback ? planAgain : undefined}
         />
       ))}
@@ -110,23 +112,26 @@ interface OutcomeProps {
   readonly goal: string;
   readonly call: Actions['calls'][keyof Actions['calls']];
   readonly done: Appearance | undefined;
-  /** Identifies what is wrong with the stack now. */
-  readonly failure: string | null;
+  /** Identifies each present failure or hold that outdates the result if it begins after the action. */
+  readonly obstacles: readonly string[];
   readonly onPlanAgain: (() => void) | undefined;
 }
 
 /** An action may itself cause a short failure, and its result must stay long enough to be read. */
 const OUTDATED_RESULT_MS = 3_000;
 
-function Outcome({ goal, call: { error, isSuccess, reset }, done, failure, onPlanAgain }: OutcomeProps) {
-  const knownFailure = useRef(failure);
+function Outcome({ goal, call: { error, isSuccess, reset }, done, obstacles, onPlanAgain }: OutcomeProps) {
+  const known = useRef(obstacles);
   const isOver = isSuccess && done?.tone !== 'busy' && done?.tone !== 'bad';
+  const isOutdated = isOver && obstacles.some((obstacle) => !known.current.includes(obstacle));
   useEffect(() => {
-    if (!isOver || failure === null) knownFailure.current = failure;
-    if (failure === knownFailure.current) return undefined;
+    if (!isOutdated) known.current = obstacles;
+  });
+  useEffect(() => {
+    if (!isOutdated) return undefined;
     const timer = setTimeout(reset, OUTDATED_RESULT_MS);
     return () => clearTimeout(timer);
-  }, [isOver, failure, reset]);
+  }, [isOutdated, reset]);
   const dismiss = <CloseButton size="sm" aria-label="Dismiss" onClick={reset} />;
   if (error instanceof OutcomeUnknown)
     return (

@@ -63,7 +63,7 @@ export const HealthCheckOutput = ({ text }: { readonly text: string }) => (
 );
 
 export const KeptLog = ({ log: { service, lines } }: { readonly log: NonNullable<RunRecord['log']> }) => (
-  <ContainerOutput title={`Last output of ${service}`} text={lines.join('\n')} />
+  <ContainerOutput title={`Output of ${service} in the failed deploy`} text={lines.join('\n')} />
 );
 
 export const formatRestarts = (count: number): string => `restarted ${plural(count, 'time')}`;
