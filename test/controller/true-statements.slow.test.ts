@@ -149,3 +149,23 @@ it('describes only the present container when a rolled back and suspended stack 
   expect(findCondition(conditions, 'Drifted')?.status).toBe('Unknown');
   expect(liveServices?.[0]?.running).toBe(0);
 });
+
+it('dates a suspension and its end correctly while the newest commit is invalid', async () => {
+  const fleet = await Shop.deploy();
+  const { store, clock } = fleet.sim.deps;
+  const listTimes = (reason: string): number[] =>
+    store.events({ stack: 'shop', limit: 50 }).flatMap((event) => (event.reason === reason ? event.atMs : []));
+  fleet.push(shop(OLD, undefined, 'nonsense: true'));
+  await fleet.until({ shop: 'False InvalidSpec' });
+  await fleet.run('suspend', 'shop', '--reason', 'once');
+  await fleet.run('resume', 'shop');
+  expect(listTimes('Resumed')).toHaveLength(1);
+  await fleet.wait(60_000);
+  await fleet.run('suspend', 'shop', '--reason', 'again');
+  const suspendedAtMs = clock.nowMs();
+  await fleet.wait(60_000);
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: 'Unknown Suspended' });
+  expect(listTimes('Suspended')).toHaveLength(2);
+  expect(Math.max(...listTimes('Suspended'))).toBeLessThanOrEqual(suspendedAtMs);
+});

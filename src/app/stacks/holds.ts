@@ -2,8 +2,10 @@
 
 import { ignoreFault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { findCondition } from '../../core/status/condition.ts';
 import type { ResumeEffect } from '../../core/status/describe-resume.ts';
-import type { RunRecord } from '../../core/status/event.ts';
+import type { EventReason, RunRecord } from '../../core/status/event.ts';
+import { INVALID_REASONS } from '../../core/status/next-step.ts';
 import { isWaitingChangeNext } from '../../core/status/stack-holds.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isUnexpired } from '../../operations/guards/active-holds.ts';
@@ -16,6 +18,7 @@ import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { allowEmptyInstall } from '../../operations/start-check/archived-stack.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listLiveRuns } from '../../state/live-runs.ts';
 import { releaseFromMove } from '../../state/stops.ts';
@@ -42,8 +45,16 @@ export async function suspendStack(
 ): Promise<Detailed<Suspension, { readonly activeRun: RunRecord | null }>> {
   await requireStack(ctx, stack);
   ctx.deps.store.putHold(stack, { kind: 'suspended', reason, untilMs, service: '', sinceMs: ctx.deps.clock.nowMs() });
+  announceHiddenHold(ctx, stack, 'Suspended', reason === '' ? 'suspended' : `suspended: ${reason}`);
   await notifyController(ctx, stack);
   return { result: { stack, reason, untilMs }, details: { activeRun: findActiveRun(ctx, stack) } };
+}
+
+/** A change of the Ready condition announces a hold, but that condition goes on reporting an invalid commit. */
+function announceHiddenHold({ deps }: OperationContext, stack: string, reason: EventReason, message: string): void {
+  const ready = findCondition(deps.store.conditions(stack), 'Ready');
+  if (ready && INVALID_REASONS.includes(ready.reason))
+    publishEvent(deps, { stack, level: 'info', reason, message, revision: ready.revision });
 }
 
 /** Says what a resume would do now, and changes nothing. */
@@ -87,6 +98,8 @@ export async function resumeStack(ctx: OperationContext, input: ResumeInput): Pr
   const isMoveGivenUp = giveUpMove(ctx, stack);
   const effect = isMoveGivenUp ? { lifted: [], endsRollback: false } : await planResume(ctx, input);
   if (!isMoveGivenUp) liftHolds(ctx, stack, effect);
+  if (effect.lifted.some(({ kind }) => kind === 'suspended'))
+    announceHiddenHold(ctx, stack, 'Resumed', 'the suspension has ended');
   await notifyController(ctx, stack);
   return { stack, ...effect };
 }

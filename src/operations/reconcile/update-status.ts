@@ -118,11 +118,19 @@ export function updateStackStatus(
     updateHealthRecord(deps, stack, {
       owesRecovery: (defersRecovery && isReady && outcome.kind !== 'deployed') || undefined,
     });
-  if (!status.event) return { requeue: status.requeue, event: null };
+  if (!status.event || (status.event.reason === 'Suspended' && isSuspensionAnnounced(deps, stack)))
+    return { requeue: status.requeue, event: null };
   const event = nameArchives(status.event);
   const message =
     outcome.kind === 'failed' && !outcome.gaveUpAfter ? withValues(deps, stack, event.message) : event.message;
   return { requeue: status.requeue, event: publishEvent(deps, { ...event, message, stack, revision }) };
+}
+
+/** `windlass suspend` announces a suspension itself while an invalid commit hides it from the conditions. */
+function isSuspensionAnnounced({ store }: Dependencies, stack: string): boolean {
+  const hold = store.holds(stack).find(({ kind }) => kind === 'suspended');
+  const events = store.events({ stack, limit: 100 });
+  return hold !== undefined && events.some(({ reason, atMs }) => reason === 'Suspended' && atMs >= hold.sinceMs);
 }
 
 /** Names the host files and secrets whose change the stack is failing to deploy. */
