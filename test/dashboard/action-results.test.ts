@@ -1,6 +1,11 @@
 // What the stack's page says about the result of an action, and when that result is outdated.
 import { expect, it } from 'vitest';
-import { describeReconcile, identifyFailure, identifyHolds } from '../../dashboard/src/status/action-results.ts';
+import {
+  describeReconcile,
+  identifyBlockers,
+  identifyFailure,
+  identifyHolds,
+} from '../../dashboard/src/status/action-results.ts';
 import type { StackHold } from '../../src/core/status/stack-holds.ts';
 import type { StatusSummary } from '../../src/core/status/summary.ts';
 
@@ -35,4 +40,12 @@ it('tells a new suspension from the one that a resume has ended', () => {
     identifyHolds({ holds: [{ kind: 'suspended', reason: '', service: '', untilMs: 0, sinceMs }] });
   expect(suspend(1)).toEqual(suspend(1));
   expect(suspend(2)).not.toEqual(suspend(1));
+});
+
+it('counts a backup as a blocker only while it runs', () => {
+  const idle = { holds: [], attempt: null };
+  expect(
+    identifyBlockers({ ...idle, activities: [{ kind: 'backup', sinceMs: 1, trigger: 'cli', isCancellable: true }] }),
+  ).toHaveLength(1);
+  expect(identifyBlockers(idle)).toHaveLength(0);
 });

@@ -1,6 +1,6 @@
 // Tests how the backups page rates a stack. It must never call data safe that is not.
 import { expect, it } from 'vitest';
-import { explainRating, rateProtection } from '../../dashboard/src/pages/backups/describe.ts';
+import { explainRating, listEntries, rateProtection } from '../../dashboard/src/pages/backups/describe.ts';
 import type { StackTimeline } from '../../src/app/backups/timeline.ts';
 
 function rate(fields: object, hasArchiveList = true) {
@@ -32,4 +32,11 @@ it("explains a rating with its own reason, and not with another problem's", () =
   const timeline = { protection: { state: 'partial', warnings }, failure: 'a hook failed' } as unknown as StackTimeline;
   expect(explainRating(timeline, 'partial')).toBe('a mount is left out');
   expect(explainRating(timeline, 'damaged')).toBe('the last archive cannot be read');
+});
+
+it('dates the outcome of a drill by its end, and a running one by its start', () => {
+  const drill = { id: 'a', operation: 'drill', outcome: 'succeeded', message: '', startedAtMs: 1, endedAtMs: 30 };
+  const runs = [drill, { ...drill, id: 'b', outcome: 'running', startedAtMs: 40, endedAtMs: 0 }];
+  const entries = listEntries({ archives: [], runs } as unknown as StackTimeline);
+  expect(entries.map(({ atMs }) => atMs)).toEqual([40, 30]);
 });

@@ -40,16 +40,17 @@ interface ErrorProps {
   readonly error: Error;
   readonly title?: string;
   readonly onRetry?: () => void;
+  readonly action?: ReactNode;
 }
 
-export function ErrorState({ error, title = 'Cannot load the data', onRetry }: ErrorProps) {
+export function ErrorState({ error, title = 'Cannot load the data', onRetry, action }: ErrorProps) {
   const retry = onRetry && (
     <Button size="xs" variant="default" onClick={() => onRetry()}>
       Try again
     </Button>
   );
   return (
-    <Banner tone="bad" title={title} action={retry}>
+    <Banner tone="bad" title={title} action={action ?? retry}>
       {error instanceof ApiError ? `${error.code}: ${error.message}` : error.message}
       {error instanceof ApiError && error.help && (
         <div>

@@ -26,3 +26,13 @@ export const identifyHolds = (status: Pick<StackStatus, 'holds' | 'rollback'> | 
   ...(status?.holds ?? []).map(({ kind, service, sinceMs }) => `${kind} ${service} ${sinceMs}`),
   ...(status?.rollback ? [`rollback ${status.rollback.to}`] : []),
 ];
+
+/** Returns a value for each piece of work and each hold that may block an action. A refusal is outdated when one ends. */
+export const identifyBlockers = (
+  status: Pick<StackStatus, 'holds' | 'activities' | 'request' | 'attempt'> | undefined,
+): readonly string[] => [
+  ...identifyHolds(status),
+  ...(status?.activities ?? []).map(({ kind, sinceMs }) => `${kind} ${sinceMs}`),
+  ...(status?.request ? [`request ${status.request.id}`] : []),
+  ...(status?.attempt?.lastFault === null ? [`attempt ${status.attempt.count}`] : []),
+];

@@ -52,3 +52,7 @@ export function formatVersion({ image, digest }: DeployedImage): string {
   const name = image.replace(/@.*/, '').replace(/^.*\//, '');
   return digest === undefined || /:.*\d/.test(name) ? name : `${name}@${digest.slice(0, 7)}`;
 }
+
+/** A time that stands beside an outcome is when the run got that outcome. A run that has not ended has `endedAtMs` 0. */
+export const getOutcomeTime = (run: { readonly startedAtMs: number; readonly endedAtMs: number }): number =>
+  run.endedAtMs || run.startedAtMs;

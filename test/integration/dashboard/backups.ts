@@ -91,7 +91,7 @@ export function describeBackups(ui: Dashboard): void {
       const page = await ui.open('/backups', { allowErrors: /status of [45]\d\d/ });
       await findRow(page, billing).getByRole('button', { name: 'Back up' }).click();
       await page.getByRole('dialog').getByRole('button', { name: 'Back up' }).click();
-      await findRow(page, billing).getByRole('status').getByText('Failed: ').waitFor();
+      await findRow(page, billing).getByRole('status').getByText('Failed at ').waitFor();
       await ui.checkLayout(page, 'backups-operator');
       expect(await page.getByRole('main').textContent()).not.toContain('`');
     });

@@ -261,7 +261,7 @@ export function describeStack(ui: Dashboard): void {
         .getByText(/^Backed up only a part to archive [0-9a-f]{12}.* is external/)
         .waitFor({ timeout: 120_000 });
       await findButton(page, 'Reconcile').click();
-      await page.getByRole('alert').filter({ hasText: 'Cannot reconcile' }).getByText('HTTP_502').waitFor();
+      await page.getByRole('alert').filter({ hasText: 'Could not reconcile' }).getByText('HTTP_502').waitFor();
       await openTab(page, 'History');
       await page.getByRole('alert').filter({ hasText: 'Cannot load' }).getByText('HTTP_502').waitFor();
       await page.getByRole('dialog').waitFor({ state: 'detached' });

@@ -10,7 +10,7 @@ import { Dialog } from '../stack/dialog.tsx';
 
 export function BackUp({ stack }: { readonly stack: string }) {
   const [isAsking, setAsking] = useState(false);
-  const { mutate, isPending, data, error } = useAction<BackupResult>(stackPath(stack, 'backups'));
+  const { mutate, isPending, data, error, submittedAt } = useAction<BackupResult>(stackPath(stack, 'backups'));
   if (!useMayAct(stack)) return null;
   const start = (): void => {
     setAsking(false);
@@ -29,7 +29,7 @@ export function BackUp({ stack }: { readonly stack: string }) {
         )}
         {error && (
           <Message
-            text={`${error instanceof OutcomeUnknown ? 'The outcome is unknown' : 'Failed'}: ${error.message}`}
+            text={`${error instanceof OutcomeUnknown ? 'The outcome is unknown' : `Failed at ${new Date(submittedAt).toLocaleTimeString()}`}: ${error.message}`}
           />
         )}
       </Text>

@@ -1,8 +1,10 @@
 // Turns a stack's backups into labels, tones and one ordered list of entries.
+
 import type { ArchiveSummary } from '../../../../src/app/backups/list.ts';
 import type { BackupRun, StackTimeline } from '../../../../src/app/backups/timeline.ts';
 import { describeReason } from '../../../../src/core/archive/reason.ts';
 import { formatSize } from '../../../../src/core/size.ts';
+import { getOutcomeTime } from '../../status/labels.ts';
 import type { Rating } from '../../status/protection.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 
@@ -78,7 +80,8 @@ const OUTCOMES: Readonly<Record<BackupRun['outcome'], Appearance>> = {
   inconclusive: { label: 'inconclusive', tone: 'warn' },
 };
 
-function describeRun({ id, operation, outcome, message, startedAtMs, isPartial }: BackupRun): Entry {
+function describeRun(run: BackupRun): Entry {
+  const { id, operation, outcome, message, isPartial } = run;
   const { label, tone }: Appearance = isPartial ? { label: 'of a partial archive', tone: 'warn' } : OUTCOMES[outcome];
   const name = operation === 'drill' ? 'Drill' : 'Backup';
   return {
@@ -86,7 +89,7 @@ function describeRun({ id, operation, outcome, message, startedAtMs, isPartial }
     kind: operation,
     label: `${name} ${label}`,
     tone,
-    atMs: startedAtMs,
+    atMs: getOutcomeTime(run),
     detail: message,
     archive: null,
   };

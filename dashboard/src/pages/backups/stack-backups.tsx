@@ -22,6 +22,8 @@ import { DRILL_RESULTS, listEntries, rateProtection } from './describe.ts';
 import { EntryList } from './entries.tsx';
 import { MountList } from './mounts.tsx';
 
+const SET_SCHEDULE = 'Set `backup.schedule` in `stack.yaml`';
+
 interface Props {
   readonly stack: string;
   /** The stack's page has its own button. */
@@ -98,7 +100,9 @@ function Timeline({ timeline, fault, offersBackup }: TimelineProps) {
           {entries.length === 0 && fault === null && (
             <EmptyState icon={Archive} title="No backups yet">
               <Text inherit mb="xs">
-                Set <code>backup.schedule</code> in the stack's <code>stack.yaml</code>, or back it up now:
+                <Message
+                  text={`${status?.schedule ? 'Wait for the scheduled backup' : SET_SCHEDULE}, or back the stack up now:`}
+                />
               </Text>
               <CopyCommand command={`windlass backup ${stack}`} />
             </EmptyState>

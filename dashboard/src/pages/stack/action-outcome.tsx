@@ -12,9 +12,11 @@ import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { ApiError, OutcomeUnknown } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState } from '../../components/states.tsx';
-import { describeReconcile, identifyFailure, identifyHolds } from '../../status/action-results.ts';
+import { describeReconcile, identifyBlockers, identifyFailure, identifyHolds } from '../../status/action-results.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import type { Actions } from './use-actions.ts';
+
+const formatTime = (ms: number): string => new Date(ms).toLocaleTimeString();
 
 const succeed = (label: string): Appearance => ({ label, tone: 'good' });
 
@@ -101,6 +103,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
             identifyFailure(status?.summary) ?? [],
             outcome.call === resume ? identifyHolds(status) : [],
           ].flat()}
+          blockers={identifyBlockers(status)}
           onPlanAgain={outcome.call === rollback ? planAgain : undefined}
         />
       ))}
@@ -114,18 +117,29 @@ interface OutcomeProps {
   readonly done: Appearance | undefined;
   /** Identifies each present failure or hold that outdates the result if it begins after the action. */
   readonly obstacles: readonly string[];
+  readonly blockers: readonly string[];
   readonly onPlanAgain: (() => void) | undefined;
 }
 
 /** An action may itself cause a short failure, and its result must stay long enough to be read. */
 const OUTDATED_RESULT_MS = 3_000;
 
-function Outcome({ goal, call: { error, isSuccess, reset }, done, obstacles, onPlanAgain }: OutcomeProps) {
-  const known = useRef(obstacles);
+function Outcome({
+  goal,
+  call: { error, isSuccess, reset, submittedAt },
+  done,
+  obstacles,
+  blockers,
+  onPlanAgain,
+}: OutcomeProps) {
+  const known = useRef({ obstacles, blockers });
   const isOver = isSuccess && done?.tone !== 'busy' && done?.tone !== 'bad';
-  const isOutdated = isOver && obstacles.some((obstacle) => !known.current.includes(obstacle));
+  const isBlocked = error instanceof ApiError && error.code === 'LOCK_HELD';
+  const isOutdated = isBlocked
+    ? known.current.blockers.some((blocker) => !blockers.includes(blocker))
+    : isOver && obstacles.some((obstacle) => !known.current.obstacles.includes(obstacle));
   useEffect(() => {
-    if (!isOutdated) known.current = obstacles;
+    if (!isOutdated) known.current = { obstacles, blockers };
   });
   useEffect(() => {
     if (!isOutdated) return undefined;
@@ -151,6 +165,7 @@ function Outcome({ goal, call: { error, isSuccess, reset }, done, obstacles, onP
       </Banner>
     );
   }
-  if (error) return <ErrorState title={`Cannot ${goal}`} error={error} />;
+  if (error)
+    return <ErrorState title={`Could not ${goal} at ${formatTime(submittedAt)}`} error={error} action={dismiss} />;
   return isSuccess && done && <Banner tone={done.tone} title={done.label} action={dismiss} />;
 }

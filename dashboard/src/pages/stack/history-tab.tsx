@@ -119,7 +119,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
             {formatTrigger(trigger, mayBeByCommit(causes))}
           </span>
           <span className="dimmed">
-            <RelativeTime ms={startedAtMs} />
+            started <RelativeTime ms={startedAtMs} />
             {endedAtMs > 0 && `, took ${formatDuration(endedAtMs - startedAtMs)}`}
           </span>
         </div>

@@ -36,7 +36,7 @@ export function HooksTab({ stack, item }: TabProps) {
                     <a key={id} href={stackHref(stack, `hooks/${id}`)} aria-current={id === shownId || undefined}>
                       <b>{runsHooksOnCopy({ operation }) ? `${phase} (${operation})` : phase}</b>
                       <StatusBadge plain tone={tone}>
-                        {label} · <RelativeTime ms={startedAtMs} />
+                        {label} · started <RelativeTime ms={startedAtMs} />
                       </StatusBadge>
                     </a>
                   );

@@ -110,7 +110,7 @@ function JobCard({ stack, job }: { readonly stack: string; readonly job: JobStat
             ],
             ['Was due', overdueSinceMs && <RelativeTime key="due" ms={overdueSinceMs} />],
             ['Next run', nextMs && <RelativeTime key="next" ms={nextMs} />],
-            ['Last run', last && <RelativeTime key="last" ms={last.startedAtMs} />],
+            ['Last run', last && <RelativeTime key="last" ms={last.endedAtMs} />],
             ['Trigger', last && formatTrigger(last.trigger)],
             [
               'Result',

@@ -19,7 +19,7 @@ import { RequestProgress } from '../../components/request-progress.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { StackUpdateBanner } from '../../components/update-banner.tsx';
 import { stackHref } from '../../frame/location.ts';
-import { formatReason } from '../../status/labels.ts';
+import { formatReason, getOutcomeTime } from '../../status/labels.ts';
 import { PROTECTION } from '../../status/protection.ts';
 import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
 import { requestHref } from '../requests/describe.tsx';
@@ -292,7 +292,7 @@ export function StackSummary({ status, actions }: Props) {
           note={
             lastRun && (
               <>
-                {lastRun.operation}, <RelativeTime ms={lastRun.startedAtMs} />
+                {lastRun.operation}, <RelativeTime ms={getOutcomeTime(lastRun)} />
               </>
             )
           }
