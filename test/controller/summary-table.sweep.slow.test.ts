@@ -359,6 +359,15 @@ it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and th
     holds: [{ kind: 'gate' }],
     nextStep: { action: 'fix' },
   });
+  const failedAtMs = (await readSummary()).problem?.sinceMs;
+  await fleet.within(60_000, () => false);
+  const unrelated = sim.source.push({ 'README.md': 'The fleet' });
+  await fleet.until(() =>
+    sim.deps.store
+      .conditions('shop')
+      .some(({ reason, revision }) => reason === 'RehearsalFailed' && revision === unrelated),
+  );
+  expect((await readSummary()).problem?.sinceMs).toBe(failedAtMs);
   const { details } = await sim.run(previewPlan(sim.ctx, { stacks: [] }));
   expect(details.view.reviews).toMatchObject([{ name: 'shop', risks: [{ kind: 'held' }] }]);
   const afterSeq = sim.deps.store.events({ limit: 1 })[0]?.seq ?? 0;

@@ -19,6 +19,7 @@ import { access } from './session.ts';
 
 /** Not every change has an event, so no data on a page gets older than this. */
 const MAX_AGE_MS = 30_000;
+const UNWATCHED_MS = 3_000;
 
 const isTransient = (error: Error): boolean => error instanceof ApiError && [0, 429].includes(error.status);
 
@@ -59,6 +60,8 @@ export function useApi<T>(path: string, options: QueryOptions = {}): UseQueryRes
     queryKey: [path, params],
     queryFn: ({ signal }) => getJson<T>(path, { params, signal }),
     enabled,
+    // Nothing keeps the data of a page that was left current, so a later visit must not begin with it.
+    gcTime: UNWATCHED_MS,
     ...keepCurrent(options),
   });
 }

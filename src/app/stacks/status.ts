@@ -12,6 +12,7 @@ import { computeStatus, withDeployInProgress } from '../../core/status/compute-s
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import type { CurrentStep } from '../../core/status/current-step.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
+import { findGateFailure, withRehearsalTime } from '../../core/status/rehearsal.ts';
 import type { BriefSummary } from '../../core/status/summary.ts';
 import type { LeftBehind } from '../../core/storage/record.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
@@ -34,6 +35,7 @@ import { listDataNotices } from '../../operations/storage/vanished-data.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
+import { listRehearsals } from '../../state/rehearsal-results.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import { isQuiescedByBackup } from '../../state/stops.ts';
 import { listUndoneWrites } from '../../state/undone-writes.ts';
@@ -250,9 +252,13 @@ export function withLiveState(
   }
   if (ctx.deps.disks?.isStateFull()) return withFullDisk(ctx, previous);
   const failure = unrestored.get(stack);
+  const rehearsals = findGateFailure(previous) ? listRehearsals(ctx.deps, stack).map(({ result }) => result) : [];
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
   if (!failure && !isReady)
-    return dropRetriedFailure(ctx.deps, stack, previous) ?? withFailedClientHooks(ctx.deps, stack, previous);
+    return (
+      dropRetriedFailure(ctx.deps, stack, previous) ??
+      withFailedClientHooks(ctx.deps, stack, withRehearsalTime(previous, rehearsals))
+    );
   if (!failure && !isQuiescedByBackup(ctx.deps, stack))
     return withFailedClientHooks(ctx.deps, stack, withUnfinishedUpdate(ctx, stack, withOutage(previous)));
   const { conditions } = computeStatus({

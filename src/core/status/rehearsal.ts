@@ -106,6 +106,23 @@ export const findGateFailure = (conditions: readonly Condition[]): Condition | u
 /** How much of a rehearsal's message is sure to fit into a condition. */
 const QUOTED_LENGTH = 100;
 
+const isQuoted = (conditions: readonly Condition[], { message }: Rehearsal): boolean =>
+  findGateFailure(conditions)?.message.includes(message.slice(0, QUOTED_LENGTH)) ?? false;
+
 /** Returns the log of `last` if that rehearsal holds the update. It may instead be the rehearsal of a pull request. */
 export const findGateLog = (conditions: readonly Condition[], last: Rehearsal | undefined): readonly string[] =>
-  last && findGateFailure(conditions)?.message.includes(last.message.slice(0, QUOTED_LENGTH)) ? last.log : [];
+  last && isQuoted(conditions, last) ? last.log : [];
+
+/** Dates the gate's failure by its rehearsal, because each later commit fails the gate anew without rehearsing again. */
+export function withRehearsalTime(
+  conditions: readonly Condition[],
+  rehearsals: readonly Rehearsal[],
+): readonly Condition[] {
+  const rehearsal = rehearsals.find((candidate) => !isClear(candidate) && isQuoted(conditions, candidate));
+  const reason = findGateFailure(conditions)?.reason;
+  return conditions.map((condition) =>
+    rehearsal && condition.reason === reason
+      ? { ...condition, sinceMs: Math.min(condition.sinceMs, rehearsal.atMs) }
+      : condition,
+  );
+}
