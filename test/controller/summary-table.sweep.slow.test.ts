@@ -370,6 +370,11 @@ it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and th
   expect((await readSummary()).problem?.sinceMs).toBe(failedAtMs);
   const { details } = await sim.run(previewPlan(sim.ctx, { stacks: [] }));
   expect(details.view.reviews).toMatchObject([{ name: 'shop', risks: [{ kind: 'held' }] }]);
+  await sim.run(commands.stacks.suspend({ stack: 'shop', reason: 'not now', untilMs: 0 }, call));
+  await fleet.until(() => fleet.status.reason === 'Suspended');
+  expect((await sim.run(commands.stacks.get({ stack: 'shop' }, call))).rehearsalNote).toBeUndefined();
+  await sim.run(commands.stacks.resume({ stack: 'shop' }, call));
+  await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
   const afterSeq = sim.deps.store.events({ limit: 1 })[0]?.seq ?? 0;
   fleet.release(cure === 'a fix' ? 4 : 2);
   await fleet.until(() => fleet.status.reason === 'Succeeded');

@@ -169,3 +169,20 @@ it('dates a suspension and its end correctly while the newest commit is invalid'
   expect(listTimes('Suspended')).toHaveLength(2);
   expect(Math.max(...listTimes('Suspended'))).toBeLessThanOrEqual(suspendedAtMs);
 });
+
+it('gives a second rollback its own age', async () => {
+  const fleet = await Shop.deploy();
+  const second = fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  fleet.push(shop(NEW, 'sleep 88888'));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes', '--to', fleet.first);
+  await fleet.until({ shop: 'False RolledBack' });
+  await fleet.wait(300_000);
+  const askedAtMs = fleet.sim.clock.nowMs();
+  await fleet.run('rollback', 'shop', '--yes', '--to', second);
+  await fleet.wait(30_000);
+  const { problem } = (await fleet.read()).summary;
+  expect(problem?.message).toContain(second.slice(0, 7));
+  expect(problem?.sinceMs).toBeGreaterThanOrEqual(askedAtMs);
+});

@@ -85,9 +85,9 @@ function RequestList({ requests, omitted }: RequestReviews) {
   const finished = requests.filter((request) => !isOpen(request));
   return (
     <>
-      <Stack component="section" aria-label="Waiting" gap="sm">
+      <Stack component="section" aria-label="Open" gap="sm">
         <Title order={2} size="h5">
-          Waiting ({open.length})
+          Open ({open.length})
         </Title>
         {open.length === 0 && (
           <Text size="sm" c="dimmed">

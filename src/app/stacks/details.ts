@@ -157,7 +157,7 @@ export async function getStack(
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
     ...describeFailure(ctx, name, summary),
-    ...(rehearsed && describeRehearsal(ctx, listed, rehearsed.result)),
+    ...(rehearsed && describeRehearsal(ctx, { ...listed, summary }, rehearsed.result)),
     ...(problem && nextStep && { nextStep: { reason: problem.reason, help: nextStep.help } }),
     ...(startHold && { startHold }),
     ...(await describeBlindSpot(ctx, name)),
@@ -181,10 +181,12 @@ async function readLiveServices(
 
 function describeRehearsal(
   { deps }: OperationContext,
-  { name, conditions }: StackSummary,
+  { name, conditions, summary }: Pick<StackStatus, 'name' | 'conditions' | 'summary'>,
   lastRehearsal: Rehearsal,
 ): Pick<StackStatus, 'lastRehearsal' | 'rehearsalNote'> {
-  if (isClear(lastRehearsal) || findGateFailure(conditions)) return { lastRehearsal };
+  // A change that waits behind another hold has yet to meet the gate, which may then use this result.
+  const isUndecided = summary.holds.length > 0 && (summary.waiting || summary.failed?.state === 'undeployed');
+  if (isClear(lastRehearsal) || findGateFailure(conditions) || isUndecided) return { lastRehearsal };
   const { revision, atMs } = lastRehearsal;
   const deploy = deps.store
     .runs({ stack: name, operations: ['deploy'] })

@@ -16,5 +16,5 @@ export function describeUndeployedPush({ from, isUndeployed, waiting, leavesHeal
   if (!waiting || isUndeployed) return null;
   const push = `commit ${shortenRevision(waiting.commit.id)} ${waiting.state === 'invalid' ? 'is invalid, and was' : 'was'} never deployed`;
   const running = `${shortenRevision(from.id)} still runs${leavesHealthy ? ' and is healthy' : ''}`;
-  return `${push}; ${running}, and this rollback replaces it with an older version`;
+  return `${push}; ${running}, and this rollback replaces it with another version`;
 }

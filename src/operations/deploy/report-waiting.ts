@@ -65,7 +65,9 @@ export function dropRetriedFailure(
   const { count, operation, revision } = attempt;
   // A heal of the deployed revision is no retry of the newer one that the status is about.
   const isRetry = revision === ready.revision || (operation === 'rollback' && ready.reason === 'RollbackFailed');
-  const isReplacement = (operation === 'rollback' || operation === 'update') && isVersionFailure(ready.reason);
+  const isReplacement = isVersionFailure(ready.reason)
+    ? operation === 'rollback' || operation === 'update'
+    : operation === 'rollback' && ready.reason === 'RolledBack';
   if (!(count > 1 ? isRetry : isReplacement)) return null;
   const work = count > 1 ? `attempt ${count}` : `the ${operation}`;
   return withDeployInProgress(conditions, `${work} is in progress`, deps.clock.nowMs());

@@ -17,7 +17,7 @@ export function describeRequests(ui: Dashboard): void {
   describe('the requests page', () => {
     it('shows signatures, losses and the command to approve, with the reason as text', async () => {
       const page = await ui.open('/requests');
-      const card = page.getByRole('region', { name: 'Waiting' }).getByRole('article', { name: REQUESTS.waiting });
+      const card = page.getByRole('region', { name: 'Open' }).getByRole('article', { name: REQUESTS.waiting });
       await card.getByText('1 of 2 approvals').waitFor();
       const signatures = await card.getByRole('list', { name: 'Signatures' }).getByRole('listitem').allTextContents();
       expect(signatures).toEqual(['anna requested', 'bert approved', 'cleo can still sign']);

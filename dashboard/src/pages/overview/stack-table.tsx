@@ -97,7 +97,7 @@ function Cells({ row: { stack, group, tone, label, message, health, sync, sinceM
       </th>
       <td className="stack-status">
         <StatusBadge tone={tone}>{label}</StatusBadge>
-        {group !== 'ready' && message !== '' && <p title={message}>{message}</p>}
+        {group !== 'ready' && message !== '' && <p title={message}>{message.replaceAll('`', '')}</p>}
       </td>
       <Version stack={stack} />
       <td>

@@ -27,8 +27,9 @@ function describeBackup({ archive, partial, gaps = [] }: BackupResult): Appearan
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
 }
 
-function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult): string {
-  if (deploys) return `Resumed; ${describeNextDeploy(deploys)}`;
+function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult, status: StackStatus | undefined): string {
+  if (deploys)
+    return status?.summary.waiting?.commit.id === deploys.id ? `Resumed; ${describeNextDeploy(deploys)}` : 'Resumed';
   if (lifted.length === 0 && !endsRollback) return 'There was nothing to resume';
   return remains ? `No longer ${lifted.map(({ kind }) => kind).join(' or ')}; nothing else was ended` : 'Resumed';
 }
@@ -61,7 +62,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
     {
       goal: 'resume the stack',
       call: resume,
-      done: resume.data && succeed(nameResume(resume.data)),
+      done: resume.data && succeed(nameResume(resume.data, status)),
     },
     { goal: 'back up the stack', call: backup, done: backup.data && describeBackup(backup.data) },
     { goal: 'roll back the stack', call: rollback, done: rollback.data && describeRollback(rollback.data, status) },

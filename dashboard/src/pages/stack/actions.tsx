@@ -86,6 +86,10 @@ export function ActionButtons({ status, actions }: Props) {
   );
 }
 
+/** The deploy's own revision may be a later commit to another stack, so this names the commit that the banner does. */
+const nameSkippedChange = ({ attempt, summary: { waiting, failed } }: Props['status'], revision: string): string =>
+  (attempt?.revision === revision && (waiting ?? failed)?.commit?.id) || revision;
+
 function Confirmation({ status, actions, proposal }: Props & { readonly proposal: Proposal }) {
   const { name } = status;
   const { propose, run } = actions;
@@ -125,9 +129,9 @@ function Confirmation({ status, actions, proposal }: Props & { readonly proposal
       return (
         <Dialog {...describe('Deploy', `${name} without a rehearsal`)}>
           <Text size="sm">
-            Commit {proposal.commit.slice(0, 7)} will run on the live data, although it has not passed on a copy. The
-            backup before the update, holds and deploy windows still apply. The history records your name. A newer
-            commit takes its place only if it leaves this stack the same.
+            Commit {nameSkippedChange(status, proposal.commit).slice(0, 7)} will run on the live data, although it has
+            not passed on a copy. The backup before the update, holds and deploy windows still apply. The history
+            records your name. A newer commit takes its place only if it leaves this stack the same.
           </Text>
         </Dialog>
       );

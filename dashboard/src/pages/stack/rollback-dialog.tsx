@@ -64,7 +64,7 @@ function Plan({
   return (
     <>
       {waiting && warning && (
-        <Banner tone="warn" title="This does not undo the newest push, but the release before it">
+        <Banner tone="warn" title="This does not undo the newest push, but replaces the version that runs">
           <Commit commit={waiting.commit} />
           <div>The {warning}. To undo only the push, revert it in git.</div>
         </Banner>
