@@ -4,6 +4,8 @@ import { getStack } from '../../src/app/stacks/details.ts';
 import { findFailingChange } from '../../src/app/stacks/failing-change.ts';
 import { listStacks } from '../../src/app/stacks/status.ts';
 import { getDeployTime } from '../../src/core/state/applied.ts';
+import { findCondition } from '../../src/core/status/condition.ts';
+import { formatReason } from '../../src/core/status/format-reason.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { declare, READY } from './node-fleet.ts';
 import { NotifyFleet } from './notifications/notify-fleet.ts';
@@ -109,4 +111,78 @@ it('names the image that the containers have while a deploy fails', async () => 
   await fleet.until({ shop: 'False CrashLoop' });
   const services = (await fleet.run('get', 'shop')).match(/^service .*/gm);
   expect(services).toEqual([expect.stringContaining(NEW)]);
+});
+
+it('compares the stack with git in the same way in the list and in the details', async () => {
+  const fleet = await Shop.deploy();
+  const expectSync = async (sync: string): Promise<void> => {
+    expect((await fleet.read()).summary.sync).toBe(sync);
+    expect(listStacks(fleet.sim.ctx).find(({ name }) => name === 'shop')?.summary.sync).toBe(sync);
+  };
+  await expectSync('synced');
+  fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await expectSync('pending');
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  await expectSync('pending');
+  const drifted = findCondition((await fleet.read()).conditions, 'Drifted');
+  expect(formatReason(drifted!.reason)).toBe('No drift');
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await expectSync('synced');
+});
+
+it('describes only the present container when a rolled back and suspended stack goes down', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW, 'echo boom; sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  expect((await fleet.read()).keptLog?.lines).toEqual(['boom']);
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  await fleet.until({ shop: 'Unknown Suspended' });
+  fleet.sim.world.kill('shop-web-1');
+  await fleet.wait(20_000);
+  const { keptLog, conditions, liveServices } = await fleet.read();
+  expect(keptLog).toBeUndefined();
+  expect(findCondition(conditions, 'Drifted')?.status).toBe('Unknown');
+  expect(liveServices?.[0]?.running).toBe(0);
+});
+
+it('dates a suspension and its end correctly while the newest commit is invalid', async () => {
+  const fleet = await Shop.deploy();
+  const { store, clock } = fleet.sim.deps;
+  const listTimes = (reason: string): number[] =>
+    store.events({ stack: 'shop', limit: 50 }).flatMap((event) => (event.reason === reason ? event.atMs : []));
+  fleet.push(shop(OLD, undefined, 'nonsense: true'));
+  await fleet.until({ shop: 'False InvalidSpec' });
+  await fleet.run('suspend', 'shop', '--reason', 'once');
+  await fleet.run('resume', 'shop');
+  expect(listTimes('Resumed')).toHaveLength(1);
+  await fleet.wait(60_000);
+  await fleet.run('suspend', 'shop', '--reason', 'again');
+  const suspendedAtMs = clock.nowMs();
+  await fleet.wait(60_000);
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: 'Unknown Suspended' });
+  expect(listTimes('Suspended')).toHaveLength(2);
+  expect(Math.max(...listTimes('Suspended'))).toBeLessThanOrEqual(suspendedAtMs);
+});
+
+it('gives a second rollback its own age', async () => {
+  const fleet = await Shop.deploy();
+  const second = fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  fleet.push(shop(NEW, 'sleep 88888'));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes', '--to', fleet.first);
+  await fleet.until({ shop: 'False RolledBack' });
+  await fleet.wait(300_000);
+  const askedAtMs = fleet.sim.clock.nowMs();
+  await fleet.run('rollback', 'shop', '--yes', '--to', second);
+  await fleet.wait(30_000);
+  const { problem } = (await fleet.read()).summary;
+  expect(problem?.message).toContain(second.slice(0, 7));
+  expect(problem?.sinceMs).toBeGreaterThanOrEqual(askedAtMs);
 });

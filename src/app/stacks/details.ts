@@ -77,7 +77,7 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly keptLog?: KeptLog;
   /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
   readonly swarm?: SwarmStatus;
-  /** The containers of a Compose stack, while an unfinished deploy or drift may make them differ from `applied`. */
+  /** The containers of a Compose stack, while an unfinished deploy, drift or an outage may make them differ from `applied`. */
   readonly liveServices?: readonly ServiceStatus[];
 }
 
@@ -157,7 +157,7 @@ export async function getStack(
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
     ...describeFailure(ctx, name, summary),
-    ...(rehearsed && describeRehearsal(ctx, listed, rehearsed.result)),
+    ...(rehearsed && describeRehearsal(ctx, { ...listed, summary }, rehearsed.result)),
     ...(problem && nextStep && { nextStep: { reason: problem.reason, help: nextStep.help } }),
     ...(startHold && { startHold }),
     ...(await describeBlindSpot(ctx, name)),
@@ -171,7 +171,9 @@ async function readLiveServices(
   { name: stack, conditions }: StackSummary,
   attempt: Attempt | null,
 ): Promise<Pick<StackStatus, 'liveServices'>> {
-  const mayDiffer = attempt?.touched || attempt?.changedBy || findCondition(conditions, 'Drifted')?.status === 'True';
+  const isDrifted = findCondition(conditions, 'Drifted')?.status === 'True';
+  const isDown = findCondition(conditions, 'Healthy')?.status === 'False';
+  const mayDiffer = attempt?.touched || attempt?.changedBy || isDrifted || isDown;
   if (!mayDiffer || findCondition(conditions, 'Ready')?.reason === 'EngineUnreachable') return {};
   const { services, error } = await listStackServices(ctx, { stack });
   return error ? {} : { liveServices: services };
@@ -179,10 +181,12 @@ async function readLiveServices(
 
 function describeRehearsal(
   { deps }: OperationContext,
-  { name, conditions }: StackSummary,
+  { name, conditions, summary }: Pick<StackStatus, 'name' | 'conditions' | 'summary'>,
   lastRehearsal: Rehearsal,
 ): Pick<StackStatus, 'lastRehearsal' | 'rehearsalNote'> {
-  if (isClear(lastRehearsal) || findGateFailure(conditions)) return { lastRehearsal };
+  // A change that waits behind another hold has yet to meet the gate, which may then use this result.
+  const isUndecided = summary.holds.length > 0 && (summary.waiting || summary.failed?.state === 'undeployed');
+  if (isClear(lastRehearsal) || findGateFailure(conditions) || isUndecided) return { lastRehearsal };
   const { revision, atMs } = lastRehearsal;
   const deploy = deps.store
     .runs({ stack: name, operations: ['deploy'] })
@@ -202,12 +206,16 @@ async function describeBlindSpot(ctx: OperationContext, name: string): Promise<P
 function describeFailure(
   { deps }: OperationContext,
   name: string,
-  { holds }: StatusSummary,
+  { holds, problem }: StatusSummary,
 ): Pick<StackStatus, 'rollback' | 'keptLog'> {
   const { store } = deps;
   const rollback = holds.some(({ kind }) => kind === 'rollback') ? readRollback(deps, name) : null;
   const requestedBy = rollback && getRequester(rollback);
-  const keptLog = rollback || store.attempt(name) ? findKeptLog(store, name) : undefined;
+  const attempt = store.attempt(name);
+  // Once the rollback is done, the log is that of a removed container, and must not be taken for a later problem's.
+  const isRelevant = attempt || (rollback && (problem?.reason === 'RolledBack' || problem?.level === 'info'));
+  const isDown = !attempt && findCondition(store.conditions(name), 'Healthy')?.status === 'False';
+  const keptLog = isRelevant && !isDown ? findKeptLog(store, name) : undefined;
   return {
     ...(rollback && {
       rollback: {

@@ -2,6 +2,7 @@
 import type { Condition, Reason } from './condition.ts';
 import { shortenRevision } from './format-condition.ts';
 import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal-backoff.ts';
+import { isServiceFailure } from './next-step.ts';
 import type { HealthSummary, Requeue, StatusFacts } from './outcome.ts';
 
 export interface ConditionValue {
@@ -25,8 +26,8 @@ export interface RuleResult {
 export function computeReconciling(facts: StatusFacts, { reconciling, ready }: RuleResult): ConditionValue {
   if (reconciling === null) return { status: 'False', reason: 'Idle', message: '' };
   const isRetry = facts.isFailing || reconciling === 'Retrying';
-  const message =
-    facts.failures > 0 && isRetry ? `retrying automatically; failed attempts: ${facts.failures}` : ready.message;
+  // The attempts are counted in the stack's attempt record. `failures` starts again with every commit.
+  const message = facts.failures > 0 && isRetry ? 'retrying automatically' : ready.message;
   return { status: 'True', reason: isRetry ? 'Retrying' : reconciling, message };
 }
 
@@ -41,13 +42,13 @@ export function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResul
     : { status: 'False', reason: 'Idle', message: '' };
 }
 
-const HEALTH_REASONS: ReadonlySet<Reason> = new Set(['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout']);
+export const SETTLED: ConditionValue = { status: 'True', reason: 'Settled', message: '' };
 
 export function describeHealth(
   { state, detail, reason }: HealthSummary,
   failure: Reason = 'Unhealthy',
 ): ConditionValue {
-  if (state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
+  if (state === 'healthy') return SETTLED;
   if (state === 'failed') return { status: 'False', reason: reason ?? failure, message: detail };
   return { status: 'Unknown', reason: reason ?? 'Progressing', message: detail };
 }
@@ -60,10 +61,9 @@ export function computeHealthy(
   const isUnobserved = outcome.kind === 'unknown' && ready.reason !== 'Unknown' && ready.reason !== 'SourceUnreachable';
   if (isUnobserved) return { status: 'Unknown', reason: ready.reason, message: ready.message };
   if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };
-  if (health) return describeHealth(health, HEALTH_REASONS.has(ready.reason) ? ready.reason : 'Unhealthy');
+  if (health) return describeHealth(health, isServiceFailure(ready.reason) ? ready.reason : 'Unhealthy');
   // The deploy's settle step has already checked the health.
-  if (outcome.kind === 'deployed' || outcome.kind === 'healed')
-    return { status: 'True', reason: 'Settled', message: '' };
+  if (outcome.kind === 'deployed' || outcome.kind === 'healed') return SETTLED;
   const before = previous.find(({ type }) => type === 'Healthy');
   if (before && appliedRevision !== '') return before;
   const message = appliedRevision === '' ? 'nothing is deployed yet' : 'health was not checked';
@@ -111,6 +111,9 @@ export function computeDrifted(facts: DriftFacts): ConditionValue {
     default:
       if (outcome.kind === 'failed' && facts.drift !== undefined && facts.drift > 0)
         return { status: 'True', reason: 'DriftDetected', message: `${formatChangeCount(facts.drift)} not healed` };
+      // Nothing looks for drift during these holds, so its absence is no longer known.
+      if (before?.status === 'False' && (outcome.kind === 'suspended' || outcome.kind === 'stopped'))
+        return { status: 'Unknown', reason: 'Unknown', message: 'drift was not checked' };
       if (before !== undefined) return before;
       return {
         status: 'Unknown',

@@ -6,28 +6,30 @@ import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import { plural } from '../../../../src/core/plural.ts';
-import { formatSize } from '../../../../src/core/size.ts';
 import { nameActivity } from '../../../../src/core/status/activity.ts';
 import { describeNextDeploy } from '../../../../src/core/status/describe-resume.ts';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { ApiError, OutcomeUnknown } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState } from '../../components/states.tsx';
-import { describeReconcile, identifyFailure } from '../../status/action-results.ts';
+import { describeReconcile, identifyBlockers, identifyFailure, identifyHolds } from '../../status/action-results.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import type { Actions } from './use-actions.ts';
 
+const formatTime = (ms: number): string => new Date(ms).toLocaleTimeString();
+
 const succeed = (label: string): Appearance => ({ label, tone: 'good' });
 
-function describeBackup({ archive, sizeBytes, partial, gaps = [] }: BackupResult): Appearance {
-  const name = `${archive.slice(0, 12)}, ${formatSize(sizeBytes)} of stored data`;
+function describeBackup({ archive, partial, gaps = [] }: BackupResult): Appearance {
+  const name = archive.slice(0, 12);
   if (!partial) return succeed(`Backed up to archive ${name}`);
   const reasons = gaps.map(({ detail, help }) => `${detail}: ${help}`);
   return { label: [`Backed up only a part to archive ${name}`, ...reasons].join('; '), tone: 'warn' };
 }
 
-function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult): string {
-  if (deploys) return `Resumed; ${describeNextDeploy(deploys)}`;
+function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult, status: StackStatus | undefined): string {
+  if (deploys)
+    return status?.summary.waiting?.commit.id === deploys.id ? `Resumed; ${describeNextDeploy(deploys)}` : 'Resumed';
   if (lifted.length === 0 && !endsRollback) return 'There was nothing to resume';
   return remains ? `No longer ${lifted.map(({ kind }) => kind).join(' or ')}; nothing else was ended` : 'Resumed';
 }
@@ -60,7 +62,7 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
     {
       goal: 'resume the stack',
       call: resume,
-      done: resume.data && succeed(nameResume(resume.data)),
+      done: resume.data && succeed(nameResume(resume.data, status)),
     },
     { goal: 'back up the stack', call: backup, done: backup.data && describeBackup(backup.data) },
     { goal: 'roll back the stack', call: rollback, done: rollback.data && describeRollback(rollback.data, status) },
@@ -98,7 +100,11 @@ export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
         <Outcome
           key={outcome.goal}
           {...outcome}
-          failure={identifyFailure(status?.summary)}
+          obstacles={[
+            identifyFailure(status?.summary) ?? [],
+            outcome.call === resume ? identifyHolds(status) : [],
+          ].flat()}
+          blockers={identifyBlockers(status)}
           onPlanAgain={outcome.call === rollback ? planAgain : undefined}
         />
       ))}
@@ -110,23 +116,37 @@ interface OutcomeProps {
   readonly goal: string;
   readonly call: Actions['calls'][keyof Actions['calls']];
   readonly done: Appearance | undefined;
-  /** Identifies what is wrong with the stack now. */
-  readonly failure: string | null;
+  /** Identifies each present failure or hold that outdates the result if it begins after the action. */
+  readonly obstacles: readonly string[];
+  readonly blockers: readonly string[];
   readonly onPlanAgain: (() => void) | undefined;
 }
 
 /** An action may itself cause a short failure, and its result must stay long enough to be read. */
 const OUTDATED_RESULT_MS = 3_000;
 
-function Outcome({ goal, call: { error, isSuccess, reset }, done, failure, onPlanAgain }: OutcomeProps) {
-  const knownFailure = useRef(failure);
+function Outcome({
+  goal,
+  call: { error, isSuccess, reset, submittedAt },
+  done,
+  obstacles,
+  blockers,
+  onPlanAgain,
+}: OutcomeProps) {
+  const known = useRef({ obstacles, blockers });
   const isOver = isSuccess && done?.tone !== 'busy' && done?.tone !== 'bad';
+  const isBlocked = error instanceof ApiError && error.code === 'LOCK_HELD';
+  const isOutdated = isBlocked
+    ? known.current.blockers.some((blocker) => !blockers.includes(blocker))
+    : isOver && obstacles.some((obstacle) => !known.current.obstacles.includes(obstacle));
   useEffect(() => {
-    if (!isOver || failure === null) knownFailure.current = failure;
-    if (failure === knownFailure.current) return undefined;
+    if (!isOutdated) known.current = { obstacles, blockers };
+  });
+  useEffect(() => {
+    if (!isOutdated) return undefined;
     const timer = setTimeout(reset, OUTDATED_RESULT_MS);
     return () => clearTimeout(timer);
-  }, [isOver, failure, reset]);
+  }, [isOutdated, reset]);
   const dismiss = <CloseButton size="sm" aria-label="Dismiss" onClick={reset} />;
   if (error instanceof OutcomeUnknown)
     return (
@@ -146,6 +166,7 @@ function Outcome({ goal, call: { error, isSuccess, reset }, done, failure, onPla
       </Banner>
     );
   }
-  if (error) return <ErrorState title={`Cannot ${goal}`} error={error} />;
+  if (error)
+    return <ErrorState title={`Could not ${goal} at ${formatTime(submittedAt)}`} error={error} action={dismiss} />;
   return isSuccess && done && <Banner tone={done.tone} title={done.label} action={dismiss} />;
 }
