@@ -7,7 +7,7 @@ import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import { isPassingFailure } from '../../core/status/circumstance.ts';
 import type { OperationContext } from '../context.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
-import { type AskedStack, withClient } from './service-client.ts';
+import { type AskedStack, listServicePorts, withClient } from './service-client.ts';
 import { Patience } from './waiting.ts';
 
 /** How long to wait for a port on which the live service listens. */
@@ -85,7 +85,7 @@ function askUntilStarted(
       // A port that users reach may open long after another one, such as that for metrics.
       const isAwaited = (port: number): boolean => answers.length === 0 || service.routedPorts.includes(port);
       if (live && (answers.length === 0 || service.routedPorts.some((port) => !ports.includes(port))))
-        livePorts ??= (await withClient(live, service, signal, (other) => other.listPorts()).catch(ignoreFault)) ?? [];
+        livePorts ??= (await listServicePorts(live, service, signal).catch(ignoreFault)) ?? [];
       const missing = (livePorts ?? []).filter((port) => port < FIRST_RANDOM_PORT && !ports.includes(port));
       const limitMs = Math.max(
         missing.some(isAwaited) ? (service.waitMs ?? LISTEN_WAIT_MS) : 0,

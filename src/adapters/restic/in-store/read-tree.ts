@@ -5,12 +5,13 @@ import { fromByteString, toByteString } from '../../../core/archive/archive-tree
 import { normalizeArchivePath } from '../../../core/archive/safe-path.ts';
 import { type TarEntry, type TarEntryType, TarListing } from '../../../core/archive/tar-listing.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
-import { Fault, ignoreFault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes, ignoreFault } from '../../../core/fault.ts';
 import { asList, asMap, parseJson, parseJsonMap } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
 import type { EntryVisitor } from '../../../ports/archived-files.ts';
 import { TREE_ROOT } from '../../../ports/trees.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
+import { walkSnapshot } from '../node/walk-snapshot.ts';
 import { getField } from '../output.ts';
 import type { StoreSession } from '../store-session.ts';
 
@@ -45,6 +46,34 @@ export interface TreeEntry extends TarEntry {
 }
 
 type Reader = Pick<StoreSession, 'restic' | 'signal'>;
+
+/**
+ * Like `listTree`, but reads the repository's files in this process. If a folder is damaged or too large for that,
+ * restic lists the rest, or reports the damage.
+ */
+export async function* listTreeQuickly(
+  session: Reader & Pick<StoreSession, 'files'>,
+  snapshot: string,
+  path: string,
+): AsyncGenerator<TreeEntry> {
+  const top = toSnapshotPath(path);
+  const enters = (folder: string): boolean =>
+    isWithin(fromByteString(folder), top) || isWithin(top, fromByteString(folder));
+  let listedCount = 0;
+  try {
+    for await (const entries of walkSnapshot({ files: session.files, snapshot }, session.signal, enters))
+      for (const { path: bytes, node } of entries) {
+        const fullPath = fromByteString(bytes);
+        const [entry] = isWithin(fullPath, top) ? toTreeEntries(node, fullPath) : [];
+        if (!entry) continue;
+        listedCount++;
+        yield entry;
+      }
+  } catch (error) {
+    ignoreCodes('ARCHIVE_DAMAGED')(error);
+    for await (const entry of listTree(session, snapshot, path)) if (listedCount-- <= 0) yield entry;
+  }
+}
 
 /** Yields the entries at and below `path`. A byte of a name that is not UTF-8 becomes U+FFFD. */
 export async function* listTree(session: Reader, snapshot: string, path: string): AsyncGenerator<TreeEntry> {
@@ -95,7 +124,7 @@ async function lookUpFile(session: Reader, snapshot: string, path: string): Prom
   if (list === null) return null;
   const nodes = asList(parseJsonMap(list.toString())?.['nodes']).map(asMap);
   const node = nodes.find(({ name, type }) => name === posix.basename(path) && type === 'file');
-  return node ? toTreeEntries({ ...node, path: fullPath })[0]! : null;
+  return node ? toTreeEntries(node, fullPath)[0]! : null;
 }
 
 /** Presents the entries at and below `path` with their content, and reads no other file. */
@@ -184,8 +213,11 @@ async function passContent(
 const toSnapshotPath = (path: string): string => (path === '' ? TREE_ROOT : `${TREE_ROOT}/${path}`);
 
 /** Returns nothing for a socket, which a tar does not hold either. */
-function toTreeEntries(node: object): readonly TreeEntry[] {
-  const getNumber = (name: string): number => Number(getField(node, name) ?? 0);
+function toTreeEntries(node: object, fullPath = String(getField(node, 'path'))): readonly TreeEntry[] {
+  const getNumber = (name: string): number => {
+    const value = getField(node, name) ?? 0;
+    return Number(JSON.isRawJSON(value) ? value.rawJSON : value);
+  };
   const type = ENTRY_TYPES.get(getField(node, 'type'));
   if (type === undefined) return [];
   const mode = getNumber('mode');
@@ -193,7 +225,7 @@ function toTreeEntries(node: object): readonly TreeEntry[] {
   const isLinked = type === 'file' && getNumber('links') > 1 && Number.isSafeInteger(getNumber('inode'));
   return [
     {
-      path: normalizeArchivePath(String(getField(node, 'path')).slice(TREE_ROOT.length + 1)) || '.',
+      path: normalizeArchivePath(fullPath.slice(TREE_ROOT.length + 1)) || '.',
       type,
       mode: SPECIAL_BITS.reduce((bits, [inGo, inUnix]) => (mode & inGo ? bits | inUnix : bits), mode & 0o777),
       uid: getNumber('uid'),

@@ -30,7 +30,7 @@ import { type SessionOptions, StoreSession } from '../store-session.ts';
 import { openBackupWriter } from './backup-writer.ts';
 import { copyPayloads } from './copy-payloads.ts';
 import { NodeRepository } from './node-repository.ts';
-import { listTree, scanTree } from './read-tree.ts';
+import { listTreeQuickly, scanTree } from './read-tree.ts';
 import { RepositoryRecords } from './repository-records.ts';
 import { verifySnapshot } from './verify-snapshot.ts';
 
@@ -177,7 +177,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
   }
 
   list({ restic }: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry> {
-    return this.#stream(restic, signal, (session, snapshot) => listTree(session, snapshot, path));
+    return this.#stream(restic, signal, (session, snapshot) => listTreeQuickly(session, snapshot, path));
   }
 
   async scan({ restic }: PayloadRecord, path: string, visitor: EntryVisitor, signal: AbortSignal): Promise<void> {

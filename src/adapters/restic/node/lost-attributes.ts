@@ -9,7 +9,7 @@ import { type StoredTree, TREE_ROOT } from '../../../ports/trees.ts';
 import { type Attribute, AttributeLosses, ExpectedAttributes } from '../../payload/attribute-comparison.ts';
 import { unquoteName } from './quoted-name.ts';
 import type { ResticHelper } from './restic-helper.ts';
-import { walkSnapshot } from './walk-snapshot.ts';
+import { type SnapshotNode, walkSnapshot } from './walk-snapshot.ts';
 
 /** tar reads no content when it writes to /dev/null. It lists the root a second time, which marks the end. */
 const LIST_COMMAND = [
@@ -24,7 +24,7 @@ const MAX_LISTINGS = 3;
 
 export async function readSnapshotAttributes(tree: StoredTree, signal: AbortSignal): Promise<ExpectedAttributes> {
   const expected = new ExpectedAttributes();
-  await walkSnapshot(tree.files, tree.snapshot, signal, (path, node) => {
+  const add = ({ path, node }: SnapshotNode): void => {
     const attributes = asList(node['extended_attributes'])
       .map(asMap)
       // tar prints a name as it is, so only its first line can be compared.
@@ -35,7 +35,8 @@ export async function readSnapshotAttributes(tree: StoredTree, signal: AbortSign
         ],
       );
     expected.add({ path: path.slice(TREE_ROOT.length + 1) || '.', attributes });
-  });
+  };
+  for await (const entries of walkSnapshot(tree, signal)) entries.forEach(add);
   return expected;
 }
 

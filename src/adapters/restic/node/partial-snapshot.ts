@@ -50,18 +50,22 @@ export async function narrowSnapshot(tree: StoredTree, part: PayloadPart, signal
 }
 
 /** Lists only the folders that may lose entries. The others keep their stored trees. */
-async function listPart({ files, snapshot }: StoredTree, part: PayloadPart, signal: AbortSignal): Promise<Listings> {
+async function listPart(tree: StoredTree, part: PayloadPart, signal: AbortSignal): Promise<Listings> {
   const isInPart = createPartFilter(part);
+  const toPartPath = (nodePath: string): string =>
+    Buffer.from(nodePath.slice(TREE_ROOT.length + 1), 'latin1').toString();
+  // The type matters only for the hard links of a tar. In a snapshot, each link has the content.
+  const stays = (nodePath: string): boolean =>
+    isWithin(nodePath, TREE_ROOT) && isInPart({ path: toPartPath(nodePath), type: 'file', linkTarget: null });
+  const mayLoseEntries = (nodePath: string): boolean => {
+    const path = toPartPath(nodePath);
+    return stays(nodePath) && part.without.some((folder) => isWithin(path, folder) || isWithin(folder, path));
+  };
   const listings = new Map([['/', new Map<string, UnknownMap>()]]);
-  await walkSnapshot(files, snapshot, signal, (nodePath, node) => {
-    const listing = listings.get(posix.dirname(nodePath));
-    if (!listing || !isWithin(nodePath, TREE_ROOT)) return;
-    const path = Buffer.from(nodePath.slice(TREE_ROOT.length + 1), 'latin1').toString();
-    // The type matters only for the hard links of a tar. In a snapshot, each link has the content.
-    if (!isInPart({ path, type: 'file', linkTarget: null })) return;
-    listing.set(nodePath, node);
-    const mayLoseEntries = part.without.some((folder) => isWithin(path, folder) || isWithin(folder, path));
-    if (node['type'] === 'dir' && mayLoseEntries) listings.set(nodePath, new Map());
-  });
+  for await (const entries of walkSnapshot(tree, signal, mayLoseEntries))
+    for (const { path, node } of entries.filter(({ path }) => stays(path))) {
+      listings.get(posix.dirname(path))?.set(path, node);
+      if (node['type'] === 'dir' && mayLoseEntries(path)) listings.set(path, new Map());
+    }
   return listings;
 }

@@ -1,66 +1,93 @@
 // Lists the entries of a snapshot from the repository's own files. No restic command prints extended attributes without
-// also reading the contents of every file.
+// also reading the contents of every file, and `restic find` takes several times as long for a plain list.
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import { asList, asMap, parseJsonMap, type UnknownMap } from '../../../core/json.ts';
-import type { RepositoryFiles } from '../../../ports/trees.ts';
+import type { RepositoryFiles, StoredTree } from '../../../ports/trees.ts';
 import { withCache } from '../cached-files.ts';
 import { type IndexedBlob, parsePacks } from '../health/read-index.ts';
+import { withPackReader } from '../pack-reader.ts';
 import { ID, MAX_FILE_BYTES, toFilePath } from '../repository-files.ts';
 import { RepositoryKey } from '../repository-key.ts';
 import { unquoteName } from './quoted-name.ts';
 
 const CONCURRENT_READS = 3;
-/** The most folders of one depth, whose paths are held in memory. */
-const MAX_FOLDERS = 2_000_000;
+/** The most stored bytes of one folder's subfolders that are fetched ahead. */
+const MAX_BATCH_BYTES = 8 * 1024 * 1024;
+/** A forged snapshot can name one small folder any number of times, and at any depth. */
+const MAX_FOLDERS = 20_000_000;
+const MAX_DEPTH = 4_096;
 
-interface Folder extends IndexedBlob {
+type Walk = AsyncGenerator<readonly SnapshotNode[]>;
+
+export interface SnapshotNode {
+  /** The path is absolute, and each character of it is one byte. */
   readonly path: string;
+  /** restic's record of the entry. */
+  readonly node: UnknownMap;
 }
 
 /**
- * Calls `onNode` with restic's record of each entry. Its path is absolute, and each character of it is one byte. Throws
- * ARCHIVE_DAMAGED, or the store's error.
+ * Yields the entries in restic's own order, in which a folder is followed by its contents, and several at a time.
+ * `enters` chooses the folders to read. Throws ARCHIVE_DAMAGED, or the store's error.
  */
-export async function walkSnapshot(
-  files: RepositoryFiles,
-  snapshot: string,
+export async function* walkSnapshot(
+  { files, snapshot }: Pick<StoredTree, 'files' | 'snapshot'>,
   signal: AbortSignal,
-  onNode: (path: string, node: UnknownMap) => void,
-): Promise<void> {
+  enters: (folder: string) => boolean = () => true,
+): Walk {
   const key = await RepositoryKey.open(files);
   const blobs = await locateTrees(withCache(files), key, signal);
+  const packs = withPackReader(files);
+  let folderCount = 0;
   const fail = (problem = 'a folder that cannot be read'): never => {
     throw new Fault('ARCHIVE_DAMAGED', `restic snapshot ${snapshot} has ${problem}`);
   };
-  const locate = (path: string, id: unknown): Folder => ({ ...(blobs.get(String(id)) ?? fail()), path });
-  let pending = [locate('', (await key.readSnapshot(snapshot))?.tree)];
+  const locate = (id: unknown): IndexedBlob => blobs.get(String(id)) ?? fail();
 
   /** The folders of one pack are fetched together, because each request to a remote store takes a round trip. */
-  async function readPack([pack, folders]: [string, readonly Folder[]]): Promise<void> {
-    signal.throwIfAborted();
-    const start = folders.reduce((first, { offset }) => Math.min(first, offset), MAX_FILE_BYTES);
-    const end = folders.reduce((last, { offset, length }) => Math.max(last, offset + length), start);
-    const bytes =
-      (end <= MAX_FILE_BYTES && (await files.read(toFilePath('data/', pack), start, end - start))) || fail();
-    for (const { id, path, offset, length, isCompressed } of folders) {
-      const plain = key.unsealBlob(bytes.subarray(offset - start, offset - start + length), isCompressed);
-      const tree = (plain && sha256Hex(plain) === id && parseTree(plain.toString())) || fail();
-      for (const node of asList(tree['nodes']).map(asMap)) {
-        const nodePath = `${path}/${unquoteName(String(node['name']))}`;
-        onNode(nodePath, node);
-        if (node['type'] === 'dir') pending.push(locate(nodePath, node['subtree']));
-      }
-      if (pending.length > MAX_FOLDERS) fail(`more than ${MAX_FOLDERS} folders at one depth`);
-    }
+  async function fetchAhead(folders: readonly IndexedBlob[], from: number): Promise<Map<IndexedBlob, Uint8Array>> {
+    let to = from;
+    for (let sizeBytes = 0; to < folders.length && sizeBytes < MAX_BATCH_BYTES; to++) sizeBytes += folders[to]!.length;
+    const fetched = new Map<IndexedBlob, Uint8Array>();
+    const groups = [...Map.groupBy(folders.slice(from, to), ({ pack }) => pack)];
+    await forEachConcurrently(groups, CONCURRENT_READS, async ([pack, group]) => {
+      signal.throwIfAborted();
+      const start = group.reduce((first, { offset }) => Math.min(first, offset), MAX_FILE_BYTES);
+      const end = group.reduce((last, { offset, length }) => Math.max(last, offset + length), start);
+      const bytes =
+        (end <= MAX_FILE_BYTES && (await packs.read(toFilePath('data/', pack), start, end - start))) || fail();
+      // A copy frees the rest of the range, which may hold many other folders.
+      for (const blob of group)
+        fetched.set(blob, Buffer.from(bytes.subarray(blob.offset - start, blob.offset - start + blob.length)));
+    });
+    return fetched;
   }
 
-  while (pending.length > 0) {
-    const packs = [...Map.groupBy(pending, ({ pack }) => pack)];
-    pending = [];
-    await forEachConcurrently(packs, CONCURRENT_READS, readPack);
+  async function* walk(folder: string, blob: IndexedBlob, sealed: Uint8Array, depth: number): Walk {
+    if (++folderCount > MAX_FOLDERS || depth > MAX_DEPTH)
+      fail(`more than ${MAX_FOLDERS} folders, or more than ${MAX_DEPTH} levels of them`);
+    const plain = key.unsealBlob(sealed, blob.isCompressed);
+    const tree = (plain && sha256Hex(plain) === blob.id && parseTree(plain.toString())) || fail();
+    const entries = asList(tree['nodes'])
+      .map(asMap)
+      .map((node) => ({ path: `${folder}/${unquoteName(String(node['name']))}`, node }));
+    const places = entries.flatMap(({ path, node }, place) => (node['type'] === 'dir' && enters(path) ? place : []));
+    const subfolders = places.map((place) => locate(entries[place]!.node['subtree']));
+    let [fetched, next] = [new Map<IndexedBlob, Uint8Array>(), 0];
+    for (const [index, place] of places.entries()) {
+      yield entries.slice(next, place + 1);
+      next = place + 1;
+      const subfolder = subfolders[index]!;
+      if (!fetched.has(subfolder)) fetched = await fetchAhead(subfolders, index);
+      yield* walk(entries[place]!.path, subfolder, fetched.get(subfolder)!, depth + 1);
+    }
+    yield entries.slice(next);
   }
+
+  const root = locate((await key.readSnapshot(snapshot))?.tree);
+  yield* walk('', root, (await fetchAhead([root], 0)).get(root)!, 0);
 }
 
 /**

@@ -89,8 +89,7 @@ it('keeps the root of a volume of which nothing is selected', async () => {
 it('keeps every digit of a large inode number', async () => {
   const node = { name: 'data', type: 'file', inode: JSON.rawJSON('18446744073709551613') };
   const { files, snapshot } = await narrowSnapshot(await addSnapshot({ nodes: [node] }), PART, signal);
-  const nodes: UnknownMap[] = [];
-  await walkSnapshot(files, snapshot, signal, (_, found) => nodes.push(found));
+  const nodes = (await Array.fromAsync(walkSnapshot({ files, snapshot }, signal))).flat().map(({ node }) => node);
   expect(JSON.stringify(nodes)).toBe('[{"name":"data","type":"file","inode":18446744073709551613}]');
 });
 
