@@ -130,6 +130,7 @@ export class BulkSelector {
   }
 
   #isNeeded(path: string, parents: readonly string[]): boolean {
+    if (this.#needed.size === 0) return false;
     return this.#needed.has(path) || parents.some((parent) => this.#needed.has(parent));
   }
 

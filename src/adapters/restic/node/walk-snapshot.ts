@@ -18,6 +18,7 @@ const MAX_BATCH_BYTES = 8 * 1024 * 1024;
 /** A forged snapshot can name one small folder any number of times, and at any depth. */
 const MAX_FOLDERS = 20_000_000;
 const MAX_DEPTH = 4_096;
+const INDEX_MEMORY_MS = 30_000;
 
 type Walk = AsyncGenerator<readonly SnapshotNode[]>;
 
@@ -102,19 +103,33 @@ function parseTree(text: string): UnknownMap | null {
   );
 }
 
+/**
+ * The folders that each index file lists, by its URL. The file's name is its digest, so an entry cannot become stale. One
+ * drill walks a snapshot three times, and an index mostly lists the contents of files.
+ */
+const treesByIndex = new Map<string, readonly IndexedBlob[]>();
+
 async function locateTrees(
   files: RepositoryFiles,
   key: RepositoryKey,
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, IndexedBlob>> {
+  async function readIndex(path: string): Promise<readonly IndexedBlob[]> {
+    const bytes = await files.read(path, 0, MAX_FILE_BYTES);
+    const index = parseJsonMap((bytes && key.unseal(bytes)) ?? '');
+    if (index === null) return [];
+    const found = parsePacks(index).flatMap(({ blobs }) => blobs.filter(({ isTree }) => isTree));
+    treesByIndex.set(files.url + path, found);
+    setTimeout(() => treesByIndex.delete(files.url + path), INDEX_MEMORY_MS).unref();
+    return found;
+  }
+
   const trees = new Map<string, IndexedBlob>();
   const indexes = (await files.list('index/')).filter(({ name }) => ID.test(name));
   await forEachConcurrently(indexes, CONCURRENT_READS, async ({ name }) => {
     signal.throwIfAborted();
-    const bytes = await files.read(toFilePath('index/', name), 0, MAX_FILE_BYTES);
-    const index = parseJsonMap((bytes && key.unseal(bytes)) ?? '');
-    for (const { blobs } of parsePacks(index ?? {}))
-      for (const blob of blobs) if (blob.isTree) trees.set(blob.id, blob);
+    const path = toFilePath('index/', name);
+    for (const blob of treesByIndex.get(files.url + path) ?? (await readIndex(path))) trees.set(blob.id, blob);
   });
   return trees;
 }
