@@ -70,6 +70,7 @@ export interface Store {
     readonly limit?: number;
   }): readonly StackEvent[];
   putRun(run: RunRecord): void;
+  deleteRun(id: string): void;
   /** Returns the newest first. Without `stack` and `outcome`, it omits those of temporary stacks, such as a drill's. */
   runs(filter: RunFilter): readonly RunRecord[];
 

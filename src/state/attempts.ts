@@ -159,6 +159,9 @@ class AttemptTransitions {
   excuseOneShot = (service: string): void =>
     this.#update((attempt) => ({ ...attempt, failedOneShots: [...(attempt.failedOneShots ?? []), service] }));
 
+  /** Takes back the count of a retry that has tried nothing. */
+  uncount = (): void => this.#update((attempt) => ({ ...attempt, count: attempt.count - 1 }));
+
   resetFailureCount = (): void => this.#update((attempt) => ({ ...attempt, oneShotFailures: 0 }));
 
   // Swarm

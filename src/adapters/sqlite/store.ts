@@ -103,6 +103,7 @@ export function openStore(input: StoreInput): StateStore {
   const eventsOfStackLast = database.prepare(`${eventColumns} WHERE stack = ? AND seq < ? ORDER BY seq DESC LIMIT ?`);
 
   const sameRun = database.prepare('SELECT 1 FROM runs WHERE id = ? AND body = ?');
+  const deleteRun = database.prepare('DELETE FROM runs WHERE id = ?');
   const upsertRun = database.prepare(
     `INSERT INTO runs (id, stack, outcome, body) VALUES (?, ?, ?, ?)
      ON CONFLICT (id) DO UPDATE SET stack = excluded.stack, outcome = excluded.outcome, body = excluded.body`,
@@ -218,6 +219,9 @@ export function openStore(input: StoreInput): StateStore {
         if (run.outcome === 'running') return;
         trimRuns.run(key, run.operation, limit);
       });
+    },
+    deleteRun(id) {
+      database.write('soon', () => deleteRun.run(id));
     },
     runs(filter) {
       const { stack = null, outcome = null, operations, exceptOperations, limit = -1 } = filter;

@@ -1,13 +1,17 @@
 // Records how the deploy of each stack begins and ends, in the stack's attempt and in its run of the history.
+
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { HookRecord, KeptLog, RunRecord } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
+import { hasLimitedAttempts, isGateCode } from '../../core/status/limited-attempts.ts';
 import { correctTrigger, type RunCause } from '../../core/status/run-cause.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { DeclinedError } from '../../engine/pipeline.ts';
 import { attempts } from '../../state/attempts.ts';
+import { listChangingRuns } from '../../state/live-runs.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
@@ -116,6 +120,14 @@ export class DeployHistory {
       ...(hasChangedNothing(store.attempt(stack), fault.code) && { hasChangedNothing: true }),
     });
     const message = redact(fault.message);
+    const started = this.#recorders.get(stack)?.record;
+    if (started && isGateCode(fault.code) && hasLimitedAttempts(fault) && repeatsVerdict(run.deps, started, message)) {
+      attempts(store, stack).fail(fault, message);
+      attempts(store, stack).uncount();
+      store.deleteRun(started.id);
+      this.#recorders.delete(stack);
+      return;
+    }
     // On a full disk either write may fail, so try both.
     try {
       if (outcome === 'failed') attempts(store, stack).fail(fault, message);
@@ -131,6 +143,17 @@ export class DeployHistory {
     recorder.update(describeChanges(run, run.stacks.get(stack)!));
     recorder.finish(outcome, message);
   }
+}
+
+/**
+ * Whether the gate has only held the same update with the same rehearsal again, as it does after an unrelated commit.
+ * Nothing was tried then, so the deploy is neither an attempt nor a part of the history.
+ */
+function repeatsVerdict(deps: Dependencies, { stack, id, digest }: RunRecord, message: string): boolean {
+  const earlier = listChangingRuns(deps.store, { stack, limit: 2 }).find((run) => run.id !== id);
+  if (earlier?.digest !== digest || earlier.message !== message || deps.store.attempt(stack)?.count === 1) return false;
+  const [rehearsal] = deps.store.runs({ stack, operations: ['rehearsal'], limit: 1 });
+  return rehearsal !== undefined && rehearsal.startedAtMs < earlier.endedAtMs;
 }
 
 function nameRun(operation: Attempt['operation'], evaluated: EvaluatedStack): RunRecord['operation'] {
