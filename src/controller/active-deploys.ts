@@ -128,10 +128,15 @@ export class ActiveDeploys {
   }
 
   #isSuperseded(name: string): boolean {
-    const { revision } = this.#scope;
+    const { revision, deps } = this.#scope;
     const { snapshot } = revision;
     if (!snapshot || snapshot.fleet.broken.has(name)) return false;
-    return findDeclaration(snapshot, name) !== this.#deploying.get(name)?.declaration && !revision.isRequestStack(name);
+    const running = this.#deploying.get(name);
+    const declaration = findDeclaration(snapshot, name);
+    // No commit ends a held rollback, so the next deploy would only begin the same rollback again.
+    const isHeld = deps.state.stack.rollbacks.get(name)?.isHeld && running?.rollback === this.#findRollback(name);
+    if (isHeld && declaration !== null) return false;
+    return declaration !== running?.declaration && !revision.isRequestStack(name);
   }
 
   close(): void {
