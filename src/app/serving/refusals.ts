@@ -48,12 +48,11 @@ export async function listRefusals(ctx: OperationContext, { stack }: StackInput)
   const { deps } = ctx;
   await requireStack(ctx, stack);
   const desired = deps.store.applied(stack)?.desired;
-  const checkRollback = async () => {
+  const checkRollback = async (): Promise<void> => {
     assertNoDataHold(ctx, stack, 'roll back', `windlass rollback ${stack}`);
     assertNotRestoring(deps, stack);
     const newest = await readNewest(ctx);
     if (!isDeclared(newest.fleet, stack)) throw createUnknownStackFault(ctx, stack, newest);
-    return newest;
   };
   const checkAccess = (operation: 'backup' | 'start' | 'job'): void => {
     if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
@@ -64,15 +63,21 @@ export async function listRefusals(ctx: OperationContext, { stack }: StackInput)
       throw new Fault('LOCK_HELD', `another run is working on stack ${stack}`, { data: { cure: 'wait for that run' } });
     if (operation === 'job') assertNotHalfDeployed(deps, stack, 'a job');
   };
+  const rollbackTo = await findRefusal(checkRollback);
+  const noTarget = rollbackTo
+    ? null
+    : await findRefusal(async () => findRollbackTarget(ctx.forStack(stack), stack, await readNewest(ctx), undefined));
   return {
     resume: await findRefusal(async () => {
       await planServedResume(ctx, { stack });
       assertUnblocked(deps, 'resume', { stack });
     }),
-    rollback: await findRefusal(async () =>
-      findRollbackTarget(ctx.forStack(stack), stack, await checkRollback(), undefined),
-    ),
-    rollbackTo: await findRefusal(checkRollback),
+    // The help of a missing target names a flag of the CLI, which a client lacks.
+    rollback:
+      noTarget?.code === 'NOT_FOUND'
+        ? { ...noTarget, help: 'to run another version, push it' }
+        : (rollbackTo ?? noTarget),
+    rollbackTo,
     backup: await findRefusal(() => checkAccess('backup')),
     restart: await findRefusal(() => checkAccess('start')),
     job: await findRefusal(() => checkAccess('job')),

@@ -62,8 +62,8 @@ export async function findRollbackTarget(
   const problem = state.stack.previous.get(stack)
     ? 'has no earlier version left to return to'
     : 'was deployed only once';
-  throw new Fault('NOT_FOUND', `stack ${stack} ${problem}; choose a commit with --to`, {
-    data: { cure: `push a fix, or take a commit from \`windlass history ${stack}\` or from git` },
+  throw new Fault('NOT_FOUND', `stack ${stack} ${problem}`, {
+    data: { cure: `choose a commit with --to; \`windlass history ${stack}\` and \`git log\` list them` },
   });
 }
 
