@@ -66,6 +66,14 @@ it('keeps the cause of a failing stack during its retry', () => {
   });
 });
 
+it('counts a suspended stack with an invalid commit as failing and as on hold', () => {
+  const suspension = { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' } as const;
+  const rows = createRows([summarize('a', { kind: 'invalid', diagnostics: [] }, {}, [suspension]), ready('b')]);
+  expect(rows[0]?.label).toBe('Invalid configuration, suspended');
+  expect(filterRows(rows, { ...NO_FILTER, status: 'failing' })).toEqual([rows[0]]);
+  expect(filterRows(rows, { ...NO_FILTER, status: 'paused' })).toEqual([rows[0]]);
+});
+
 describe('the rows', () => {
   const rows = createRows([ready('web-10'), ready('@fleet'), unreachable('db@edge'), ready('web-9'), failing('shop')]);
   const find = (query: string): string[] =>

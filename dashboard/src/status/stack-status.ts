@@ -4,6 +4,7 @@ import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import { formatRequestActivity } from '../../../src/core/request/activity.ts';
 import type { Condition, ConditionType, Reason } from '../../../src/core/status/condition.ts';
 import { formatStep } from '../../../src/core/status/current-step.ts';
+import { isPause } from '../../../src/core/status/stack-holds.ts';
 import { formatReason, shortenIds } from './labels.ts';
 import { PROTECTION } from './protection.ts';
 
@@ -40,6 +41,8 @@ export interface Appearance {
 
 export interface StackState {
   readonly group: Group;
+  /** A stack that fails may be on hold as well. */
+  readonly isOnHold: boolean;
   readonly tone: Tone;
   /** Such as `Ready` or `Image unavailable, retrying`. */
   readonly label: string;
@@ -79,8 +82,11 @@ export function describeStack(stack: StackFacts): StackState {
   return { ...state, group: 'progressing', tone: 'busy', label: 'Request running', message: progress };
 }
 
+export const isInGroup = (state: StackState, group: string): boolean =>
+  group === 'paused' ? state.isOnHold : state.group === group;
+
 function describeConditions(stack: StackFacts): StackState {
-  const { problem, sync } = stack.summary;
+  const { problem, sync, holds } = stack.summary;
   const condition = findCondition(stack, 'Ready');
   // During a retry, the condition says only that a deploy is in progress.
   const ready: Condition | undefined =
@@ -94,10 +100,14 @@ function describeConditions(stack: StackFacts): StackState {
   const outage =
     problem?.condition === 'Healthy' && ready?.status !== 'True' && usual !== 'failing' ? problem : undefined;
   const group = outage ? 'failing' : usual;
+  const pause = holds.find(isPause);
+  // The Ready condition gives only one reason.
+  const others = [outage, pause].flatMap((other) => (other && other.reason !== ready?.reason ? other.reason : []));
   return {
     group,
+    isOnHold: usual === 'paused' || pause !== undefined || holds.some(({ rollback }) => rollback?.isHeld),
     tone: GROUPS[group].tone,
-    label: `${formatLabel(stack, ready)}${outage ? `, ${formatReason(outage.reason).toLowerCase()}` : ''}`,
+    label: [formatLabel(stack, ready), ...others.map((reason) => formatReason(reason).toLowerCase())].join(', '),
     message: shortenIds((outage ?? warning ?? ready)?.message ?? ''),
     sinceMs: (outage ?? warning ?? ready)?.sinceMs ?? null,
     health: getHealth(healthy),

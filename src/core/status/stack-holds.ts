@@ -52,6 +52,11 @@ const WHOLE_STACK = { service: '', untilMs: 0 } as const;
 
 const withReason = (state: string, reason: string): string => (reason === '' ? state : `${state}: ${reason}`);
 
+const PAUSES: readonly StackHold['kind'][] = ['suspended', 'suspended-in-git', 'stopped', 'held'];
+
+/** Whether the hold pauses the whole stack. */
+export const isPause = ({ kind, service }: StackHold): boolean => PAUSES.includes(kind) && service === '';
+
 export const followRequest = ({ id }: RequestActivity): NextStep => ({
   action: 'wait',
   help: `follow the request with \`windlass requests ${id}\``,

@@ -6,13 +6,14 @@ import { type Condition, findCondition, type Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
 import {
   findProblem,
+  INVALID_REASONS,
   isServiceFailure,
   isVersionFailure,
   type NextStep,
   type StackProblem,
   toNextStep,
 } from './next-step.ts';
-import { followRequest, isWaitingChangeNext, listHolds, type StackHold } from './stack-holds.ts';
+import { followRequest, isPause, isWaitingChangeNext, listHolds, type StackHold } from './stack-holds.ts';
 import { isFailure } from './status-events.ts';
 import type { FailedChange, RunningVersion, SummaryFacts, WaitingChange } from './summary-facts.ts';
 
@@ -88,11 +89,9 @@ function findRetriedFailure({ conditions, storedReady, attempt, lastFailure }: S
   return { ...ready, ...earlier, status: 'False', message: lastFailure.message };
 }
 
-const PAUSES: readonly StackHold['kind'][] = ['suspended', 'suspended-in-git', 'stopped', 'held'];
-
 /** Returns the first hold that pauses the whole stack. Its step also says what follows for a rollback beneath it. */
 function findPause({ rollback, waiting }: SummaryFacts, holds: readonly StackHold[]): StackHold | undefined {
-  const [pause, ...others] = holds.filter(({ kind, service }) => PAUSES.includes(kind) && service === '');
+  const [pause, ...others] = holds.filter(isPause);
   if (!pause || !rollback || others.length > 0) return pause;
   const withSequel = (sequel: string) => ({ ...pause, end: { ...pause.end, help: `${pause.end.help}; ${sequel}` } });
   if (isWaitingChangeNext(waiting, holds))
@@ -122,6 +121,14 @@ function findNextStep(facts: SummaryFacts, holds: readonly StackHold[], problem:
   // A fix ends the hold of a restore, but it does not get past a suspension or a stop.
   if (pause && pause.kind !== 'held' && isServiceFailure(problem.reason))
     return { ...pause.end, help: `${pause.end.help}; if the stack still fails, ${problem.help}` };
+  if (pause && pause.kind !== 'held' && INVALID_REASONS.includes(problem.reason)) {
+    const healthy = findCondition(facts.conditions, 'Healthy');
+    const outage = isServiceFailure(healthy?.reason) ? 'a service is down, and ' : '';
+    return {
+      action: 'fix',
+      help: `${problem.help}; ${outage}nothing is deployed or repaired until you ${pause.end.help}`,
+    };
+  }
   const hold = holds.find(({ reason }) => reason === problem.reason);
   const isOver = !hold && ['Suspended', 'Stopped', 'RolledBack'].includes(problem.reason);
   if (isOver) return { action: 'wait', help: `wait for the controller, or run \`windlass apply ${stack}\`` };

@@ -1,7 +1,15 @@
 // Sorts and filters the overview's rows.
 import type { StackSummary } from '../../../../src/app/stacks/status.ts';
 import { isPseudoStack } from '../../../../src/core/state/stack-id.ts';
-import { describeStack, findCondition, GROUPS, HEALTH, type StackState, SYNC } from '../../status/stack-status.ts';
+import {
+  describeStack,
+  findCondition,
+  GROUPS,
+  HEALTH,
+  isInGroup,
+  type StackState,
+  SYNC,
+} from '../../status/stack-status.ts';
 
 export interface StackRow extends StackState {
   readonly stack: StackSummary;
@@ -47,7 +55,7 @@ export function filterRows(rows: readonly StackRow[], { q, status, health, sync,
   const accepts = (wanted: string, actual: string): boolean => wanted === '' || wanted === actual;
   return rows.filter(
     (row) =>
-      accepts(status, row.group) &&
+      (status === '' || isInGroup(row, status)) &&
       accepts(health, row.health) &&
       accepts(sync, row.sync) &&
       accepts(node, row.stack.node) &&
@@ -59,7 +67,8 @@ export function filterRows(rows: readonly StackRow[], { q, status, health, sync,
 const MIN_COMMIT_LENGTH = 6;
 
 function matchesWord({ stack, group, label, message }: StackRow, word: string): boolean {
-  if (word.length >= MIN_COMMIT_LENGTH && stack.revision?.startsWith(word)) return true;
+  const commits = [stack.revision, stack.summary.running?.commitId];
+  if (word.length >= MIN_COMMIT_LENGTH && commits.some((commit) => commit?.startsWith(word))) return true;
   // Alerts and the CLI show the raw reason instead of the label, so people may search for either.
   const reason = findCondition(stack, 'Ready')?.reason ?? '';
   return `${stack.name} ${group === 'ready' ? '' : `${label} ${reason} ${message}`}`.toLowerCase().includes(word);
