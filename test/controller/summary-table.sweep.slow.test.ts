@@ -368,6 +368,12 @@ it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and th
       .some(({ reason, revision }) => reason === 'RehearsalFailed' && revision === unrelated),
   );
   expect((await readSummary()).problem?.sinceMs).toBe(failedAtMs);
+  await fleet.within(60_000, () => false);
+  const status = await sim.run(commands.stacks.get({ stack: 'shop' }, call));
+  expect(status.attempt?.count).toBe(1);
+  expect(status.lastRun?.revision).toBe(broken);
+  expect(sim.deps.store.runs({ stack: 'shop', operations: ['deploy'], outcome: 'failed' })).toHaveLength(1);
+  expect(status.rehearsedCommitId).toBe(broken);
   const { details } = await sim.run(previewPlan(sim.ctx, { stacks: [] }));
   expect(details.view.reviews).toMatchObject([{ name: 'shop', risks: [{ kind: 'held' }] }]);
   await sim.run(commands.stacks.suspend({ stack: 'shop', reason: 'not now', untilMs: 0 }, call));

@@ -1,7 +1,10 @@
 // Checks the commits, times and images that a stack's status names against what has happened to the stack.
+
 import { expect, it, onTestFinished } from 'vitest';
+import { nameVersion } from '../../src/app/backups/list.ts';
+import { listRefusals } from '../../src/app/serving/refusals.ts';
 import { getStack } from '../../src/app/stacks/details.ts';
-import { findFailingChange } from '../../src/app/stacks/failing-change.ts';
+import { findFailingChange, findWaitingChange } from '../../src/app/stacks/failing-change.ts';
 import { listStacks } from '../../src/app/stacks/status.ts';
 import { getDeployTime } from '../../src/core/state/applied.ts';
 import { findCondition } from '../../src/core/status/condition.ts';
@@ -185,4 +188,97 @@ it('gives a second rollback its own age', async () => {
   const { problem } = (await fleet.read()).summary;
   expect(problem?.message).toContain(second.slice(0, 7));
   expect(problem?.sinceMs).toBeGreaterThanOrEqual(askedAtMs);
+});
+
+it('names one commit for a version in its diff, conditions, archives and plan', async () => {
+  const fleet = await Shop.deploy();
+  const { sim, first } = fleet;
+  const { revision } = sim.deps.store.applied('shop')!;
+  expect(revision).not.toBe(first);
+  expect(await fleet.run('get', 'shop')).toMatch(new RegExp(`^Healthy .* ${first.slice(0, 7)}`, 'm'));
+  fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  expect((await sim.run(findFailingChange(sim.ctx, { stack: 'shop' })))?.good).toBe(first);
+  expect(await sim.run(nameVersion(sim.ctx, 'shop', revision))).toEqual({ commitId: first });
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  expect((await windlass(sim, ['plan', 'shop'])).out).toContain(`rolled back to ${first.slice(0, 7)}`);
+});
+
+it('counts the attempts at one change as the history does, across an unrelated commit', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await fleet.wait(60_000);
+  fleet.push({ 'README.md': 'Our fleet' });
+  await fleet.wait(60_000);
+  const { attempt, conditions } = await fleet.read();
+  const runs = fleet.sim.deps.store.runs({ stack: 'shop', operations: ['deploy'] });
+  expect(attempt?.count).toBe(runs.filter(({ digest }) => digest === attempt?.digest).length);
+  expect(findCondition(conditions, 'Reconciling')?.message).toBe('retrying automatically');
+  const listed = listStacks(fleet.sim.ctx).find(({ name }) => name === 'shop');
+  expect(listed?.summary.running?.isPartlyReplaced).toBe(true);
+});
+
+it('lets a held rollback run to its end when a fix is pushed', async () => {
+  const fleet = await Shop.deploy();
+  const listRollbacks = () => fleet.sim.deps.store.runs({ stack: 'shop', operations: ['rollback'] });
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes', '--hold', '--no-wait');
+  while (listRollbacks().length === 0) await fleet.wait(100);
+  expect(listRollbacks()[0]?.outcome).toBe('running');
+  fleet.push(shop(NEW, 'sleep 88888'));
+  await fleet.until({ shop: 'False RolledBack' });
+  expect(listRollbacks().map(({ outcome }) => outcome)).toEqual(['succeeded']);
+});
+
+it('does not call the target of a rollback older, since it may be newer', async () => {
+  const fleet = await Shop.deploy();
+  const second = fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes', '--hold');
+  await fleet.until({ shop: 'False RolledBack' });
+  fleet.push(shop(NEW, 'sleep 88888'));
+  await fleet.wait(30_000);
+  const { err } = await windlass(fleet.sim, ['rollback', 'shop', '--yes', '--to', second]);
+  expect(err).toContain('this rollback replaces it with another version');
+});
+
+it('advises neither a flag nor a fix where a healthy stack has no earlier version', async () => {
+  const { sim } = await Shop.deploy();
+  const { rollback, rollbackTo } = await sim.run(listRefusals(sim.ctx, { stack: 'shop' }));
+  expect(rollback?.message).toBe('stack shop was deployed only once');
+  expect(rollback?.help).toBe('to run another version, push it');
+  expect(rollbackTo).toBeNull();
+});
+
+it('names a suspension and an outage beside an invalid commit', async () => {
+  const fleet = await Shop.deploy();
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  fleet.push(shop(OLD, undefined, 'nonsense: true'));
+  await fleet.until({ shop: 'False InvalidSpec' });
+  fleet.sim.world.kill('shop-web-1');
+  await fleet.wait(20_000);
+  const { nextStep } = (await fleet.read()).summary;
+  expect(nextStep?.help).toContain(
+    'a service is down, and nothing is deployed or repaired until you run `windlass resume',
+  );
+  expect(await fleet.run('get')).toContain('suspended: looking into it');
+});
+
+it('compares the settings of a failed and of a waiting change with the same commit', async () => {
+  const fleet = await Shop.deploy();
+  const { sim } = fleet;
+  const settings = 'drift: warn';
+  fleet.push(shop(OLD, undefined, settings));
+  await fleet.until({ shop: READY });
+  fleet.push(shop(NEW, 'sleep 1; exit 1', settings));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await fleet.run('rollback', 'shop', '--yes', '--hold');
+  await fleet.until({ shop: 'False RolledBack' });
+  fleet.push(shop(NEW, undefined, settings));
+  await fleet.wait(30_000);
+  expect((await sim.run(findFailingChange(sim.ctx, { stack: 'shop' })))?.settings).toEqual([]);
+  expect((await sim.run(findWaitingChange(sim.ctx, { stack: 'shop' })))?.settings).toEqual([]);
 });

@@ -44,7 +44,7 @@ export function EventList({ events, showStack = false, search = '' }: Props) {
               ))}
             <span className="event-message">
               <Message text={message} />
-              {commit && !message.includes(commit) && ` (at commit ${commit})`}
+              {commit && !message.includes(commit) && ` (at revision ${commit})`}
             </span>
           </li>
         );

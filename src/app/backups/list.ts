@@ -9,6 +9,7 @@ import type { RestoredVersion } from '../../core/state/revision.ts';
 import { type LocatedArchive, listInAllStores } from '../../operations/archive/all-stores.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { findChangeId } from '../../operations/source/last-change.ts';
 import { TREE_ROOT } from '../../ports/trees.ts';
 import { findFailedDrill } from '../../state/failed-drills.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
@@ -61,6 +62,8 @@ export interface ArchiveDescription {
   readonly snapshots?: readonly SnapshotDescription[];
   /** Set if the stack ran the version of a restore. The manifest's commit is then none of the repository. */
   readonly restored?: RestoredVersion;
+  /** The commit that made the archived version, which may be older than the manifest's revision. */
+  readonly commitId?: string;
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }
 
@@ -94,11 +97,23 @@ export async function showArchive(
   const manifest = allFiles && read.kind === 'archive' ? await catalog.listPackedFiles(read.manifest) : read.manifest;
   const snapshots = read.kind === 'archive' ? await locateSnapshots(catalog, read.manifest.payloads) : [];
   const result = { id: read.id, signedBy, ...(partial ? { partial } : {}), ...(snapshots.length > 0 && { snapshots }) };
-  const restored = read.kind === 'archive' && findRestoredVersion(ctx.deps.state, read.manifest.revision?.commit);
+  const version =
+    read.kind === 'archive' && (await nameVersion(ctx, read.manifest.stack, read.manifest.revision?.commit));
   return {
-    result: { ...result, ...(failedDrill && { failedDrill }), ...(restored && { restored }), manifest },
+    result: { ...result, ...(failedDrill && { failedDrill }), ...version, manifest },
     details: read,
   };
+}
+
+/** An archive records the revision that was deployed, which may be a commit to another stack or that of a restore. */
+export async function nameVersion(
+  ctx: OperationContext,
+  stack: string,
+  revision: string | null | undefined,
+): Promise<Pick<ArchiveDescription, 'restored' | 'commitId'>> {
+  if (!revision) return {};
+  const restored = findRestoredVersion(ctx.deps.state, revision);
+  return restored ? { restored } : { commitId: await findChangeId(ctx, stack, revision) };
 }
 
 /**

@@ -93,6 +93,8 @@ export interface PlannedRollback {
   readonly isHeld: boolean;
   /** Whether `waiting` has a newer version than the rejected one, so that only the rollback's hold keeps it out. */
   readonly hasFix: boolean;
+  /** The commit that made the version at `to`, if it is older. */
+  readonly commitId?: string;
 }
 
 /** The stacks that a plan reports on one by one. */

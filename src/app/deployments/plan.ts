@@ -19,6 +19,7 @@ import { listInterruptedStacks } from '../../operations/lifecycle/resume-interru
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
 import { findDormantHold } from '../../operations/reconcile/dormant-stacks.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
+import { findVersionCommit } from '../../operations/reconcile/list-versions.ts';
 import { dropsUpdate } from '../../operations/reconcile/needs-work.ts';
 import { MANUAL_POLICY, type Policy } from '../../operations/reconcile/policy.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
@@ -177,7 +178,9 @@ async function describeRollbacks(
     const isJobOnly = ctx.deps.state.stack.rollbacks.get(name)?.jobs !== undefined;
     const change = await (isJobOnly ? summarizeCommit(ctx.deps, commit) : findLastChange(ctx, fleet, name, commit));
     const waiting = { id: change?.id ?? commit, subject: change?.subject ?? '' };
-    rollbacks[name] = { to: snapshot.revision.commit, waiting, isHeld, hasFix };
+    const to = snapshot.revision.commit;
+    const commitId = findVersionCommit(ctx.deps, name, to);
+    rollbacks[name] = { to, ...(commitId !== to && { commitId }), waiting, isHeld, hasFix };
   }
   return Object.keys(rollbacks).length > 0 ? { rollbacks } : {};
 }

@@ -1,7 +1,7 @@
 // Collects everything that is known about one stack.
 
 import type { BlindSpot } from '../../core/ask/blind-spots.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
 import { omitUndefined } from '../../core/json.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
@@ -24,6 +24,7 @@ import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { findChangeId } from '../../operations/source/last-change.ts';
 import { readStartHold, type StartHold } from '../../operations/start-check/read-hold.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
@@ -56,6 +57,8 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 
   readonly lastRun: RunRecord | null;
   /** Absent if no update was rehearsed. Its commit need not be deployed, or even merged. */
   readonly lastRehearsal?: Rehearsal;
+  /** The commit that made the update of `lastRehearsal`, which may be older than its revision. */
+  readonly rehearsedCommitId?: string;
   /** Present if the last rehearsal has not passed and yet holds no update. It names any change outside git. */
   readonly rehearsalNote?: string;
   /** What to do about the stack's problem. Absent if it has none. */
@@ -158,6 +161,7 @@ export async function getStack(
     lastRun,
     ...describeFailure(ctx, name, summary),
     ...(rehearsed && describeRehearsal(ctx, { ...listed, summary }, rehearsed.result)),
+    ...(rehearsed && { rehearsedCommitId: await findRehearsedCommit(ctx, rehearsed.result) }),
     ...(problem && nextStep && { nextStep: { reason: problem.reason, help: nextStep.help } }),
     ...(startHold && { startHold }),
     ...(await describeBlindSpot(ctx, name)),
@@ -178,6 +182,10 @@ async function readLiveServices(
   const { services, error } = await listStackServices(ctx, { stack });
   return error ? {} : { liveServices: services };
 }
+
+/** The status is also shown while git or the node hangs. */
+const findRehearsedCommit = async (ctx: OperationContext, { stack, revision }: Rehearsal): Promise<string> =>
+  (await withNodeTimeout(getNodeName(stack), findChangeId(ctx, stack, revision)).catch(ignoreFault)) ?? revision;
 
 function describeRehearsal(
   { deps }: OperationContext,

@@ -1,17 +1,19 @@
 // Compares the version of a stack that fails, is held by its rehearsal or was rolled back with the last good one.
 // `windlass diff` cannot show that change, because it compares what should run with what runs.
+
 import type { FieldChange } from '../../core/diff/change.ts';
 import { diffFields } from '../../core/diff/fields.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import { ignoreFault } from '../../core/fault.ts';
 import { listSettingChanges } from '../../core/plan/setting-changes.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { CommitSummary, RestoredVersion } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { FailedChange } from '../../core/status/summary-facts.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
-import { findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';
+import { findChangeId, findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';
 import { findFirstRun, selectFailingVersions, type Version } from '../../operations/status/failing-versions.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
@@ -66,17 +68,25 @@ function diffServices(before: Desired, after: Desired): readonly ServiceDifferen
   });
 }
 
-/** Reads the stack as it was just before the failing commit. A commit that changes only settings is never deployed. */
+/** Each earlier change that is searched may cost a run of Compose. */
+const MAX_CHANGES_SINCE_GOOD = 10;
+
+/** Reads the stack at the last commit that had the good version. A commit that changes only settings is never deployed. */
 async function readLastGood(
   ctx: OperationContext,
   stack: string,
   good: Version,
   { snapshot }: { readonly snapshot: FleetSnapshot },
-) {
-  const change = await findLastChange(ctx, snapshot.fleet, stack, snapshot.revision.commit);
-  const parent = change && (await ctx.deps.source.commit(change.id).catch(ignoreFault))?.parents[0];
-  if (!parent || (await ctx.versions.compare(stack, good.revision, parent)) !== 'same') return undefined;
-  return (await ctx.versions.readFleet(parent)).fleet.stacks.get(stack);
+): Promise<LoadedStack | undefined> {
+  let revision: string | undefined = snapshot.revision.commit;
+  for (let count = 0; count < MAX_CHANGES_SINCE_GOOD; count++) {
+    const change = await findLastChange(ctx, snapshot.fleet, stack, revision);
+    revision = change ? (await ctx.deps.source.commit(change.id).catch(ignoreFault))?.parents[0] : undefined;
+    if (!revision) return undefined;
+    if ((await ctx.versions.compare(stack, good.revision, revision)) === 'same')
+      return (await ctx.versions.readFleet(revision)).fleet.stacks.get(stack);
+  }
+  return undefined;
 }
 
 /** Returns null if the stack does not fail, or has no earlier version. */
@@ -113,8 +123,8 @@ async function compareVersions(
     commit,
     ...(restored && { restored }),
     state,
-    good: good.revision,
-    failing: commit?.id ?? failing.revision,
+    good: restored ? good.revision : await findChangeId(ctx, stack, good.revision),
+    failing: commit?.id ?? (await findChangeId(ctx, stack, failing.revision)),
     run: failing.digest === undefined ? null : findFirstRun(deps, stack, failing),
     images: formatImageChanges(good.images ?? {}, failing.images ?? {}),
   };

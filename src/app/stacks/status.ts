@@ -295,7 +295,7 @@ function withUnfinishedUpdate(
   if (!attempt?.changedBy || findCondition(conditions, 'Ready')?.status !== 'True') return conditions;
   return withDeployInProgress(
     conditions,
-    `the deploy of ${shortenRevision(attempt.revision)} has not finished`,
+    `the deploy of revision ${shortenRevision(attempt.revision)} has not finished`,
     attempt.startedAtMs,
   );
 }

@@ -1,8 +1,10 @@
 // Formats a fault: its code and message, data fields, last log lines and help.
+
 import { oneLine } from '../../core/escape-text.ts';
 import type { Fault, FaultCode } from '../../core/fault.ts';
 import { readHoldFacts } from '../../core/start-check/stake.ts';
 import type { KeptLog } from '../../core/status/event.ts';
+import { foldRepeatedLines } from '../../core/status/log-entry.ts';
 import type { Painter } from '../io.ts';
 
 /** The width of the label column in an error's detail rows. */
@@ -21,7 +23,7 @@ export const formatHealthCheck = (output: string): readonly string[] => [
 
 export const formatKeptLog = ({ service, lines }: KeptLog): readonly string[] => [
   `${oneLine(service)} printed before the failure:`,
-  ...lines.map((line) => `| ${oneLine(line)}`),
+  ...foldRepeatedLines(lines).map((line) => `| ${oneLine(line)}`),
 ];
 
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {

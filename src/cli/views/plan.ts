@@ -158,10 +158,10 @@ function formatPrune(io: Painter, view: PlanOutline): string[] {
 
 /** Returns the stack's state, and what the commit in git waits for. */
 export function describePlannedRollback(stack: string, rollback: PlannedRollback): readonly [string, string] {
-  const { to, waiting, isHeld, hasFix } = rollback;
+  const { to, commitId = to, waiting, isHeld, hasFix } = rollback;
   const commit = `commit ${shortenRevision(waiting.id)}${waiting.subject && ` (${oneLine(waiting.subject)})`}`;
   const resume = `\`windlass resume ${stack}\``;
-  const state = `rolled back to ${shortenRevision(to)}`;
+  const state = `rolled back to ${shortenRevision(commitId)}`;
   if (hasFix) return [state, `${commit} changes the stack, but the rollback's hold keeps it out until ${resume}`];
   return [state, `${commit} waits ${isHeld ? 'until' : 'for a fix in git, or until'} ${resume}`];
 }

@@ -12,14 +12,14 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { type CommitSummary, formatRestored } from '../../core/state/revision.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { nameActivity } from '../../core/status/activity.ts';
-import { findCondition } from '../../core/status/condition.ts';
+import { type Condition, findCondition } from '../../core/status/condition.ts';
 import { formatStep } from '../../core/status/current-step.ts';
 import { formatAge, formatConditions, shortenRevision } from '../../core/status/format-condition.ts';
 import { groupWarnings } from '../../core/status/group-warnings.ts';
 import { findGateLog, listObservations } from '../../core/status/rehearsal.ts';
 import { formatCauses, listOutsideCauses } from '../../core/status/run-cause.ts';
 import type { ScheduleStatus } from '../../core/status/schedule.ts';
-import type { StackHold } from '../../core/status/stack-holds.ts';
+import { isPause, type StackHold } from '../../core/status/stack-holds.ts';
 import type { RunningVersion } from '../../core/status/summary-facts.ts';
 import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
@@ -27,11 +27,12 @@ import { formatHealthCheck, formatKeptLog } from './fault.ts';
 import { formatTable } from './table.ts';
 
 /** The problem comes first. It differs from the Ready condition during a retry, and in an outage behind a hold. */
-function formatMessage({ conditions, summary: { problem } }: StackSummary): string {
+function formatMessage({ conditions, summary: { problem, holds } }: StackSummary): string {
   const [ready, healthy] = [findCondition(conditions, 'Ready'), findCondition(conditions, 'Healthy')];
   const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped' && healthy.reason !== ready?.reason;
   const isUrgent = problem?.level === 'error' && problem.reason !== ready?.reason;
-  const messages = [isUrgent && problem.message, isDown && healthy.message, ready?.message];
+  const hidden = holds.filter((hold) => isPause(hold) && hold.reason !== ready?.reason).map(({ message }) => message);
+  const messages = [isUrgent && problem.message, isDown && healthy.message, ...hidden, ready?.message];
   return [...new Set(messages.filter(Boolean))].join('; ');
 }
 
@@ -172,31 +173,31 @@ const formatGateFailure = ({ conditions, lastRehearsal }: StackStatus, message: 
   ...findGateLog(conditions, lastRehearsal).map((line) => `| ${oneLine(line)}`),
 ];
 
+const HELD_BY_GATE = 'the update has not passed its rehearsal';
+
 type Row = [key: string, text: string];
 
 export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
   const { lastRun, summary } = status;
   // The gate's failure is shown once, at the end.
   const held = summary.holds.find(({ kind }) => kind === 'gate')?.message;
-  const quote = (message: string): string => (message === held ? '(see below)' : message);
+  const quote = (message: string): string => (message === held ? HELD_BY_GATE : message);
+  const formatDetail = (separator: string, message: string): string =>
+    message === '' || message === held ? '' : separator + oneLine(message);
   const conditions = status.conditions.map((condition) => ({
     ...condition,
     message: quote(condition.message),
-    revision: nameCommit(status, condition.revision),
+    revision: nameCommit(status, condition),
   }));
   const rows: Row[] = [['stack', io.paint('bold', status.name)], ...formatDeployed(io, status, nowMs)];
   rows.push(...formatStory(io, status, quote));
   if (status.attempt) {
     // The count runs on across commits that leave the stack alone, so it belongs to no single one.
     const { count, lastFault } = status.attempt;
-    rows.push(['attempt', `${count}${lastFault ? `: ${lastFault.code} ${oneLine(quote(lastFault.message))}` : ''}`]);
+    rows.push(['attempt', `${count}${lastFault ? `: ${lastFault.code}${formatDetail(' ', lastFault.message)}` : ''}`]);
   }
   rows.push(...formatOpenMatters(io, status, nowMs), ...formatUpkeep(io, status, nowMs));
-  if (lastRun)
-    rows.push([
-      'last run',
-      `${lastRun.operation} ${lastRun.outcome}${lastRun.message ? `: ${oneLine(quote(lastRun.message))}` : ''}`,
-    ]);
+  if (lastRun) rows.push(['last run', `${lastRun.operation} ${lastRun.outcome}${formatDetail(': ', lastRun.message)}`]);
   const causes = summary.failed?.causes ?? lastRun?.causes;
   if (causes && listOutsideCauses(causes).length > 0) rows.push(['changed', oneLine(formatCauses(causes))]);
   const next = summary.nextStep && oneLine(summary.nextStep.help);
@@ -212,10 +213,12 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   ].join('\n');
 }
 
-/** The revision of a restore is no commit of the repository, so the commit that its archive had stands for it. */
-function nameCommit({ restoredVersions }: StackStatus, revision: string): string {
+/** Healthy and Drifted are about the running version, and name it as the line `deployed` does. */
+function nameCommit({ restoredVersions, summary: { running } }: StackStatus, { type, revision }: Condition): string {
   const restored = restoredVersions?.[revision];
-  return restored ? (restored.commit ?? 'archive') : revision;
+  if (restored) return restored.commit ?? 'archive';
+  const isOfRunning = (type === 'Healthy' || type === 'Drifted') && revision === running?.revision;
+  return (isOfRunning && running.commit?.id) || revision;
 }
 
 const formatChange = ({ id, subject, restored }: CommitSummary): string =>
@@ -316,9 +319,10 @@ function formatUpkeep(io: Painter, status: StackStatus, nowMs: number): Row[] {
   for (const job of status.jobs ?? []) rows.push(['job', formatJob(io, job, nowMs)]);
   if (status.lastRehearsal) {
     const { revision, outcome, step, atMs } = status.lastRehearsal;
+    const commit = status.rehearsedCommitId ?? revision;
     const note = status.rehearsalNote ? `; ${oneLine(status.rehearsalNote)}` : '';
     const result = `${outcome === 'failed' ? `failed at ${step}` : outcome}${note}`;
-    rows.push(['rehearsal', `${revision.slice(0, 12)} on a copy, ${formatAge(nowMs - atMs)} ago: ${result}`]);
+    rows.push(['rehearsal', `${commit.slice(0, 12)} on a copy, ${formatAge(nowMs - atMs)} ago: ${result}`]);
     for (const line of listObservations(status.lastRehearsal)) rows.push(['warning', io.paint('yellow', line)]);
   }
   return rows;

@@ -166,7 +166,7 @@ function describeEffects(request: Request, effects: StackEffects): readonly stri
   const { stack, replaced, writable, version, ports, providers, notes } = effects;
   // A partial restore changes no setting, and its details name the parts.
   if (request.kind === 'Restore' && request.only) return [...describeProviders(request, stack, providers), ...notes];
-  const commit = version.commit === null ? '' : ` (commit ${shortenId(version.commit)})`;
+  const commit = version.commit === null ? '' : ` (revision ${shortenId(version.commit)})`;
   const gets = [
     `the ${version.source === 'archive' ? 'archived' : 'deployed'} version${commit}`,
     ...describeSecrets(request, effects),

@@ -18,7 +18,7 @@ export interface Revision {
 /** What a restored stack runs. Its revision is an ID that Windlass has built from the archive, and that git lacks. */
 export interface RestoredVersion {
   readonly archive: string;
-  /** The commit of the repository that was deployed when the archive was made. Absent if it is not known. */
+  /** The commit of the repository that made the archived version. Absent if it is not known. */
   readonly commit?: string;
 }
 

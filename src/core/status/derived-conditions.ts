@@ -144,7 +144,7 @@ export function computeVerified({ verified, revision }: StatusFacts): ConditionV
     case 'ok':
       return { status: 'True', reason: 'Verified', message: verified.signer ? `signed by ${verified.signer}` : '' };
     case 'refused': {
-      const suffix = revision === '' ? '' : `; ${shortenRevision(revision)} keeps running`;
+      const suffix = revision === '' ? '' : `; the last accepted revision is ${shortenRevision(revision)}`;
       return { status: 'False', reason: verified.reason, message: `${verified.message}${suffix}` };
     }
   }

@@ -18,3 +18,12 @@ export function formatLogEntry({ level, stack, reason, message }: LogEntry): str
   const text = [stack, reason, message].filter(Boolean).join(': ');
   return level === 'info' ? text : `${level} ${text}`;
 }
+
+/** A container that keeps restarting prints the same line at each start. */
+export function foldRepeatedLines(lines: readonly string[]): readonly string[] {
+  const starts = lines.flatMap((line, index) => (line === lines[index - 1] ? [] : { line, index }));
+  return starts.map(({ line, index }, position) => {
+    const count = (starts[position + 1]?.index ?? lines.length) - index;
+    return count > 1 && line.trim() !== '' ? `${line} (${count} times)` : line;
+  });
+}

@@ -29,7 +29,7 @@ import { deleteRollback, findRestoredHold, isRejectedBy, readRollback } from '..
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { findLastChange } from '../source/last-change.ts';
+import { findChangeId, findLastChange } from '../source/last-change.ts';
 import { findRollbackObstacle } from './rollback-hazards.ts';
 import { findRollbackTarget, hasChangedNothing } from './rollback-target.ts';
 
@@ -57,6 +57,7 @@ export async function recordAutomaticRollback(
   if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
   // A registry outage says nothing about the new image.
   if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
+  const failed = await findChangeId(ctx, evaluated.name, evaluated.snapshot.revision.commit);
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
   const obstacle =
@@ -93,7 +94,7 @@ export async function recordAutomaticRollback(
     reason: 'RolledBack',
     message: isImageOnly
       ? `the new image of ${references.join(', ')} failed; rolling back to the deployed one: ${redact(fault.message)}`
-      : `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${findVersionCommit(ctx.deps, evaluated.name, applied.revision).slice(0, 7)}`,
+      : `revision ${failed.slice(0, 7)} failed; rolling back to ${findVersionCommit(ctx.deps, evaluated.name, applied.revision).slice(0, 7)}`,
     revision: evaluated.snapshot.revision.commit,
   });
   return true;

@@ -53,6 +53,8 @@ export function updateStackStatus(
     readonly outcome: Outcome;
     readonly failures: number;
     readonly heal?: Outcome | undefined;
+    /** Set for the deploy within a restore, which may still be undone. The restore announces its own end. */
+    readonly isUnannounced?: boolean;
   },
 ): StatusUpdate {
   const { store, clock } = deps;
@@ -118,7 +120,11 @@ export function updateStackStatus(
     updateHealthRecord(deps, stack, {
       owesRecovery: (defersRecovery && isReady && outcome.kind !== 'deployed') || undefined,
     });
-  if (!status.event || (status.event.reason === 'Suspended' && isSuspensionAnnounced(deps, stack)))
+  if (
+    !status.event ||
+    result.isUnannounced ||
+    (status.event.reason === 'Suspended' && isSuspensionAnnounced(deps, stack))
+  )
     return { requeue: status.requeue, event: null };
   const event = nameArchives(status.event);
   const message =

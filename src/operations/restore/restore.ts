@@ -19,6 +19,7 @@ import { finishInterruptedWork } from '../lifecycle/resume-interrupted.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findInterruption } from '../runtime/node-outage.ts';
+import { findChangeId } from '../source/last-change.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
@@ -260,6 +261,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       newest: commit,
       verified: getRevisionVerification(journal.ctx.deps, null, commit),
       outcome: { kind: 'deployed' },
+      isUnannounced: true,
       failures: 0,
     });
     if (!only) {
@@ -329,7 +331,8 @@ function prepare(journal: RestoreJournal): void {
 }
 
 /** Records which archive and commit the restored revision stands for. */
-async function recordRestoredVersion({ ctx: { deps }, plan }: RestoreJournal): Promise<void> {
+async function recordRestoredVersion({ ctx, plan }: RestoreJournal): Promise<void> {
+  const { deps } = ctx;
   const { state, source } = deps;
   if (plan.only || plan.upgrade || plan.made.enclosed || state.archive.restoredVersions.get(plan.commit)) return;
   const read = await readArchive(requireArchiveTools(deps).archives, plan.archive).catch(ignoreFault);
@@ -337,7 +340,8 @@ async function recordRestoredVersion({ ctx: { deps }, plan }: RestoreJournal): P
   const revision = read.manifest.revision?.commit;
   // The archive may be of a stack that was itself restored, here or on another host.
   const earlier = findRestoredVersion(state, revision);
-  const commit = earlier ? earlier.commit : revision && (await source.commit(revision).catch(ignoreFault))?.id;
+  const inGit = !earlier && revision && (await source.commit(revision).catch(ignoreFault))?.id;
+  const commit = inGit ? await findChangeId(ctx, read.manifest.stack, inGit) : earlier?.commit;
   state.archive.restoredVersions.put(plan.commit, { archive: plan.archive, ...(commit && { commit }) });
 }
 

@@ -11,6 +11,7 @@ import { listChangingRuns } from '../../state/live-runs.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { readCurrentFleet } from './current-fleet.ts';
 
 /** Each commit of a search costs a listing of the whole repository. */
 const MAX_SEARCHED_COMMITS = 100;
@@ -51,6 +52,12 @@ export async function findLastChange(
   const found =
     paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start, { onCandidate }).catch(ignoreFault);
   return summarizeCommit(deps, found ?? start);
+}
+
+/** Returns the commit by which people know the stack's version at `revision`, or `revision` if git cannot tell. */
+export async function findChangeId(ctx: OperationContext, stack: string, revision: string): Promise<string> {
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
+  return (await findLastChange(ctx, fleet, stack, revision))?.id ?? revision;
 }
 
 /**

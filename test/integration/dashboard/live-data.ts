@@ -61,7 +61,7 @@ export function describeLiveData(ui: Dashboard): void {
       await expectStacks([mailer]);
       await failure.waitFor();
       await page.getByRole('searchbox').fill(COMMIT);
-      await events.getByText('the restore has failed (at commit 4be1c2d)').first().waitFor();
+      await events.getByText('the restore has failed (at revision 4be1c2d)').first().waitFor();
       await page.getByRole('searchbox').clear();
       await page.getByLabel('Until').fill('2001-02-03T04:06');
       await expectStacks([mailer]);

@@ -146,7 +146,7 @@ export function describeStack(ui: Dashboard): void {
       const list = page.getByRole('list', { name: 'Runs' });
       await list.getByText(`duplicate order ${MARKUP}`, { exact: true }).waitFor();
       expect(await list.getByRole('listitem').first().textContent()).toMatch(
-        /^Passedrehearsalat commit aaaaaaaon a copy.*Archiveb{12}, 3h.*Migration1\.5s, pre_update: job migrateNot exercised/,
+        /^Passedrehearsalat revision aaaaaaaon a copy.*Archiveb{12}, 3h.*Migration1\.5s, pre_update: job migrateNot exercised/,
       );
       expect(await list.getByRole('button').count()).toBe(0);
       expect(await page.locator('.stack-facts').textContent()).toMatch(

@@ -54,7 +54,10 @@ interface DetailsProps {
   readonly summary: ArchiveSummary | undefined;
 }
 
-function Details({ archive: { id, signedBy, partial, failedDrill, restored, manifest }, summary }: DetailsProps) {
+function Details({
+  archive: { id, signedBy, partial, failedDrill, restored, commitId, manifest },
+  summary,
+}: DetailsProps) {
   const isOfStack = 'stack' in manifest;
   const mono = (text: string | undefined) => text && <span className="mono">{text}</span>;
   const facts: readonly Fact[] = [
@@ -68,9 +71,7 @@ function Details({ archive: { id, signedBy, partial, failedDrill, restored, mani
     ],
     ['Group', manifest.group],
     ['Created', <Moment key="created" ms={manifest.madeAtMs} />],
-    restored
-      ? ['Version', `Restored from ${formatRestored(restored)}`]
-      : ['Commit', isOfStack && mono(manifest.revision?.commit.slice(0, 12))],
+    restored ? ['Version', `Restored from ${formatRestored(restored)}`] : ['Commit', mono(commitId?.slice(0, 12))],
     ...(summary ? listChecks(summary) : []),
     ['ID', mono(id)],
     ['Signed by', mono(signedBy)],

@@ -6,6 +6,7 @@ import type { ServiceInstance } from '../../../../src/app/stacks/services.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import { type CommitSummary, formatRestored } from '../../../../src/core/state/revision.ts';
 import type { RunRecord } from '../../../../src/core/status/event.ts';
+import { foldRepeatedLines } from '../../../../src/core/status/log-entry.ts';
 import { isServiceFailure } from '../../../../src/core/status/next-step.ts';
 import { findGateLog } from '../../../../src/core/status/rehearsal.ts';
 import { formatCauses, listOutsideCauses } from '../../../../src/core/status/run-cause.ts';
@@ -53,7 +54,7 @@ export function ContainerOutput({ title, text }: { readonly title: string; reado
   return (
     <dl className="diff whole-row health-output">
       <dt>{title}</dt>
-      <dd>{text.split('\n').map(cleanLogLine).join('\n')}</dd>
+      <dd>{foldRepeatedLines(text.split('\n').map(cleanLogLine)).join('\n')}</dd>
     </dl>
   );
 }

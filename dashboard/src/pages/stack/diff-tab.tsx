@@ -33,19 +33,20 @@ export function DiffTab({ stack, status: { summary } }: TabProps) {
     <Stack gap="md">
       {waiting && <WaitingDiff key={waiting.commit.id} stack={stack} />}
       <QueryView query={failure}>{(change) => change && <FailingChangePanel change={change} />}</QueryView>
-      {!failure.isPending && <PendingDiff stack={stack} target={isPlanned ? rollback?.to : undefined} />}
+      {!failure.isPending && <PendingDiff stack={stack} />}
     </Stack>
   );
 }
 
-/** `target` is the revision of the stack's rollback, if the plan is made for that. */
-function PendingDiff({ stack, target }: { readonly stack: string; readonly target: string | undefined }) {
+function PendingDiff({ stack }: { readonly stack: string }) {
   const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack });
   // A stack that a request created is not in git, and so in no plan.
   if (plan.error instanceof ApiError && plan.error.code === 'NOT_FOUND') return <UnplannedDiff stack={stack} />;
-  // That a rolled back stack runs its target would be read as if a resume changed nothing.
   const planned = plan.data?.stacks.find((candidate) => candidate.stack === stack);
-  if (target && planned && 'changes' in planned && !('code' in planned) && planned.changes.length === 0) return null;
+  const compared = planned && 'desired' in planned ? planned : undefined;
+  const target = compared?.rollback?.commitId ?? compared?.rollback?.to;
+  // That a rolled back stack runs its target would be read as if a resume changed nothing.
+  if (target && compared?.changes.length === 0) return null;
   return (
     <Stack gap="md">
       <QueryView query={plan}>

@@ -20,7 +20,7 @@ import { ActionButton } from './action-button.tsx';
 import { Commit, HealthCheckOutput, KeptLog } from './cause.tsx';
 import { type Attempts, foldRuns, mergeAttempts } from './fold-runs.ts';
 import { cleanLogLine } from './log-text.ts';
-import { describeOutcome, formatDuration, OutcomeBadge, Version } from './parts.tsx';
+import { describeOutcome, formatDuration, OutcomeBadge, Revision } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
 import { RehearsalDetails } from './rehearsal.tsx';
 
@@ -111,7 +111,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
           <b>{run.job === undefined ? nameOperation(run) : `job ${run.job}`}</b>
           {revision && revision !== commit?.id && (
             <span>
-              at <Version id={commit || run.restored ? revision : versionId} restored={run.restored} />
+              at <Revision id={revision} restored={run.restored} />
             </span>
           )}
           <span className="dimmed grow" title={trigger}>

@@ -17,7 +17,7 @@ import { Graph, type GraphNode } from './graph.tsx';
 import { type DrawnState, drawHookRun } from './hook-graph.ts';
 import { splitLog } from './log-text.ts';
 import { LogView } from './log-view.tsx';
-import { describeOutcome, formatDuration, OutcomeBadge, Version } from './parts.tsx';
+import { describeOutcome, formatDuration, OutcomeBadge, Revision } from './parts.tsx';
 
 const RUNNING_POLL_MS = 1_000;
 /** Each action has an exit to the end, so the time for the full layout grows with the square of their number. */
@@ -121,7 +121,7 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
       <Panel title={phase} actions={<OutcomeBadge outcome={outcome} />}>
         <Stack gap="sm">
           <Text size="sm" c="dimmed">
-            {run.operation} at <Version id={run.revision} restored={run.restored} />
+            {run.operation} at <Revision id={run.revision} restored={run.restored} />
             {runsHooksOnCopy(run) && ' on a copy'}, started <RelativeTime ms={run.startedAtMs} />
             {run.endedAtMs > 0 && `, took ${formatDuration(run.endedAtMs - run.startedAtMs)}`}
             {run.resumes > 0 && `, resumed ${plural(run.resumes, 'time')}`}

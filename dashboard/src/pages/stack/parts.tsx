@@ -32,9 +32,19 @@ export function OutcomeBadge({ outcome }: { readonly outcome: string }) {
 
 export const formatDuration = (ms: number): string => (ms < 10_000 ? `${(ms / 1_000).toFixed(1)}s` : formatAge(ms));
 
-/** Shows a revision. That of a restore is no commit of the repository, so its archive is shown instead. */
+/** Shows the commit that made a version. A restored version has none, so its archive is shown instead. */
 export const Version = ({ id, restored }: { readonly id: string; readonly restored: RestoredVersion | undefined }) =>
   restored ? formatRestored(restored) : <CommitId id={id} />;
+
+/** Shows the state of the repository at which a run took place. That commit need not have changed the stack. */
+export const Revision = ({ id, restored }: Parameters<typeof Version>[0]) =>
+  restored ? (
+    formatRestored(restored)
+  ) : (
+    <>
+      revision <CommitId id={id} isBare />
+    </>
+  );
 
 /** The word tells the ID from those of archives, images and containers. `isBare` is for an ID whose label has it. */
 export const CommitId = ({ id, isBare = false }: { readonly id: string; readonly isBare?: boolean }) => (

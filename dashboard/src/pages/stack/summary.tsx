@@ -311,7 +311,7 @@ export function StackSummary({ status, actions }: Props) {
             note={
               <>
                 <Anchor inherit href={stackHref(stack, 'history')} underline="always">
-                  <CommitId id={lastRehearsal.revision} /> on a copy
+                  <CommitId id={status.rehearsedCommitId ?? lastRehearsal.revision} /> on a copy
                 </Anchor>
                 , <RelativeTime ms={lastRehearsal.atMs} />
                 {lastRehearsal.outcome === 'passed' &&

@@ -66,7 +66,7 @@ export const list: Command = {
           'READ',
           'VERIFIED',
           ...(hasReplicas ? ['REPLICAS'] : []),
-          'COMMIT',
+          'REVISION',
           'REASON',
         ],
         archives.map((archive) => [
