@@ -1,6 +1,11 @@
 // Tests how the backups page rates a stack. It must never call data safe that is not.
 import { expect, it } from 'vitest';
-import { explainRating, listEntries, rateProtection } from '../../dashboard/src/pages/backups/describe.ts';
+import {
+  adviseFirstBackup,
+  explainRating,
+  listEntries,
+  rateProtection,
+} from '../../dashboard/src/pages/backups/describe.ts';
 import type { StackTimeline } from '../../src/app/backups/timeline.ts';
 
 function rate(fields: object, hasArchiveList = true) {
@@ -39,4 +44,9 @@ it('dates the outcome of a drill by its end, and a running one by its start', ()
   const runs = [drill, { ...drill, id: 'b', outcome: 'running', startedAtMs: 40, endedAtMs: 0 }];
   const entries = listEntries({ archives: [], runs } as unknown as StackTimeline);
   expect(entries.map(({ atMs }) => atMs)).toEqual([40, 30]);
+});
+
+it('advises a schedule only if the stack has none', () => {
+  expect(adviseFirstBackup(null)).toContain('backup.schedule');
+  expect(adviseFirstBackup('51 4 * * *')).not.toContain('backup.schedule');
 });

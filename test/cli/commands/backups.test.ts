@@ -59,7 +59,7 @@ it('ends each row of `backups list` with the commit and the reason, as in JSON',
   const commit = sim.deps.store.applied('one')!.revision;
   const rows = (await run('list', 'one')).out.trim().split('\n');
   const [header, ...ends] = rows.map((row) => row.split(/ +/).slice(-2).join(' '));
-  expect(header).toBe('REVISION REASON');
+  expect(header).toBe('REV REASON');
   expect(ends.toSorted()).toEqual([`${commit.slice(0, 7)} manual`, `${commit.slice(0, 7)} schedule`]);
   const listed = JSON.parse((await run('list', 'one', '-o', 'json')).out);
   expect(listed).toContainEqual(expect.objectContaining({ commit, reason: 'manual' }));

@@ -87,7 +87,7 @@ it('foretells the refusals of the actions, with their cures', async () => {
   const { sim, get, post } = await serveFleet();
   const { error: noTarget } = (await get('/stacks/shop/rollback')).body;
   expect((await get(REFUSALS)).body).toEqual({
-    rollback: { code: noTarget.code, message: noTarget.message, help: noTarget.data.cure },
+    rollback: { code: noTarget.code, message: noTarget.message, help: 'to run another version, push it' },
     rollbackTo: null,
     resume: null,
     backup: null,

@@ -101,3 +101,6 @@ export const DRILL_RESULTS = {
   inconclusive: { label: 'Data checked', tone: 'neutral' },
   failed: { label: 'Failed', tone: 'bad' },
 } as const satisfies Record<string, Appearance>;
+
+export const adviseFirstBackup = (schedule: string | null | undefined): string =>
+  `${schedule ? 'Wait for the scheduled backup' : 'Set `backup.schedule` in `stack.yaml`'}, or back the stack up now:`;

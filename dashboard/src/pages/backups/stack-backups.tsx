@@ -18,11 +18,9 @@ import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { PROTECTION } from '../../status/protection.ts';
 import { BackUp } from './back-up.tsx';
-import { DRILL_RESULTS, listEntries, rateProtection } from './describe.ts';
+import { adviseFirstBackup, DRILL_RESULTS, listEntries, rateProtection } from './describe.ts';
 import { EntryList } from './entries.tsx';
 import { MountList } from './mounts.tsx';
-
-const SET_SCHEDULE = 'Set `backup.schedule` in `stack.yaml`';
 
 interface Props {
   readonly stack: string;
@@ -100,9 +98,7 @@ function Timeline({ timeline, fault, offersBackup }: TimelineProps) {
           {entries.length === 0 && fault === null && (
             <EmptyState icon={Archive} title="No backups yet">
               <Text inherit mb="xs">
-                <Message
-                  text={`${status?.schedule ? 'Wait for the scheduled backup' : SET_SCHEDULE}, or back the stack up now:`}
-                />
+                <Message text={adviseFirstBackup(status?.schedule)} />
               </Text>
               <CopyCommand command={`windlass backup ${stack}`} />
             </EmptyState>

@@ -66,7 +66,7 @@ export const list: Command = {
           'READ',
           'VERIFIED',
           ...(hasReplicas ? ['REPLICAS'] : []),
-          'REVISION',
+          'REV',
           'REASON',
         ],
         archives.map((archive) => [
