@@ -4,6 +4,7 @@ import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import type { Fault } from '../core/fault.ts';
 import { listAffectedStacks } from '../core/plan/affected-stacks.ts';
+import { findCondition } from '../core/status/condition.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { listOutgoingStacks } from '../operations/lifecycle/prune.ts';
 import { stopReplacedCopies } from '../operations/lifecycle/replaced-copies.ts';
@@ -11,6 +12,7 @@ import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import type { StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { storeSync } from '../operations/status/read-summary.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { EarlyPass } from './early-pass.ts';
@@ -158,6 +160,9 @@ export class Resync {
     if (revision.snapshot !== snapshot) return;
     deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || isRecovering(stack));
     await pruner.prune(snapshot, trigger, handovers, index.observed);
+    // An idle stack gets no reconcile, which would store this.
+    for (const { name } of evaluations)
+      if (!findCondition(deps.store.conditions(name), 'Ready')?.sync) await storeSync(ctx, name);
   }
 
   /**

@@ -40,6 +40,7 @@ import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '..
 import { recordRunningInputs } from '../operations/resolve/running-inputs.ts';
 import { hideSecretFiles } from '../operations/resolve/secret-files.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { storeSync } from '../operations/status/read-summary.ts';
 import { isLocked, isLockedExclusively } from '../state/leases.ts';
 import { findLastRestart } from '../state/live-runs.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
@@ -144,9 +145,10 @@ export class StackReconciler {
   }
 
   async reconcile(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
-    const { revision, queue } = this.#scope;
+    const { ctx, revision, queue, stop } = this.#scope;
     const { snapshot } = revision;
     const result = await this.#reconcileSnapshot(name, triggers);
+    if (!stop.aborted) await storeSync(ctx, name);
     // The resync of a commit that arrived meanwhile may have skipped this stack, because it was busy.
     const isDeclared = revision.snapshot?.fleet.stacks.has(name) || revision.snapshot?.fleet.broken.has(name);
     if (revision.snapshot !== snapshot && isDeclared && !queue.isQueued(name)) queue.add(name, 'new revision');

@@ -9,6 +9,7 @@ import { listStacks } from '../../src/app/stacks/status.ts';
 import { getDeployTime } from '../../src/core/state/applied.ts';
 import { findCondition } from '../../src/core/status/condition.ts';
 import { formatReason } from '../../src/core/status/format-reason.ts';
+import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { declare, READY } from './node-fleet.ts';
 import { NotifyFleet } from './notifications/notify-fleet.ts';
@@ -281,4 +282,81 @@ it('compares the settings of a failed and of a waiting change with the same comm
   await fleet.wait(30_000);
   expect((await sim.run(findFailingChange(sim.ctx, { stack: 'shop' })))?.settings).toEqual([]);
   expect((await sim.run(findWaitingChange(sim.ctx, { stack: 'shop' })))?.settings).toEqual([]);
+});
+
+it.each(['suspended', 'held'])('calls a %s stack out of sync in the list while a change waits', async (kind) => {
+  const fleet = await Shop.deploy();
+  const { ctx, deps, clock } = fleet.sim;
+  const readSync = () => listStacks(ctx).find(({ name }) => name === 'shop')?.summary.sync;
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  fleet.push(shop(NEW));
+  await fleet.wait(30_000);
+  if (kind === 'held') {
+    deps.store.putHold('shop', createRestoredHold('archive', clock.nowMs()));
+    deps.store.deleteHold('shop', 'suspended', '');
+    fleet.push({ 'README.md': 'Our fleet' });
+    await fleet.until({ shop: 'False Held' });
+    await fleet.wait(10_000);
+  }
+  expect((await fleet.read()).summary.sync).toBe('pending');
+  expect(readSync()).toBe('pending');
+  fleet.push(shop(OLD));
+  await fleet.wait(30_000);
+  expect(readSync()).not.toBe('pending');
+  expect((await fleet.read()).summary.sync).toBe(readSync());
+});
+
+it('keeps blaming the crashing release after a rollback that goes further back', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  const crashing = fleet.push(shop(NEW, 'echo boom; sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  await fleet.run('rollback', 'shop', '--yes', '--hold');
+  await fleet.wait(30_000);
+  const { running, failed, waiting, nextStep } = (await fleet.read()).summary;
+  expect(running?.commit?.id).toBe(fleet.first);
+  expect(failed?.commit?.id).toBe(crashing);
+  expect(waiting).toBeNull();
+  expect(nextStep?.action).toBe('fix');
+});
+
+it('dates a rolled back change by its own deploy while another one waits', async () => {
+  const fleet = await Shop.deploy();
+  const { sim } = fleet;
+  const second = fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  fleet.push(shop(NEW, 'sleep 88888'));
+  await fleet.wait(30_000);
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.run('resume', 'shop');
+  await fleet.until({ shop: 'False RolledBack' });
+  expect((await sim.run(findFailingChange(sim.ctx, { stack: 'shop' })))?.run?.revision).toBe(second);
+});
+
+it.each([
+  { fix: 'another version', image: NEW, sync: 'pending' },
+  { fix: 'a revert', image: OLD, sync: 'synced' },
+])('says that a queued rollback runs first, although $fix was pushed before it', async ({ image, sync }) => {
+  const fleet = await Shop.deploy();
+  const { sim } = fleet;
+  const crashing = fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  fleet.push(shop(image));
+  await fleet.wait(30_000);
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.wait(10_000);
+  const { resume, summary } = await fleet.read();
+  expect(resume?.deploys).toBeUndefined();
+  expect(summary.nextStep?.help).toBe('run `windlass resume shop`; the rollback then runs');
+  await fleet.run('resume', 'shop');
+  await fleet.until({ shop: 'False RolledBack' });
+  await fleet.wait(10_000);
+  expect((await sim.run(findFailingChange(sim.ctx, { stack: 'shop' })))?.run?.revision).toBe(crashing);
+  expect((await fleet.read()).summary.sync).toBe(sync);
+  expect(listStacks(sim.ctx).find(({ name }) => name === 'shop')?.summary.sync).toBe(sync);
 });

@@ -201,12 +201,12 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   const causes = summary.failed?.causes ?? lastRun?.causes;
   if (causes && listOutsideCauses(causes).length > 0) rows.push(['changed', oneLine(formatCauses(causes))]);
   const next = summary.nextStep && oneLine(summary.nextStep.help);
-  if (next && !held) rows.push(['next', next]);
+  if (next) rows.push(['next', next]);
   const healthCheck = status.healthCheck ?? (status.attempt ? lastRun?.healthCheck : undefined);
   return [
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
     ...(status.conditions.length > 0 ? ['', formatConditions(conditions, nowMs)] : []),
-    ...(held ? ['', ...formatGateFailure(status, held), next ?? ''] : []),
+    ...(held ? ['', ...formatGateFailure(status, held)] : []),
     ...(healthCheck === undefined ? [] : ['', ...formatHealthCheck(healthCheck)]),
     ...(status.keptLog ? ['', ...formatKeptLog(status.keptLog)] : []),
     ...(lastRun?.output ? ['', 'the database printed:', ...lastRun.output.map((line) => `| ${oneLine(line)}`)] : []),
@@ -238,6 +238,7 @@ const CHANGE_NOTES = {
   'rolled-back': ', by the rollback',
   deployed: ', deployed before the failure',
   valid: '',
+  revert: ', which returns to the running version',
   invalid: ', which is invalid',
   removal: ', which removes the stack',
 } as const;
@@ -252,7 +253,8 @@ function formatStory(
   const rows: Row[] = [];
   if (failed?.commit) rows.push([VERDICTS[failed.state], formatChange(failed.commit) + CHANGE_NOTES[failed.state]]);
   if (problem?.isRetrying && !attempt?.lastFault) rows.push(['retrying', oneLine(problem.message)]);
-  if (waiting) rows.push(['waiting', formatChange(waiting.commit) + CHANGE_NOTES[waiting.state]]);
+  if (waiting)
+    rows.push(['waiting', formatChange(waiting.commit) + CHANGE_NOTES[waiting.isRevert ? 'revert' : waiting.state]]);
   for (const { kind, service, message, untilMs, end } of holds) {
     if (kind === 'start-check') {
       for (const stake of startHold?.stakes ?? [message]) rows.push(['at stake', io.paint('yellow', oneLine(stake))]);

@@ -129,6 +129,7 @@ export function buildCondition(
     reason: value.reason,
     message: truncateMessage(value.message),
     revision,
+    ...(isSame && before.revision === revision && before.sync && { sync: before.sync }),
     sinceMs: isSame ? before.sinceMs : facts.nowMs,
   };
 }

@@ -72,6 +72,8 @@ export interface Condition {
   readonly revision: string;
   /** The hook action or the service that has failed. It tells two failures with the same reason apart. */
   readonly subject?: string;
+  /** How a paused or rolled back stack last compared with git. Ready keeps it for the lists, which do not read git. */
+  readonly sync?: 'synced' | 'pending' | 'unknown';
   /** When status, reason or subject last changed. */
   readonly sinceMs: number;
 }

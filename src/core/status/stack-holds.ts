@@ -133,7 +133,10 @@ function findRollbackEnd(facts: SummaryFacts, { isHeld }: StandingRollback): Nex
     const isKeptOut =
       isHeld || facts.isWaitingRejected || (ready?.reason === 'RolledBack' && ready.revision === newest);
     return isKeptOut
-      ? { action: 'resume', help: `${resume} to deploy the change that waits` }
+      ? {
+          action: 'resume',
+          help: `${resume} to ${waiting.isRevert ? 'follow git, which has the running version again' : 'deploy the change that waits'}`,
+        }
       : { action: 'wait', help: 'the change that waits ends the rollback when it is deployed' };
   }
   if (isHeld) return { action: 'fix', help: `fix the stack in git, then ${resume}` };

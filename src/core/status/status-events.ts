@@ -10,7 +10,7 @@ export interface StatusEvent {
   readonly message: string;
 }
 
-const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
+export const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
 export const WAITING_REASONS = new Set<Reason>([...HOLD_REASONS, 'OutsideWindow', 'WaitingForJob', 'WaitingForBackup']);
 /** The benign reasons that produce an event when they first apply. */
 const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set([...WAITING_REASONS, 'DependencyNotReady']);

@@ -41,6 +41,8 @@ export interface WaitingChange {
   readonly state: 'valid' | 'invalid' | 'removal';
   /** The commit that made the change. */
   readonly commit: CommitSummary;
+  /** Set if the change returns to the version that the stack is rolled back to, so that its deploy changes nothing. */
+  readonly isRevert?: true;
 }
 
 export interface StandingRollback {

@@ -54,8 +54,11 @@ const UNCOMPARED: readonly Reason[] = ['Stopped', 'Held', 'VolumeChanged', 'Hook
 function judgeSync(facts: SummaryFacts, holds: readonly StackHold[]): StatusSummary['sync'] {
   const { conditions, running, waiting, attempt, rollback } = facts;
   if (findCondition(conditions, 'Drifted')?.status === 'True') return 'drifted';
-  if (!running || waiting || rollback?.isDone || (attempt && attempt.operation !== 'heal')) return 'pending';
+  if (!running || (attempt && attempt.operation !== 'heal')) return 'pending';
   const ready = findCondition(conditions, 'Ready');
+  if (facts.newest === undefined && ready?.sync) return ready.sync;
+  if (waiting?.isRevert) return 'synced';
+  if (waiting || rollback?.isDone) return 'pending';
   // The stack is compared with the newest verified commit, and not with one that was refused.
   const converged = holds.some(({ kind }) => kind === 'unverified') ? 'unknown' : 'synced';
   if (ready?.status === 'True' || isServiceFailure(ready?.reason)) return converged;

@@ -4,6 +4,7 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isServiceFailure } from '../../core/status/next-step.ts';
 import type { FailedChange } from '../../core/status/summary-facts.ts';
+import type { RollbackRecord } from '../../state/records/rollback.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listDeployedVersions } from '../reconcile/list-versions.ts';
@@ -34,15 +35,32 @@ export function selectFailingVersions(
   }
   const rollback = isRolledBack(deps, stack) ? readRollback(deps, stack) : null;
   if (rollback) {
-    const { instead, images, from = rollback.revision, digest } = rollback;
+    const { instead, images } = rollback;
+    const { revision, digest } = findLeftRelease(deps, stack, rollback);
     const left = [deployed, deps.state.stack.previous.get(stack)].find((version) => version?.digest === digest);
     const good = instead === applied.revision ? deployed : { revision: instead, images };
-    return ['rolled-back', good, { revision: from, digest, images: attempt?.imageUpdates ?? left?.images }];
+    return ['rolled-back', good, { revision, digest, images: attempt?.imageUpdates ?? left?.images }];
   }
   const isFailing = deps.store.conditions(stack).some(({ reason }) => isServiceFailure(reason));
   return isFailing && older && !findRestoredVersion(deps.state, applied.revision)
     ? ['deployed', older, deployed]
     : null;
+}
+
+/**
+ * Returns the release that the rollback undoes. The record's digest is that of git's version, which may never have run.
+ * A rollback that goes further back leaves a version that has not failed, so the release before both stays the cause.
+ */
+function findLeftRelease({ store }: Dependencies, stack: string, rollback: RollbackRecord): Version {
+  const { instead, from = rollback.revision, digest } = rollback;
+  if (from === instead) return { revision: from, digest };
+  const runs = store.runs({ stack, operations: ['deploy', 'rollback', 'heal'] });
+  const findDigest = (revision: string): string | undefined => runs.find((run) => run.revision === revision)?.digest;
+  const index = runs.findIndex(({ operation }) => operation === 'deploy');
+  const release = runs[index];
+  const isFurtherBack = runs.slice(0, index).some((run) => run.operation === 'rollback' && run.revision === from);
+  if (release && isFurtherBack && release.digest !== findDigest(instead)) return release;
+  return { revision: from, digest: findDigest(from) ?? digest };
 }
 
 export function findFirstRun({ store }: Dependencies, stack: string, { digest }: Version): RunRecord | null {

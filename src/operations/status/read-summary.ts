@@ -5,10 +5,11 @@ import { isDeclared } from '../../core/preview/changed-stacks.ts';
 import { STAKE_CODES } from '../../core/start-check/stake.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import { getNodeName, isPseudoStack } from '../../core/state/stack-id.ts';
-import { findCondition } from '../../core/status/condition.ts';
+import { type Condition, findCondition } from '../../core/status/condition.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
 import { INVALID_REASONS } from '../../core/status/next-step.ts';
 import { mayBeByCommit } from '../../core/status/run-cause.ts';
+import { HOLD_REASONS } from '../../core/status/status-events.ts';
 import { type BriefSummary, type StatusSummary, summarizeStatus } from '../../core/status/summary.ts';
 import type { RunningVersion, StandingRollback, SummaryFacts, WaitingChange } from '../../core/status/summary-facts.ts';
 import { listChangingRuns } from '../../state/live-runs.ts';
@@ -21,6 +22,7 @@ import { describeStackWait } from '../guards/blocking-states.ts';
 import { listVisibleHolds } from '../reconcile/current-hold.ts';
 import { findVersionCommit } from '../reconcile/list-versions.ts';
 import { withNodeTimeout } from '../reconcile/node-data.ts';
+import type { Comparison } from '../reconcile/stack-versions.ts';
 import { findWantedVersion, readRollback } from '../reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -82,6 +84,20 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
   return summarizeStatus({ ...facts, ...read });
 }
 
+/** Stores how a stack that does not follow git compares with it, so that the brief summary agrees with the full one. */
+export async function storeSync(ctx: OperationContext, stack: string): Promise<void> {
+  const { store } = ctx.deps;
+  const isKeptBack = ({ type, reason }: Condition): boolean =>
+    type === 'Ready' && (HOLD_REASONS.has(reason) || reason === 'RolledBack');
+  if (!store.conditions(stack).some(isKeptBack) || !store.applied(stack)) return;
+  const summary = await readSummary(ctx, stack);
+  const sync = summary.sync === 'drifted' ? 'unknown' : summary.sync;
+  const conditions = store.conditions(stack);
+  const ready = conditions.find(isKeptBack);
+  if (!ready || ready.sync === sync) return;
+  store.putConditions(stack, conditions.with(conditions.indexOf(ready), { ...ready, sync }));
+}
+
 function selectFailure(deps: Dependencies, { stack, attempt, running, lastFailure, startHold }: SummaryFacts) {
   const [state, good, version] = selectFailingVersions(deps, stack) ?? [];
   const isHeld = attempt?.lastFault ? HOLD_CODES.includes(attempt.lastFault.code) : startHold !== null;
@@ -97,7 +113,7 @@ function selectFailure(deps: Dependencies, { stack, attempt, running, lastFailur
 /** Returns null if git's version is the one at `known`, as after a revert. */
 async function judgeChange(
   ctx: OperationContext,
-  { stack, conditions, running }: SummaryFacts,
+  { stack, conditions, running, rollback }: SummaryFacts,
   { fleet, revision }: FleetSnapshot,
   commit: CommitSummary,
   known: string | undefined,
@@ -107,10 +123,14 @@ async function judgeChange(
   const isRefused = ready?.revision === revision.commit && INVALID_REASONS.includes(ready.reason);
   const unverified = { state: isRefused || fleet.broken.has(stack) ? 'invalid' : 'valid', commit } as const;
   if (known === undefined || ready?.reason === 'EngineUnreachable') return unverified;
-  const comparing = ctx.versions.compare(stack, known, revision.commit);
-  const comparison = await withNodeTimeout(getNodeName(stack), comparing).catch(ignoreFault);
+  const compareWith = (other: string): Promise<Comparison | null> =>
+    withNodeTimeout(getNodeName(stack), ctx.versions.compare(stack, other, revision.commit)).catch(ignoreFault);
+  const comparison = await compareWith(known);
   if (comparison === 'same') return null;
-  return comparison === 'broken' ? { state: 'invalid', commit } : unverified;
+  if (comparison === 'broken') return { state: 'invalid', commit };
+  return rollback?.isDone && (await compareWith(rollback.to)) === 'same'
+    ? { ...unverified, isRevert: true }
+    : unverified;
 }
 
 function readStoredFacts(deps: Dependencies, stack: string, shown: ShownStatus | undefined): SummaryFacts {
@@ -166,7 +186,8 @@ function readStandingRollback(deps: Dependencies, stack: string): StandingRollba
   const { instead: to, isHeld = false, reason, digest } = rollback;
   const attempt = deps.store.attempt(stack);
   // The record stays until the deploy of a fix has succeeded, but it no longer keeps anything out.
-  if (!isHeld && attempt?.operation === 'update' && attempt.revision !== to && attempt.digest !== digest) return null;
+  const isNewer = attempt?.operation === 'update' && attempt.startedAtMs >= (rollback.request?.atMs ?? 0);
+  if (!isHeld && isNewer && attempt.revision !== to && attempt.digest !== digest) return null;
   const isUnfinished = attempt !== null && attempt.operation !== 'heal' && attempt.revision !== to;
   const isDone = deps.store.applied(stack)?.revision === to && attempt?.operation !== 'rollback' && !isUnfinished;
   const requester = getRequester(rollback);

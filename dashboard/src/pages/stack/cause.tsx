@@ -149,7 +149,7 @@ export function Cause({ status }: { readonly status: StackStatus }) {
       {waiting && (
         <dl className="field-list">
           <div>
-            <dt>{WAITING_LABELS[waiting.state]}</dt>
+            <dt>{waiting.isRevert ? 'Reverted in git by' : WAITING_LABELS[waiting.state]}</dt>
             <dd>
               <Commit commit={waiting.commit} />
             </dd>

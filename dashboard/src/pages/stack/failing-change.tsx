@@ -22,6 +22,12 @@ export function FailingChangePanel({ change }: { readonly change: FailingChange 
   // The earlier values of host files and secrets are gone once a deploy has succeeded, but its run lists the changes.
   const recorded = services?.length || images.length > 0 ? [] : [...new Set(run?.changes)];
   const outside = formatCauses(listOutsideCauses(run?.causes));
+  const isEmpty =
+    state === 'waiting' &&
+    services?.length === 0 &&
+    settings.length + images.length + recorded.length === 0 &&
+    !files?.files.length &&
+    !files?.error;
   return (
     <Panel title={TITLES[state]}>
       <Stack gap="sm">
@@ -41,6 +47,7 @@ export function FailingChangePanel({ change }: { readonly change: FailingChange 
               Its deploy began <RelativeTime ms={run.startedAtMs} />.
             </>
           )}
+          {isEmpty && ' The two versions are the same.'}
           {services === null && ' The two versions cannot be compared now.'}
         </Text>
         {services?.map(({ service, change, fields, contents }) => (

@@ -1,10 +1,12 @@
 // Shows what a resume ends, what it leaves in place and which change it deploys, and confirms that.
+
 import { Text } from '@mantine/core';
 import { useState } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { REMAINING } from '../../../../src/core/status/describe-resume.ts';
 import type { StatusSummary } from '../../../../src/core/status/summary.ts';
 import { Banner } from '../../components/banner.tsx';
+import { Message } from '../../components/message.tsx';
 import { Commit } from './cause.tsx';
 import { Dialog } from './dialog.tsx';
 import type { Actions } from './use-actions.ts';
@@ -19,6 +21,7 @@ export function ResumeDialog({ status, actions: { propose, run } }: Props) {
   const [{ lifted, endsRollback, remains }] = useState(status.resume ?? { lifted: [], endsRollback: false });
   const { name, summary } = status;
   const deploys = status.resume?.deploys;
+  const isRollbackDue = summary.holds.some(({ rollback }) => rollback?.isDone === false);
   const ended = summary.holds.filter(({ kind }) =>
     kind === 'rollback' ? endsRollback : lifted.some((hold) => hold.kind === kind),
   );
@@ -32,11 +35,19 @@ export function ResumeDialog({ status, actions: { propose, run } }: Props) {
       <Text size="sm">{ended.length > 0 ? 'This ends:' : 'There is nothing to end.'}</Text>
       <ul className="plain-list">
         {ended.map(({ kind, service, message }) => (
-          <li key={`${kind}/${service}`}>{[service, message].filter(Boolean).join(': ')}</li>
+          <li key={`${kind}/${service}`}>
+            <Message text={[service, message].filter(Boolean).join(': ')} />
+          </li>
         ))}
       </ul>
       {remains && !deploys ? (
-        <Text size="sm">The stack {REMAINING[remains].replaceAll('`', '')}.</Text>
+        <Text size="sm">
+          <Message
+            text={
+              remains === 'rollback' && isRollbackDue ? 'The rollback then runs.' : `The stack ${REMAINING[remains]}.`
+            }
+          />
+        </Text>
       ) : (
         <NextDeploy {...summary} />
       )}
@@ -56,7 +67,12 @@ function NextDeploy({ waiting, failed }: StatusSummary) {
       </Text>
     );
   if (failed?.state !== 'rolled-back' && failed?.state !== 'rollback-due')
-    return <Text size="sm">The stack is then deployed as git declares it.</Text>;
+    return (
+      <Text size="sm">
+        The stack then follows git again.
+        {failed?.state === 'undeployed' && ' Its newest change has failed, and a resume does not repair that.'}
+      </Text>
+    );
   return (
     <Banner
       tone="warn"

@@ -212,6 +212,7 @@ export function StackSummary({ status, actions }: Props) {
   const state = describeStack({ conditions, summary });
   const target = (waiting ?? (failed?.state === 'deployed' ? null : failed))?.commit;
   const problemHold = holds.find(({ reason, service }) => reason === problem?.reason && service === '');
+  const healthNote = state.health !== 'healthy' && findCondition({ conditions }, 'Healthy')?.message;
   const holdEndMs = holds.find(({ untilMs }) => untilMs > 0)?.untilMs;
   return (
     <>
@@ -254,7 +255,7 @@ export function StackSummary({ status, actions }: Props) {
         />
       )}
       <Paper component="dl" withBorder className="stack-facts">
-        <Fact label="Health" note={state.health !== 'healthy' && findCondition({ conditions }, 'Healthy')?.message}>
+        <Fact label="Health" note={healthNote && <Message text={healthNote} />}>
           <StatusBadge tone={HEALTH[state.health].tone}>{HEALTH[state.health].label}</StatusBadge>
         </Fact>
         <Fact

@@ -49,7 +49,8 @@ export function selectRestarted(
 export function findStartObstacle({ store }: Dependencies, applied: Applied | null, service: string): string | null {
   const attempt = applied && store.attempt(applied.stack);
   // The deploy may have stopped the container because another one now has its data.
-  if (!applied || (attempt && attempt.operation !== 'heal')) return 'a deploy of the stack is unfinished';
+  if (!applied || (attempt && attempt.operation !== 'heal'))
+    return attempt?.lastFault ? 'the last deploy of the stack has failed' : 'a deploy of the stack is unfinished';
   const declared = applied.desired.services.find(({ name }) => name === service);
   if (!declared) return 'it is not part of the deployed revision';
   if (declared.oneShot || applied.roles[service] === 'completed') return 'a restart does not run a one-shot again';
