@@ -52,6 +52,11 @@ const WHOLE_STACK = { service: '', untilMs: 0 } as const;
 
 const withReason = (state: string, reason: string): string => (reason === '' ? state : `${state}: ${reason}`);
 
+const PAUSES: readonly StackHold['kind'][] = ['suspended', 'suspended-in-git', 'stopped', 'held'];
+
+/** Whether the hold pauses the whole stack. */
+export const isPause = ({ kind, service }: StackHold): boolean => PAUSES.includes(kind) && service === '';
+
 export const followRequest = ({ id }: RequestActivity): NextStep => ({
   action: 'wait',
   help: `follow the request with \`windlass requests ${id}\``,
@@ -128,7 +133,10 @@ function findRollbackEnd(facts: SummaryFacts, { isHeld }: StandingRollback): Nex
     const isKeptOut =
       isHeld || facts.isWaitingRejected || (ready?.reason === 'RolledBack' && ready.revision === newest);
     return isKeptOut
-      ? { action: 'resume', help: `${resume} to deploy the change that waits` }
+      ? {
+          action: 'resume',
+          help: `${resume} to ${waiting.isRevert ? 'follow git, which has the running version again' : 'deploy the change that waits'}`,
+        }
       : { action: 'wait', help: 'the change that waits ends the rollback when it is deployed' };
   }
   if (isHeld) return { action: 'fix', help: `fix the stack in git, then ${resume}` };
