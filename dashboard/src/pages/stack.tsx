@@ -23,6 +23,7 @@ import { StatusBadge } from '../components/status-badge.tsx';
 import { stackHref } from '../frame/location.ts';
 import { describeStack } from '../status/stack-status.ts';
 import { StackBackups } from './backups/stack-backups.tsx';
+import { SourceBanner } from './overview/fleet-banners.tsx';
 import { ActionOutcome } from './stack/action-outcome.tsx';
 import { ActionButtons } from './stack/actions.tsx';
 import { DependenciesTab } from './stack/dependencies-tab.tsx';
@@ -93,6 +94,7 @@ export default function StackPage({ id, tab: chosenTab, item }: Props) {
       badges={state && <StatusBadge tone={state.tone}>{state.label}</StatusBadge>}
       actions={query.data && !isRemoved && <ActionButtons status={query.data} actions={actions} />}
     >
+      {stacks && <SourceBanner stacks={stacks} />}
       <ActionOutcome status={query.data} actions={actions} />
       <QueryView query={query}>
         {(status) => (

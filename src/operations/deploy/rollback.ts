@@ -57,7 +57,6 @@ export async function recordAutomaticRollback(
   if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
   // A registry outage says nothing about the new image.
   if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
-  const failed = await findChangeId(ctx, evaluated.name, evaluated.snapshot.revision.commit);
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
   const obstacle =
@@ -87,6 +86,7 @@ export async function recordAutomaticRollback(
     ...(evaluated.attempt ? { images: readAppliedImages(applied, evaluated.index) } : {}),
   });
   if (!images.isRollback) rejectImages(ctx.deps, evaluated.name, images.updates);
+  const failed = await findChangeId(ctx, evaluated.name, evaluated.snapshot.revision.commit);
   const references = [...new Set(Object.values(images.updates).map(({ reference }) => reference))];
   publishEvent(ctx.deps, {
     stack: evaluated.name,

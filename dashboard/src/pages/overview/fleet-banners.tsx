@@ -23,6 +23,24 @@ const SOURCE_TITLES: Partial<Record<Reason, string>> = {
 
 const NODE_REASONS: readonly Reason[] = ['EngineUnreachable', 'EngineChanged', 'EngineDuplicate'];
 
+/** A stack's page shows it too, because a stack is compared only with the last commit that was accepted. */
+export function SourceBanner({ stacks }: { readonly stacks: readonly StackSummary[] }) {
+  const fleet = stacks.find(({ name }) => isPseudoStack(name));
+  const ready = fleet && findCondition(fleet, 'Ready');
+  if (ready?.status !== 'False') return null;
+  return (
+    <Banner tone="bad" title={SOURCE_TITLES[ready.reason] ?? formatReason(ready.reason)}>
+      <div>
+        <Message text={ready.message} />
+      </div>
+      <div aria-live="off">
+        {ready.reason !== 'InvalidSpec' && 'New commits are not deployed. '}This began{' '}
+        <RelativeTime ms={ready.sinceMs} />.
+      </div>
+    </Banner>
+  );
+}
+
 export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummary[] }) {
   const problems = stacks.flatMap((stack) => {
     const ready = findCondition(stack, 'Ready');
@@ -36,17 +54,7 @@ export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummar
   const outage = fleet?.status === 'Unknown' ? fleet : cutOff[0];
   return (
     <>
-      {fleet?.status === 'False' && (
-        <Banner tone="bad" title={SOURCE_TITLES[fleet.reason] ?? formatReason(fleet.reason)}>
-          <div>
-            <Message text={fleet.message} />
-          </div>
-          <div aria-live="off">
-            {fleet.reason !== 'InvalidSpec' && 'New commits are not deployed. '}This began{' '}
-            <RelativeTime ms={fleet.sinceMs} />.
-          </div>
-        </Banner>
-      )}
+      <SourceBanner stacks={stacks} />
       {steps?.map((step) => (
         <Banner key={step.work} tone="busy" title="The controller is waiting">
           {formatStep(step)} (began <RelativeTime ms={step.sinceMs} />)
