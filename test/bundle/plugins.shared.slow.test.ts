@@ -5,8 +5,15 @@ import { runInThisContext } from 'node:vm';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MANIFEST_SCHEMAS } from '../../src/core/archive/manifest.ts';
 import { API_VERSION, getJsonSchema, KINDS, type Kind } from '../../src/core/spec/kinds/registry.ts';
+import { StatusDocumentSchema } from '../../src/core/spec/status-schema.ts';
 import { compileValidator } from '../../src/core/spec/validate/validator.ts';
 import { sampleGroup, sampleManifest } from '../core/archive/sample.ts';
+
+const SCHEMAS = { ...MANIFEST_SCHEMAS, StatusDocument: StatusDocumentSchema };
+const STATUS = {
+  ...{ format: 1, sequence: 1, publishedAtMs: 1, identity: null, commit: null, stacks: ['web'], archives: [] },
+  ...{ requests: [], receipts: [], omitted: { archives: 0, requests: 0, receipts: 0 }, problems: [] },
+};
 
 const importPlugin = (name: string) => import(new URL(`../../scripts/build/${name}.mjs`, import.meta.url).href);
 
@@ -33,11 +40,12 @@ describe('precompiled validators', () => {
   it.each([
     ['Manifest', sampleManifest()],
     ['GroupManifest', sampleGroup([{ stack: 'web', archive: 'a'.repeat(64) }])],
+    ['StatusDocument', STATUS],
   ] as const)('agree with the validator of the sources on %s', (name, sample) => {
     const changed = [...Object.keys(sample), 'unknown'].flatMap((key) =>
       [undefined, null, -1, '', [{}], {}].map((value) => JSON.parse(JSON.stringify({ ...sample, [key]: value }))),
     );
-    const [validate, expected] = [loadValidator(name), compileValidator(MANIFEST_SCHEMAS[name])];
+    const [validate, expected] = [loadValidator(name), compileValidator(SCHEMAS[name])];
     expect(validate(sample)).toBe(true);
     expect(changed.filter((manifest) => validate(manifest) !== expected(manifest))).toEqual([]);
   });

@@ -109,6 +109,16 @@ export function describeOverview(ui: Dashboard): void {
       await ui.checkLayout(page, 'overview-outage');
     });
 
+    it("says on a stack's page too that the source cannot be fetched", async () => {
+      const { shop } = ui.sample.names;
+      const fleet = ready('@fleet');
+      const outage = { status: 'False', reason: 'SourceUnreachable', message: 'git fetch failed' } as const;
+      const stacks = [{ ...fleet, conditions: [{ ...fleet.conditions[0]!, ...outage }] }, ready(shop)];
+      const page = await ui.open(`/stacks/${shop}`, { prepare: withStacks(stacks) });
+      const banner = page.getByRole('alert').filter({ hasText: 'The source cannot be fetched' });
+      expect(await banner.textContent()).toContain('New commits are not deployed');
+    });
+
     it('shows a failed load as an error, and an empty fleet as empty', { tags: 'release-only' }, async () => {
       const json = { error: { code: 'STATE_DAMAGED', message: 'cannot read the state' } };
       const page = await ui.open('/', {
