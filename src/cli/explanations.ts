@@ -150,7 +150,8 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   Removed:
     'the stack is gone, and `windlass get --removed` lists it until you purge its data or run `windlass stack acknowledge STACK`, and while a file that it included is skipped',
   UninstallFailed: 'the stack has left git, but its removal fails; fix the cause and run `windlass prune STACK`',
-  PruneGuarded: 'too many stacks were removed from git at once; review and confirm with `windlass prune`',
+  PruneGuarded:
+    'a held stack, or too many stacks at once, were removed from git; review and confirm with `windlass prune`',
   HookFailed: 'a hook action failed',
   UpgradeRequired:
     'git names another major version of PostgreSQL than that of the files, so the stack keeps its server',

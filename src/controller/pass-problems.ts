@@ -39,7 +39,7 @@ export async function listPassProblems(scope: ControllerScope, startedAtMs: numb
     if (problem) problems.push(problem);
     problems.push(...(await listScheduleProblems(scope, stack)));
   }
-  for (const { stack } of planPrune(fleet, listInventory(deps), deps.settings.pruneLimit).removable) {
+  for (const { stack } of planPrune(deps, fleet, listInventory(deps)).removable) {
     const problem = findStackProblem(scope, stack, startedAtMs);
     const kind = isLocked(deps, stack) ? 'locked' : 'pending';
     problems.push(problem ?? { stack, kind, reason: 'Progressing', message: 'the stack is not pruned yet' });

@@ -42,7 +42,7 @@ export class Pruner {
     if (this.#commit !== snapshot.revision.commit) this.#retries.clear();
     this.#commit = snapshot.revision.commit;
     if (!listUndeclaredInventory(deps, snapshot.fleet).some(({ stack }) => owns(stack))) return;
-    const plan = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
+    const plan = planPrune(deps, snapshot.fleet, listInventory(deps));
     const guard = findNodeGuard(plan, node);
     const removable = plan.removable.filter(
       (applied) => owns(applied.stack) && !findObservationFault(observed, applied),

@@ -104,7 +104,7 @@ export async function createPlan(
   const inventory = listInventory(ctx.deps);
   // A temporary stack, such as an opened backup, is not pruned: it was never in git, and its own process removes it.
   const prunable = stacks.length > 0 ? [] : inventory.filter((applied) => !isTemporaryStack(ctx.deps.state, applied));
-  const fleetPrunePlan = planPrune(snapshot.fleet, prunable, ctx.deps.settings.pruneLimit);
+  const fleetPrunePlan = planPrune(ctx.deps, snapshot.fleet, prunable);
   const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);
   const policy = { ...MANUAL_POLICY, obeysWindows };
   const { evaluations, held, handovers, unreachable, observable } = await planNodes(ctx, {

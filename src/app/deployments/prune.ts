@@ -42,15 +42,15 @@ export async function previewPrune(
   const snapshot = await fetchFleet(ctx);
   const rejection = await checkRevision(ctx, snapshot.revision.commit);
   if (rejection) throw rejection;
-  const { state, settings } = ctx.deps;
+  const { state } = ctx.deps;
   const inventory = listInventory(ctx.deps);
   const prunePlan =
     names.length > 0
       ? planNamedPrune(snapshot.fleet, inventory, names)
       : planPrune(
+          ctx.deps,
           snapshot.fleet,
           inventory.filter((applied) => !isTemporaryStack(state, applied)),
-          settings.pruneLimit,
         );
   const isLost = (stack: string): boolean => !ctx.nodeNames.includes(getNodeName(stack));
   for (const stack of names)

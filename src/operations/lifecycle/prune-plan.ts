@@ -12,6 +12,9 @@ import type { Applied } from '../../core/state/applied.ts';
 import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listUndeclared } from '../../state/inventory.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { listActiveHolds } from '../guards/active-holds.ts';
+import { isRolledBack, readRollback } from '../reconcile/wanted-version.ts';
 
 export interface PrunePlan {
   /** The stacks whose containers and networks are to be removed. Volumes are never pruned. */
@@ -20,24 +23,37 @@ export interface PrunePlan {
   readonly kept: readonly Applied[];
   /** Why the operator must confirm the prune, or null if it may run unattended. */
   readonly guard: string | null;
-  /** The nodes that exceed the prune limit, and why. If this is absent, `guard` applies to all nodes. */
+  /** The nodes whose prune needs confirmation, and why. If this is absent, `guard` applies to all nodes. */
   readonly nodeGuards?: ReadonlyMap<string, string>;
   /** Identifies the list for `windlass prune --confirm`. */
   readonly digest: string;
 }
 
 /**
- * Plans the prune. It needs confirmation (`guard`) if too many stacks disappear at once, or if the fleet has a load
- * error.
+ * Plans the prune. It needs confirmation (`guard`) if too many stacks disappear at once, if an operator has kept one of
+ * them from following git, or if the fleet has a load error.
  */
-export function planPrune(fleet: LoadedFleet, applied: readonly Applied[], pruneLimit: number): PrunePlan {
+export function planPrune(deps: Dependencies, fleet: LoadedFleet, applied: readonly Applied[]): PrunePlan {
   const undeclared = listUndeclared(fleet, applied);
   const removable = undeclared.filter((record) => record.prune);
   const kept = undeclared.filter((record) => !record.prune);
   const error = describeFleetError(fleet);
-  const nodeGuards = findExceededLimits(applied, removable, pruneLimit);
+  const nodeGuards = new Map([
+    ...removable.flatMap(({ stack }) => {
+      const hold = describeOperatorHold(deps, stack);
+      return hold ? [[getNodeName(stack), `${stack} was removed from git while it is ${hold}`] as const] : [];
+    }),
+    ...findExceededLimits(applied, removable, deps.settings.pruneLimit),
+  ]);
   const guard = error ? `cannot load the fleet: ${error}` : ([...nodeGuards.values()][0] ?? null);
   return { removable, kept, guard, ...(error ? {} : { nodeGuards }), digest: digestPruneList(removable) };
+}
+
+/** A suspension and a held rollback both promise that no commit changes what runs. */
+function describeOperatorHold(deps: Dependencies, stack: string): string | null {
+  const holds = listActiveHolds(deps.store.holds(stack), deps.clock.nowMs());
+  if (holds.some(({ kind }) => kind === 'suspended')) return 'suspended';
+  return isRolledBack(deps, stack) && readRollback(deps, stack)?.isHeld ? 'held at an older version' : null;
 }
 
 /** Returns why the controller must not prune on this node. A guard on one node does not block the others. */

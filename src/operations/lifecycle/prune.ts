@@ -51,7 +51,7 @@ export const listUnguarded = ({ guard, removable }: PrunePlan): readonly Applied
 export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): OutgoingStacks {
   const undeclared = listUndeclaredInventory(deps, fleet);
   if (!undeclared.some(({ prune }) => prune)) return { pruned: [], undeclared };
-  const plan = planPrune(fleet, listInventory(deps), deps.settings.pruneLimit);
+  const plan = planPrune(deps, fleet, listInventory(deps));
   return {
     pruned: plan.removable.filter(({ stack }) => findNodeGuard(plan, getNodeName(stack)) === null),
     undeclared,

@@ -88,7 +88,7 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   }
   signal.throwIfAborted();
   const inventory = new Map(listInventory(deps).map((applied) => [applied.stack, applied]));
-  const { guard } = planPrune(fleet, [...inventory.values()], deps.settings.pruneLimit);
+  const { guard } = planPrune(deps, fleet, [...inventory.values()]);
   const report = {
     diagnostics,
     warnings:

@@ -181,7 +181,7 @@ describe('converging', () => {
     expect(sim.world.containersOf('shop')).toHaveLength(2);
     sim.source.push({ 'stacks/shop': null });
     const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
-    const prunePlan = planPrune(snapshot.fleet, listInventory(sim.deps), 0.3);
+    const prunePlan = planPrune(sim.deps, snapshot.fleet, listInventory(sim.deps));
     expect([prunePlan.guard, prunePlan.removable.map((applied) => applied.stack)]).toEqual([null, ['shop']]);
     await sim.run(uninstall(sim.ctx, prunePlan.removable[0]!, 'test', new AbortController().signal));
     expect(sim.world.containersOf('shop')).toEqual([]);
