@@ -360,3 +360,19 @@ it.each([
   expect((await fleet.read()).summary.sync).toBe(sync);
   expect(listStacks(sim.ctx).find(({ name }) => name === 'shop')?.summary.sync).toBe(sync);
 });
+
+it('names no version of the stack for the run of a whole request', async () => {
+  const fleet = await Shop.deploy();
+  const [deploy] = fleet.sim.deps.store.runs({ stack: 'shop' });
+  const request = { trigger: 'request r1', causes: [{ kind: 'request', name: 'r1' }], changes: ['one', 'two'] };
+  fleet.sim.deps.store.putRun({
+    ...deploy,
+    ...request,
+    id: 'whole',
+    operation: 'restore',
+    startedAtMs: deploy.startedAtMs + 1,
+  });
+  const runs = JSON.parse(await fleet.run('history', 'shop', '-o', 'json'));
+  expect(runs.map(({ commit }) => commit?.id)).toEqual([undefined, fleet.first]);
+  expect(await fleet.run('history', 'shop')).toMatch(/restore +- +succeeded .* the whole request/);
+});

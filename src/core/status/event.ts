@@ -1,6 +1,7 @@
 // Events and run history. Only a change of state produces an event; a reconcile that changes nothing produces none.
 
 import type { ActionOutline } from '../hook/outline.ts';
+import { parseRequestTrigger } from '../request/run-trigger.ts';
 import type { RestoredVersion } from '../state/revision.ts';
 import type { Reason } from './condition.ts';
 import type { Rehearsal } from './rehearsal.ts';
@@ -158,6 +159,13 @@ export const nameOperation = ({ operation, causes = [] }: Pick<RunRecord, 'opera
   operation === 'rollback' && causes.length > 0 && causes.every(({ kind }) => kind !== 'rollback')
     ? 'revert'
     : operation;
+
+/**
+ * Whether the run stands for a request as a whole, whose steps are runs of their own. Its `revision` is then the commit at
+ * which the request was carried out, and no version of the stack. Its `changes` are the lines of the request's plan.
+ */
+export const isWholeRequest = ({ trigger, causes = [] }: Pick<RunRecord, 'trigger' | 'causes'>): boolean =>
+  causes.some(({ kind, name }) => kind === 'request' && name === parseRequestTrigger(trigger));
 
 /** Whether the run's hooks ran on a temporary copy of the stack. Their logs were then removed with that copy. */
 export const runsHooksOnCopy = ({ operation }: Pick<RunRecord, 'operation'>): boolean =>

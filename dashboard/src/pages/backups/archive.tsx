@@ -127,7 +127,7 @@ function listChecks(summary: ArchiveSummary): readonly Fact[] {
     ['Taken', summary.reason && describeReason(summary.reason)],
     ['Stored size', summary.kind === 'archive' && formatArchiveSize(summary)],
     ['Took', durationMs !== null && formatAge(Math.max(1_000, durationMs))],
-    ['Digests checked', formatCheck(readAtMs)],
+    ['Passed backups verify', formatCheck(readAtMs)],
     ['Failed a drill', failedDrill && formatCheck(failedDrill.atMs)],
     ['Passed a drill', formatCheck(verifiedAtMs)],
     [summary.store === undefined ? 'Replicas' : 'Only in replica', replicas.join(', ') || 'None'],

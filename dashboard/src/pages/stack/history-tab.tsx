@@ -5,7 +5,12 @@ import { History, Undo2 } from 'lucide-react';
 import { useState } from 'react';
 import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
-import { BACKUP_OPERATIONS, nameOperation, runsHooksOnCopy } from '../../../../src/core/status/event.ts';
+import {
+  BACKUP_OPERATIONS,
+  isWholeRequest,
+  nameOperation,
+  runsHooksOnCopy,
+} from '../../../../src/core/status/event.ts';
 import { formatCauses, mayBeByCommit } from '../../../../src/core/status/run-cause.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useMayAct } from '../../api/queries.ts';
@@ -109,7 +114,8 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
       <div className="history-run">
         <div className="history-title">
           <b>{run.job === undefined ? nameOperation(run) : `job ${run.job}`}</b>
-          {revision && revision !== commit?.id && (
+          {isWholeRequest(run) && <span>the whole request</span>}
+          {revision && revision !== commit?.id && !isWholeRequest(run) && (
             <span>
               at <Revision id={revision} restored={run.restored} />
             </span>

@@ -5,7 +5,7 @@ import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { formatCommit } from '../../../core/state/revision.ts';
-import { BACKUP_OPERATIONS, nameOperation, type RunRecord } from '../../../core/status/event.ts';
+import { BACKUP_OPERATIONS, isWholeRequest, nameOperation, type RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { CAUSE_TRIGGERS, formatCauses, listOutsideCauses } from '../../../core/status/run-cause.ts';
@@ -40,7 +40,7 @@ export const command: Command = {
             new Date(run.startedAtMs).toISOString().slice(0, 19),
             run.stack,
             nameOperation(run),
-            formatVersion(run),
+            isWholeRequest(run) ? '-' : formatVersion(run),
             run.rehearsal?.outcome ?? run.outcome,
             run.endedAtMs > 0 ? formatAge(run.endedAtMs - run.startedAtMs) : '-',
             formatTrigger(run),
@@ -70,7 +70,9 @@ function formatTrigger({ trigger, causes = [] }: RunRecord): string {
   return oneLine(`${formatCauses(causes)}${isRepeated ? '' : ` (${trigger})`}`);
 }
 
-function formatChanges({ operation, job, message, changes, hooks = [] }: RunRecord): string {
+function formatChanges(run: RunRecord): string {
+  const { operation, job, message, changes, hooks = [] } = run;
+  if (isWholeRequest(run)) return message || 'the whole request';
   if (job !== undefined) return message === '' ? job : `${job}: ${message}`;
   if (operation === 'rehearsal') return message || 'on a copy of the data';
   if (operation === 'restart' && !message) return changes.join(', ');
