@@ -71,6 +71,20 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
 }
 
 describe('a schedule', () => {
+  it.each([
+    ['Compose file', { 'stacks/shop/compose.yaml': `${compose}bad: [` }],
+    ['stack.yaml', { 'stacks/shop/stack.yaml': 'backup: [' }],
+  ])('that was added after the deploy goes on while the %s is invalid', async (_, files) => {
+    const { sim, controller, archiveHours } = await setUp({});
+    for (const change of [{ 'stacks/shop/stack.yaml': stack(HOURLY) }, files]) {
+      sim.source.push(change);
+      await sim.run(controller.refresh('poll'));
+      await sim.clock.advance(MINUTE);
+    }
+    await sim.clock.advance(10 * MINUTE);
+    expect(await archiveHours()).toEqual([1]);
+  });
+
   it('creates a backup at each scheduled time and applies the retention policy', async () => {
     const { sim, archiveHours, backups } = await setUp();
     expect(await archiveHours()).toEqual([]);

@@ -59,25 +59,24 @@ export function listUnpruned(deps: Dependencies, { fleet }: FleetSnapshot): read
 }
 
 /**
- * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule, as does a
- * moved one that git still declares on its old node.
+ * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its last schedule, as does a
+ * moved one that git still declares on its old node. That may be newer than the deployed commit, since it needs no deploy.
  */
 async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<Schedule | null> {
   const declared = snapshot.fleet.stacks.get(name);
+  const recorded = ctx.deps.state.stack.backupSchedules.get(name)?.schedule ?? null;
   if (declared) {
     const schedule = getDeclaredSchedule(ctx.deps, declared);
     if (schedule === null || !isInInventory(ctx.deps, name)) return null;
     // A schedule that is recorded stays, so that an outage of the node does not restart it.
-    const isRecorded = ctx.deps.state.stack.backupSchedules.get(name) !== null;
-    return isRecorded || (await findBackupSubject(ctx, name).catch(ignoreFault)) ? schedule : null;
+    return recorded || (await findBackupSubject(ctx, name).catch(ignoreFault)) ? schedule : null;
   }
   const isMoved = [...listReplacements(ctx.deps).values()].includes(name);
   if (!snapshot.fleet.broken.has(name) && !isMoved)
-    return listUnpruned(ctx.deps, snapshot).includes(name)
-      ? ctx.deps.state.stack.backupSchedules.get(name)!.schedule
-      : null;
+    return listUnpruned(ctx.deps, snapshot).includes(name) ? recorded : null;
   const applied = findInInventory(ctx.deps, name);
   if (!applied) return null;
+  if (recorded) return recorded;
   const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
   const deployed = deployedSnapshot?.fleet.stacks.get(name);
   return deployed ? getDeclaredSchedule(ctx.deps, deployed) : null;
