@@ -254,6 +254,22 @@ it('advises neither a flag nor a fix where a healthy stack has no earlier versio
   expect(rollbackTo).toBeNull();
 });
 
+it('offers no rollback on the host for a held stack that has no earlier version', async () => {
+  const { sim } = await Shop.deploy();
+  sim.deps.store.putHold('shop', {
+    kind: 'held',
+    because: 'restored',
+    reason: 'restored',
+    sinceMs: 1,
+    untilMs: 0,
+    service: '',
+  });
+  const { rollback, rollbackTo } = await sim.run(listRefusals(sim.ctx, { stack: 'shop' }));
+  expect(rollback?.message).toBe('stack shop was deployed only once');
+  expect(rollbackTo?.code).toBe('LOCK_HELD');
+  expect((await windlass(sim, ['rollback', 'shop', '--yes'])).err).not.toContain('check the name');
+});
+
 it('names a suspension and an outage beside an invalid commit', async () => {
   const fleet = await Shop.deploy();
   await fleet.run('suspend', 'shop', '--reason', 'looking into it');

@@ -64,9 +64,9 @@ export async function listRefusals(ctx: OperationContext, { stack }: StackInput)
     if (operation === 'job') assertNotHalfDeployed(deps, stack, 'a job');
   };
   const rollbackTo = await findRefusal(checkRollback);
-  const noTarget = rollbackTo
-    ? null
-    : await findRefusal(async () => findRollbackTarget(ctx.forStack(stack), stack, await readNewest(ctx), undefined));
+  // A hold refers the client to the controller's host, which is of no use if there is no version to return to.
+  const findTarget = async () => findRollbackTarget(ctx.forStack(stack), stack, await readNewest(ctx), undefined);
+  const noTarget = rollbackTo && rollbackTo.code !== 'LOCK_HELD' ? null : await findRefusal(findTarget);
   return {
     resume: await findRefusal(async () => {
       await planServedResume(ctx, { stack });

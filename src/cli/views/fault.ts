@@ -11,7 +11,13 @@ import type { Painter } from '../io.ts';
 export const LABEL_WIDTH = 8;
 
 /** The general help of these codes presumes one cause, so it is untrue of a fault that has its own cure. */
-const PRESUMING_HELP: readonly FaultCode[] = ['LOCK_HELD', 'ARCHIVE_INVALID', 'ARCHIVE_DENIED', 'BACKUP_INCOMPLETE'];
+const PRESUMING_HELP: readonly FaultCode[] = [
+  'NOT_FOUND',
+  'LOCK_HELD',
+  'ARCHIVE_INVALID',
+  'ARCHIVE_DENIED',
+  'BACKUP_INCOMPLETE',
+];
 
 /** These fields of a hold are for programs. Its message and its cure say the same. */
 const HOLD_FIELDS: readonly string[] = ['stakes', 'flags', 'editable'];
