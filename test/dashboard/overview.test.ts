@@ -66,6 +66,13 @@ it('keeps the cause of a failing stack during its retry', () => {
   });
 });
 
+it('does not count a stack as failing that waits for its window after a rollback', () => {
+  const { conditions: previous } = summarize('a', { kind: 'in-sync' }, { rolledBack: 'manual rollback' });
+  const stack = summarize('a', { kind: 'outside-window', nextOpenMs: Date.UTC(2100, 0) }, { previous });
+  expect(stack.conditions.find(({ type }) => type === 'Reconciling')?.reason).toBe('Retrying');
+  expect(describeStack(stack).group).toBe('progressing');
+});
+
 it('counts a suspended stack with an invalid commit as failing and as on hold', () => {
   const suspension = { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' } as const;
   const rows = createRows([summarize('a', { kind: 'invalid', diagnostics: [] }, {}, [suspension]), ready('b')]);

@@ -130,7 +130,8 @@ function getGroup(stack: StackFacts, ready: Condition | undefined): Group {
   if (findCondition(stack, 'Stalled')?.status === 'True') return 'failing';
   if (HOLD_REASONS.includes(ready.reason)) return 'paused';
   const reconciling = findCondition(stack, 'Reconciling');
-  if (reconciling?.reason === 'Retrying') return 'failing';
+  // `Retrying` outlasts a rollback or a failure until the next deploy, but nothing is tried while the window is closed.
+  if (reconciling?.reason === 'Retrying' && ready.reason !== 'OutsideWindow') return 'failing';
   if (WORKING_REASONS.includes(ready.reason)) return 'progressing';
   // The stack cannot be observed, or waits for something else.
   return ready.status === 'Unknown' || reconciling?.status === 'True' ? 'warning' : 'failing';
