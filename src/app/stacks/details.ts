@@ -24,7 +24,7 @@ import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { findChangeId } from '../../operations/source/last-change.ts';
+import { findChangeId, findShownChange } from '../../operations/source/last-change.ts';
 import { readStartHold, type StartHold } from '../../operations/start-check/read-hold.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
@@ -185,7 +185,8 @@ async function readLiveServices(
 
 /** The status is also shown while git or the node hangs. */
 const findRehearsedCommit = async (ctx: OperationContext, { stack, revision }: Rehearsal): Promise<string> =>
-  (await withNodeTimeout(getNodeName(stack), findChangeId(ctx, stack, revision)).catch(ignoreFault)) ?? revision;
+  (await withNodeTimeout(getNodeName(stack), findChangeId(ctx, stack, revision, findShownChange)).catch(ignoreFault)) ??
+  revision;
 
 function describeRehearsal(
   { deps }: OperationContext,
@@ -193,7 +194,9 @@ function describeRehearsal(
   lastRehearsal: Rehearsal,
 ): Pick<StackStatus, 'lastRehearsal' | 'rehearsalNote'> {
   // A change that waits behind another hold has yet to meet the gate, which may then use this result.
-  const isUndecided = summary.holds.length > 0 && (summary.waiting || summary.failed?.state === 'undeployed');
+  const isBehindHold = summary.holds.length > 0 && (summary.waiting || summary.failed?.state === 'undeployed');
+  // The same goes for a failed change behind an invalid commit, whose correction may leave that change as it is.
+  const isUndecided = isBehindHold || (summary.waiting?.state === 'invalid' && summary.failed?.state === 'undeployed');
   if (isClear(lastRehearsal) || findGateFailure(conditions) || isUndecided) return { lastRehearsal };
   const { revision, atMs } = lastRehearsal;
   const deploy = deps.store

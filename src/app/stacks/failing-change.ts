@@ -12,8 +12,15 @@ import type { CommitSummary, RestoredVersion } from '../../core/state/revision.t
 import type { RunRecord } from '../../core/status/event.ts';
 import type { FailedChange } from '../../core/status/summary-facts.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
-import { findChangeId, findLastChange, formatImageChanges } from '../../operations/source/last-change.ts';
+import {
+  findChangeId,
+  findLastChange,
+  findShownChange,
+  formatImageChanges,
+  isFleetInvalid,
+} from '../../operations/source/last-change.ts';
 import { findFirstRun, selectFailingVersions, type Version } from '../../operations/status/failing-versions.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
@@ -107,7 +114,11 @@ export async function findWaitingChange(ctx: OperationContext, { stack }: StackI
   const { waiting } = await readSummary(ctx, stack);
   if (!applied || !waiting) return null;
   const deployed = { revision: applied.revision, digest: applied.desired.digest };
-  return compareVersions(ctx, stack, ['waiting', deployed, { revision: waiting.commit.id }], waiting.commit);
+  // A change that was made while fleet.yaml was invalid can be resolved only at a later commit.
+  const made = await ctx.versions.readFleet(waiting.commit.id).catch(ignoreFault);
+  const newest = made && isFleetInvalid(made.fleet, stack) ? await readCurrentFleet(ctx) : null;
+  const revision = newest?.revision.commit ?? waiting.commit.id;
+  return compareVersions(ctx, stack, ['waiting', deployed, { revision }], waiting.commit);
 }
 
 async function compareVersions(
@@ -123,8 +134,8 @@ async function compareVersions(
     commit,
     ...(restored && { restored }),
     state,
-    good: restored ? good.revision : await findChangeId(ctx, stack, good.revision),
-    failing: commit?.id ?? (await findChangeId(ctx, stack, failing.revision)),
+    good: restored ? good.revision : await findChangeId(ctx, stack, good.revision, findShownChange),
+    failing: commit?.id ?? (await findChangeId(ctx, stack, failing.revision, findShownChange)),
     run: failing.digest === undefined ? null : findFirstRun(deps, stack, failing),
     images: formatImageChanges(good.images ?? {}, failing.images ?? {}),
   };
@@ -134,11 +145,14 @@ async function compareVersions(
   // Only the stored record knows the host files and secrets as they were when the good version was deployed.
   const applied = deps.store.applied(stack);
   const desired = applied && applied.desired.digest === good.digest ? applied.desired : before.resolved.desired;
+  // A later commit may have changed only settings, which are no part of the change that is named.
+  const named = commit && commit.id !== known.good ? await ctx.versions.readFleet(commit.id).catch(ignoreFault) : null;
+  const changed = named?.fleet.stacks.get(stack) ?? after.stack;
   const { diffMountedFiles } = await import('../../operations/mounted-files/diff-files.ts');
   return {
     ...known,
     services: diffServices(desired, after.resolved.desired),
-    settings: listSettingChanges((await readLastGood(ctx, stack, good, after)) ?? before.stack, after.stack),
+    settings: listSettingChanges((await readLastGood(ctx, stack, good, after)) ?? before.stack, changed),
     files: await diffMountedFiles(ctx, { ...after, name: stack, applied: { revision: good.revision, desired } }),
   };
 }

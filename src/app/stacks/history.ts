@@ -5,7 +5,7 @@ import type { CommitSummary, RestoredVersion } from '../../core/state/revision.t
 import { BACKUP_OPERATIONS, isWholeRequest, type RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { findLastChange } from '../../operations/source/last-change.ts';
+import { findShownChange } from '../../operations/source/last-change.ts';
 import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import { requireStack } from './lookup.ts';
 
@@ -32,7 +32,7 @@ export async function listRuns(ctx: OperationContext, input: HistoryInput): Prom
   const fleet = runs.length === 0 ? undefined : (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const summaries: RunSummary[] = [];
   for (const run of runs) {
-    const commit = isWholeRequest(run) ? null : await findLastChange(ctx, fleet, run.stack, run.revision);
+    const commit = isWholeRequest(run) ? null : await findShownChange(ctx, fleet, run.stack, run.revision);
     summaries.push(withRestoredVersion(ctx.deps.state, commit ? { ...run, commit } : run));
   }
   return summaries;

@@ -54,10 +54,70 @@ export async function findLastChange(
   return summarizeCommit(deps, found ?? start);
 }
 
+/** Like `findLastChange`, for a status or a history. It also finds the change while and after fleet.yaml is invalid. */
+export async function findShownChange(
+  ctx: OperationContext,
+  fleet: LoadedFleet | undefined,
+  stack: string,
+  revision: string,
+): Promise<CommitSummary | null> {
+  // An invalid fleet does not know the stack's files, so an earlier commit must list them.
+  const isEarlier = fleet && isFleetInvalid(fleet, stack) && revision !== fleet.commit;
+  const deployed = ctx.deps.store.applied(stack)?.revision;
+  const earlier = deployed && !findRestoredVersion(ctx.deps.state, deployed) ? deployed : revision;
+  const declaring = isEarlier ? (await ctx.versions.readFleet(earlier).catch(ignoreFault))?.fleet : fleet;
+  const change = await findLastChange(ctx, declaring, stack, revision);
+  if (!change || change.restored || !declaring?.stacks.has(stack)) return change;
+  const id = (await skipFleetRepair(ctx, declaring, stack, change.id).catch(ignoreFault)) ?? change.id;
+  return id === change.id ? change : summarizeCommit(ctx.deps, id);
+}
+
+/** Whether an error of the whole fleet keeps the stack from being loaded. */
+export const isFleetInvalid = ({ stacks, diagnostics }: LoadedFleet, stack: string): boolean =>
+  !stacks.has(stack) && diagnostics.some(({ severity }) => severity === 'error');
+
+/**
+ * A commit that repairs fleet.yaml differs from its parent in every stack. If `change` does no more than that to this
+ * stack, the result is the earlier commit that changed the stack, and otherwise `change`.
+ */
+async function skipFleetRepair(
+  ctx: OperationContext,
+  fleet: LoadedFleet,
+  stack: string,
+  change: string,
+): Promise<string> {
+  const { source } = ctx.deps;
+  const key = `${stack} before ${change}`;
+  const known = remembered.get(source)?.get(key);
+  if (known) return known;
+  const ownPaths = listPaths(fleet, stack).filter((path) => path !== FLEET_FILE);
+  let commit = change;
+  for (let count = 0; count < MAX_SEARCHED_COMMITS; count++) {
+    const [parent] = (await source.commit(commit)).parents;
+    if (!parent || (await readPaths(source, parent, ownPaths)) !== (await readPaths(source, commit, ownPaths))) {
+      remembered.get(source)?.set(key, commit);
+      return commit;
+    }
+    if (!isFleetInvalid((await ctx.versions.readFleet(parent)).fleet, stack)) {
+      const isChanged = commit === change || (await changesStack(ctx, stack, parent, change));
+      const result = isChanged === false ? ((await findShownChange(ctx, fleet, stack, parent))?.id ?? change) : change;
+      if (isChanged !== null) remembered.get(source)?.set(key, result);
+      return result;
+    }
+    commit = parent;
+  }
+  return change;
+}
+
 /** Returns the commit by which people know the stack's version at `revision`, or `revision` if git cannot tell. */
-export async function findChangeId(ctx: OperationContext, stack: string, revision: string): Promise<string> {
+export async function findChangeId(
+  ctx: OperationContext,
+  stack: string,
+  revision: string,
+  findChange: typeof findShownChange = findLastChange,
+): Promise<string> {
   const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
-  return (await findLastChange(ctx, fleet, stack, revision))?.id ?? revision;
+  return (await findChange(ctx, fleet, stack, revision))?.id ?? revision;
 }
 
 /**
@@ -120,6 +180,14 @@ function listPaths({ stacks, broken }: LoadedFleet, name: string): readonly stri
   return paths.length === 0 ? [] : [...paths, ...providers, FLEET_FILE];
 }
 
+/** Returns a text that is equal for two commits if these files and folders are. */
+async function readPaths(source: Source, commit: string, paths: readonly string[]): Promise<string> {
+  const { entries, trees } = await source.list(commit);
+  const selected = new Set(paths);
+  const files = entries.filter(({ path }) => selected.has(path)).map(({ path, mode, oid }) => [path, mode, oid]);
+  return JSON.stringify([files, paths.map((path) => trees.get(path))]);
+}
+
 interface SearchOptions {
   readonly onCandidate?: ((commit: CommitSummary | null) => void) | undefined;
   /** A revision at which the stack is known to differ from that at the start of the search. */
@@ -140,16 +208,13 @@ async function searchHistory(
   { onCandidate, differsFrom, isInstall }: SearchOptions,
 ): Promise<string> {
   const { source } = ctx.deps;
-  const known = remembered.get(source) ?? new Map<string, string>();
-  remembered.set(source, known);
-  if (known.size > MAX_REMEMBERED) known.clear();
+  const shared = remembered.get(source) ?? new Map<string, string>();
+  remembered.set(source, shared);
+  if (shared.size > MAX_REMEMBERED) shared.clear();
   const ownPaths = paths.filter((path) => path !== FLEET_FILE);
-  const readContent = async (commit: string, only = paths): Promise<string> => {
-    const { entries, trees } = await source.list(commit);
-    const selected = new Set(only);
-    const files = entries.filter(({ path }) => selected.has(path)).map(({ path, mode, oid }) => [path, mode, oid]);
-    return JSON.stringify([files, only.map((path) => trees.get(path))]);
-  };
+  // A search without the stack's own files, as while fleet.yaml is invalid, must not answer the searches that have them.
+  const known = ownPaths.length > 0 ? shared : new Map(shared);
+  const readContent = (commit: string, only = paths): Promise<string> => readPaths(source, commit, only);
   const passed = [start];
   let result = known.get(`${stack} ${start}`);
   let content = result ? '' : await readContent(start);

@@ -26,7 +26,7 @@ import type { Comparison } from '../reconcile/stack-versions.ts';
 import { findWantedVersion, readRollback } from '../reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { findLastChange, formatImageChanges } from '../source/last-change.ts';
+import { findShownChange, formatImageChanges } from '../source/last-change.ts';
 import { readStartHold } from '../start-check/read-hold.ts';
 import { findFirstRun, selectFailingVersions } from './failing-versions.ts';
 
@@ -56,7 +56,7 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
   const hasLeft = snapshot && applied && !isDeclared(snapshot.fleet, stack);
   const declaring = hasLeft ? await limit(ctx.versions.readFleet(applied.revision)) : snapshot;
   const findCommit = (revision: string): Promise<CommitSummary | null> =>
-    limit(findLastChange(ctx, declaring?.fleet, stack, revision));
+    limit(findShownChange(ctx, declaring?.fleet, stack, revision));
 
   const commit = applied && (await findCommit(applied.revision));
   const running = facts.running && { ...facts.running, ...(commit && { commit }) };
