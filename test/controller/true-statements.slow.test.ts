@@ -9,7 +9,9 @@ import { listStacks } from '../../src/app/stacks/status.ts';
 import { getDeployTime } from '../../src/core/state/applied.ts';
 import { findCondition } from '../../src/core/status/condition.ts';
 import { formatReason } from '../../src/core/status/format-reason.ts';
+import { toDeployedVersion } from '../../src/operations/reconcile/list-versions.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
+import { readSummary } from '../../src/operations/status/read-summary.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { declare, READY } from './node-fleet.ts';
 import { NotifyFleet } from './notifications/notify-fleet.ts';
@@ -391,4 +393,102 @@ it('names no version of the stack for the run of a whole request', async () => {
   const runs = JSON.parse(await fleet.run('history', 'shop', '-o', 'json'));
   expect(runs.map(({ commit }) => commit?.id)).toEqual([undefined, fleet.first]);
   expect(await fleet.run('history', 'shop')).toMatch(/restore +- +succeeded .* the whole request/);
+});
+
+const FLEET = 'apiVersion: windlass/v1\nkind: Fleet\n';
+const INVALID_FLEET = { 'fleet.yaml': `${FLEET}bogus: 1\n` };
+const FREEZE = 'windows: [{ deny: "* * * * *", duration: 3h }]';
+
+it('blames the same commit before, while and after fleet.yaml is invalid', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push({ 'fleet.yaml': FLEET });
+  const crashing = fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  const invalid = fleet.push(INVALID_FLEET);
+  await fleet.until({ shop: 'False InvalidSpec' });
+  // A command has its own process, which remembers none of the controller's searches.
+  const { ctx, deps } = fleet.sim;
+  const source = new Proxy(deps.source, {
+    get: (target, key) => (typeof target[key] === 'function' ? target[key].bind(target) : target[key]),
+  });
+  const fresh = new Proxy(ctx, { get: (target, key) => (key === 'deps' ? { ...deps, source } : target[key]) });
+  const { running, failed, waiting } = await fleet.sim.run(readSummary(fresh, 'shop'));
+  expect(running?.commit?.id).toBe(fleet.first);
+  expect(failed?.commit?.id).toBe(crashing);
+  expect(waiting?.commit.id).toBe(invalid);
+  fleet.push({ 'fleet.yaml': FLEET });
+  await fleet.until({ shop: 'False CrashLoop' });
+  const { summary } = await fleet.read();
+  expect(summary.failed?.commit?.id).toBe(crashing);
+  expect(summary.waiting).toBeNull();
+});
+
+it.each(['before', 'with'])(
+  'names a change that was pushed %s an invalid fleet.yaml, and not the repair',
+  async (when) => {
+    const fleet = await Shop.deploy();
+    const { sim } = fleet;
+    fleet.push({ 'fleet.yaml': FLEET });
+    await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+    const change = fleet.push({ ...shop(NEW), ...(when === 'with' && INVALID_FLEET) });
+    fleet.push({ ...INVALID_FLEET, 'README.md': 'Our fleet' });
+    await fleet.wait(30_000);
+    fleet.push({ 'fleet.yaml': FLEET });
+    await fleet.wait(30_000);
+    const { waiting } = (await fleet.read()).summary;
+    expect(waiting?.commit.id).toBe(change);
+    expect(waiting?.state).toBe('valid');
+    expect((await sim.run(findWaitingChange(sim.ctx, { stack: 'shop' })))?.services).toHaveLength(1);
+  },
+);
+
+it('names a commit of git, and its time, for a version that git has taken over from a restore', async () => {
+  const fleet = await Shop.deploy();
+  const { ctx, deps, clock } = fleet.sim;
+  const { store, state } = deps;
+  const restore = 'f'.repeat(40);
+  const applied = store.applied('shop')!;
+  state.archive.restoredVersions.put(restore, { archive: 'a'.repeat(64) });
+  store.putApplied({ ...applied, commitId: restore, deployedAtMs: clock.nowMs() - 600_000 });
+  state.stack.deployedVersions.put('shop', [toDeployedVersion(store.applied('shop')!)]);
+  const readListed = () => listStacks(ctx).find(({ name }) => name === 'shop')?.summary.running;
+  expect(readListed()?.commitId).toBeUndefined();
+  expect(await fleet.run('get', 'shop')).toMatch(/^deployed .*, \d+s ago/m);
+
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  const { holds, problem } = (await fleet.read()).summary;
+  expect(holds[0]?.rollback?.commitId).not.toBe(restore);
+  expect(problem?.message).not.toMatch(/archive|fffffff/);
+  expect(readListed()?.commitId).not.toBe(restore);
+});
+
+it('says that a resume leaves the change to the next deploy window', async () => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes', '--hold');
+  fleet.push(shop(NEW, 'sleep 88888', FREEZE));
+  await fleet.wait(30_000);
+  const { waiting, nextStep } = (await fleet.read()).summary;
+  expect(waiting?.closedWindow).toBeDefined();
+  expect(nextStep?.action).toBe('resume');
+  expect(nextStep?.help).toContain(waiting?.closedWindow);
+  await fleet.run('resume', 'shop');
+  await fleet.until({ shop: 'False OutsideWindow' });
+});
+
+it('leaves the settings of a later commit out of the change that was rolled back', async () => {
+  const fleet = await Shop.deploy();
+  const { sim } = fleet;
+  const change = fleet.push(shop(NEW));
+  fleet.push(shop(NEW, undefined, 'drift: warn'));
+  await fleet.until({ shop: READY });
+  await fleet.run('rollback', 'shop', '--yes');
+  await fleet.until({ shop: 'False RolledBack' });
+  const failing = await sim.run(findFailingChange(sim.ctx, { stack: 'shop' }));
+  expect(failing?.failing).toBe(change);
+  expect(failing?.settings).toEqual([]);
 });

@@ -273,10 +273,10 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
   if (node !== LOCAL_NODE) rows.push(['node', node]);
   if (swarm) rows.push(['runtime', 'swarm']);
   if (applied) {
-    const { commit, restored, isPartlyReplaced } = status.summary.running ?? {};
+    const { commit, restored, isPartlyReplaced, adoptedAtMs } = status.summary.running ?? {};
     const version = restored ? formatRestored(restored) : commit ? formatChange(commit) : applied.revision.slice(0, 12);
     const note = isPartlyReplaced ? '; an unfinished deploy has changed containers since' : '';
-    rows.push(['deployed', `${version}, ${formatAge(nowMs - getDeployTime(applied))} ago${note}`]);
+    rows.push(['deployed', `${version}, ${formatAge(nowMs - (adoptedAtMs ?? getDeployTime(applied)))} ago${note}`]);
     for (const { name, image, replicas } of liveServices || swarm?.services?.length ? [] : applied.desired.services)
       rows.push([
         'service',

@@ -132,6 +132,11 @@ function findRollbackEnd(facts: SummaryFacts, { isHeld }: StandingRollback): Nex
     const ready = findCondition(conditions, 'Ready');
     const isKeptOut =
       isHeld || facts.isWaitingRejected || (ready?.reason === 'RolledBack' && ready.revision === newest);
+    if (isKeptOut && waiting.closedWindow)
+      return {
+        action: 'resume',
+        help: `${resume} to deploy the change that waits in the next deploy window; ${waiting.closedWindow}`,
+      };
     return isKeptOut
       ? {
           action: 'resume',

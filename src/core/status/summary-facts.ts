@@ -15,6 +15,8 @@ export interface RunningVersion {
   readonly commitId?: string;
   /** The commit that made this version, which may be older than `revision`. Absent if git was not read. */
   readonly commit?: CommitSummary;
+  /** When git's commit took this version over from a restore. Absent if no restore brought the version. */
+  readonly adoptedAtMs?: number;
   /** The newest commit that is known to declare this version. Absent unless the stack is Ready. */
   readonly upToDateWith?: string;
   /** Set while an unfinished deploy has replaced containers, so that not all of them run this version. */
@@ -43,6 +45,8 @@ export interface WaitingChange {
   readonly commit: CommitSummary;
   /** Set if the change returns to the version that the stack is rolled back to, so that its deploy changes nothing. */
   readonly isRevert?: true;
+  /** Says until when the stack's deploy window is closed. The change waits for the window even if every hold ends. */
+  readonly closedWindow?: string;
 }
 
 export interface StandingRollback {

@@ -98,7 +98,9 @@ function findPause({ rollback, waiting }: SummaryFacts, holds: readonly StackHol
   if (!pause || !rollback || others.length > 0) return pause;
   const withSequel = (sequel: string) => ({ ...pause, end: { ...pause.end, help: `${pause.end.help}; ${sequel}` } });
   if (isWaitingChangeNext(waiting, holds))
-    return withSequel('the change that waits is then deployed, which ends the rollback');
+    return withSequel(
+      `the change that waits is then deployed${waiting?.closedWindow ? ' in the next deploy window' : ''}, which ends the rollback`,
+    );
   return rollback.isDone ? pause : withSequel('the rollback then runs');
 }
 

@@ -6,6 +6,7 @@ import { STAKE_CODES } from '../../core/start-check/stake.ts';
 import type { CommitSummary } from '../../core/state/revision.ts';
 import { getNodeName, isPseudoStack } from '../../core/state/stack-id.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
+import { describeClosedWindow, selectWindows } from '../../core/status/deploy-window.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
 import { INVALID_REASONS } from '../../core/status/next-step.ts';
 import { mayBeByCommit } from '../../core/status/run-cause.ts';
@@ -128,9 +129,11 @@ async function judgeChange(
   const comparison = await compareWith(known);
   if (comparison === 'same') return null;
   if (comparison === 'broken') return { state: 'invalid', commit };
-  return rollback?.isDone && (await compareWith(rollback.to)) === 'same'
-    ? { ...unverified, isRevert: true }
-    : unverified;
+  if (rollback?.isDone && (await compareWith(rollback.to)) === 'same') return { ...unverified, isRevert: true };
+  const { settings, clock } = ctx.deps;
+  const windows = unverified.state === 'valid' && fleet.stacks.get(stack)?.windows;
+  const closedWindow = windows && describeClosedWindow(selectWindows(windows, settings.windows), clock.nowMs());
+  return { ...unverified, ...(closedWindow && { closedWindow }) };
 }
 
 function readStoredFacts(deps: Dependencies, stack: string, shown: ShownStatus | undefined): SummaryFacts {
@@ -168,12 +171,17 @@ function readRunningVersion(
   const { revision, commitId } = store.applied(stack) ?? {};
   if (revision === undefined) return null;
   const restored = findRestoredVersion(state, revision);
+  const isAdopted = !restored && findRestoredVersion(state, commitId) !== null;
+  const [adoption] = isAdopted
+    ? store.runs({ stack, operations: ['deploy', 'rollback'], outcome: 'succeeded', limit: 1 })
+    : [];
   const ready = findCondition(conditions, 'Ready');
   const changedBy = store.attempt(stack)?.changedBy;
   const isUpToDate = ready?.status === 'True' && ready.revision !== '' && !findRestoredVersion(state, ready.revision);
   return {
     revision,
-    ...(commitId && { commitId }),
+    ...(commitId && !isAdopted && { commitId }),
+    ...(adoption && { adoptedAtMs: adoption.endedAtMs }),
     ...(restored && { restored }),
     ...(isUpToDate && { upToDateWith: ready.revision }),
     ...((changedBy === 'update' || changedBy === 'rollback') && { isPartlyReplaced: true }),

@@ -332,7 +332,8 @@ export function StackSummary({ status, actions }: Props) {
           note={
             applied && (
               <>
-                {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={getDeployTime(applied)} />
+                {commit && `${formatAuthor(commit.author)} · `}deployed{' '}
+                <RelativeTime ms={running?.adoptedAtMs ?? getDeployTime(applied)} />
                 {running?.isPartlyReplaced && '; an unfinished deploy has changed containers since'}
               </>
             )

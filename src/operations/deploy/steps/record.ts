@@ -21,7 +21,7 @@ import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { openPageCheck } from '../../reconcile/check-pages.ts';
 import { findLastDeploy } from '../../reconcile/deploy-causes.ts';
 import { recordSettled } from '../../reconcile/health-record.ts';
-import { findVersionCommit } from '../../reconcile/list-versions.ts';
+import { findRecordedCommit } from '../../reconcile/list-versions.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
 import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
@@ -149,7 +149,7 @@ async function findCommitId(
   const { name, snapshot } = evaluated;
   const { commit } = snapshot.revision;
   if (findRestoredVersion(deps.state, commit)) return commit;
-  if (before?.revision === commit || evaluated.rolledBackFrom) return findVersionCommit(deps, name, commit);
+  if (before?.revision === commit || evaluated.rolledBackFrom) return findRecordedCommit(deps, name, commit);
   const causes = findLastDeploy(deps, name)?.causes ?? [];
   if (before && causes.length > 0 && listOutsideCauses(causes).length === causes.length) return getCommitId(before);
   return findDeployedChange(ctx, snapshot.fleet, name, commit);
