@@ -390,9 +390,9 @@ it('names no version of the stack for the run of a whole request', async () => {
     operation: 'restore',
     startedAtMs: deploy.startedAtMs + 1,
   });
-  const runs = JSON.parse(await fleet.run('history', 'shop', '-o', 'json'));
-  expect(runs.map(({ commit }) => commit?.id)).toEqual([undefined, fleet.first]);
-  expect(await fleet.run('history', 'shop')).toMatch(/restore +- +succeeded .* the whole request/);
+  const history = await fleet.run('history', 'shop', '--limit', '1');
+  expect(history).toMatch(/restore +- +succeeded .* the whole request/);
+  expect(history).not.toContain(fleet.first.slice(0, 7));
 });
 
 const FLEET = 'apiVersion: windlass/v1\nkind: Fleet\n';

@@ -2,7 +2,7 @@
 
 import { ignoreFault } from '../../core/fault.ts';
 import type { CommitSummary, RestoredVersion } from '../../core/state/revision.ts';
-import { BACKUP_OPERATIONS, isWholeRequest, type RunRecord } from '../../core/status/event.ts';
+import { BACKUP_OPERATIONS, type RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findShownChange } from '../../operations/source/last-change.ts';
@@ -18,7 +18,7 @@ export interface HistoryInput {
 }
 
 export interface RunSummary extends RunRecord {
-  /** The last commit up to `revision` that changed the stack. Absent if it cannot be read, and for a request. */
+  /** The last commit up to `revision` that changed the stack. Absent if it cannot be read. */
   readonly commit?: CommitSummary;
   /** Set if `revision` is that of a restore, and so no commit of the repository. */
   readonly restored?: RestoredVersion;
@@ -32,7 +32,7 @@ export async function listRuns(ctx: OperationContext, input: HistoryInput): Prom
   const fleet = runs.length === 0 ? undefined : (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const summaries: RunSummary[] = [];
   for (const run of runs) {
-    const commit = isWholeRequest(run) ? null : await findShownChange(ctx, fleet, run.stack, run.revision);
+    const commit = await findShownChange(ctx, fleet, run.stack, run.revision);
     summaries.push(withRestoredVersion(ctx.deps.state, commit ? { ...run, commit } : run));
   }
   return summaries;

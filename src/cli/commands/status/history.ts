@@ -107,7 +107,8 @@ function formatKeptLogs(runs: readonly RunSummary[]): string {
 
 /** A table cuts long lines, so each revision is explained once below it. */
 function formatCommits(runs: readonly RunSummary[]): string {
-  const lines = runs.flatMap(({ revision, commit, restored }) => {
+  const versions = runs.filter((run) => !isWholeRequest(run));
+  const lines = versions.flatMap(({ revision, commit, restored }) => {
     if (restored)
       return restored.commit
         ? `${formatVersion({ revision, restored })}  made at commit ${restored.commit.slice(0, 7)}`
