@@ -492,3 +492,25 @@ it('leaves the settings of a later commit out of the change that was rolled back
   expect(failing?.failing).toBe(change);
   expect(failing?.settings).toEqual([]);
 });
+
+it.each([
+  ['a rollback', true],
+  ['a crash', false],
+])('does not call the first attempt at a fix a retry, after %s', async (_, rollsBack) => {
+  const fleet = await Shop.deploy();
+  fleet.push(shop(NEW, 'sleep 1; exit 1'));
+  await fleet.until({ shop: 'False CrashLoop' });
+  if (rollsBack) {
+    await fleet.run('rollback', 'shop', '--yes');
+    await fleet.until({ shop: 'False RolledBack' });
+  }
+  const fix = fleet.push(shop(NEW));
+  const reasons = new Set();
+  for (let step = 0; step < 120; step++) {
+    await fleet.wait(250);
+    const { conditions, attempt } = await fleet.read();
+    if (attempt?.revision === fix) reasons.add(findCondition(conditions, 'Reconciling')?.reason);
+  }
+  expect([...reasons]).toEqual(['Progressing']);
+  await fleet.until({ shop: READY });
+});

@@ -2,6 +2,7 @@
 //
 // Ready, Reconciling and Stalled describe the newest verified revision, Verified the newest fetched one, and Healthy
 // and Drifted the applied one. Ready is True only if the stack converged and settled at the newest verified revision.
+import type { Attempt } from '../state/applied.ts';
 import type { Condition, ConditionType } from './condition.ts';
 import {
   type ConditionValue,
@@ -77,6 +78,13 @@ export function withDeployInProgress(
     const value = values[type];
     return value && value.status !== status ? buildCondition({ previous, nowMs }, type, value, revision) : condition;
   });
+}
+
+/** The stored reason `Retrying` only carries an earlier failure along. The first attempt at a change retries nothing. */
+export function withFirstAttempt(attempt: Attempt | null, conditions: readonly Condition[]): readonly Condition[] {
+  if (attempt?.count !== 1 || attempt.lastFault !== null || attempt.operation === 'heal') return conditions;
+  const shown = { reason: 'Progressing', message: 'reconciliation in progress' } as const;
+  return conditions.map((condition) => (condition.reason === 'Retrying' ? { ...condition, ...shown } : condition));
 }
 
 function applyRules(facts: StatusFacts): RuleResult {
