@@ -251,7 +251,7 @@ it('does not call the target of a rollback older, since it may be newer', async 
 it('advises neither a flag nor a fix where a healthy stack has no earlier version', async () => {
   const { sim } = await Shop.deploy();
   const { rollback, rollbackTo } = await sim.run(listRefusals(sim.ctx, { stack: 'shop' }));
-  expect(rollback?.message).toBe('stack shop was deployed only once');
+  expect(rollback?.message).toBe('stack shop has had only one working version');
   expect(rollback?.help).toBe('to run another version, push it');
   expect(rollbackTo).toBeNull();
 });
@@ -267,7 +267,7 @@ it('offers no rollback on the host for a held stack that has no earlier version'
     service: '',
   });
   const { rollback, rollbackTo } = await sim.run(listRefusals(sim.ctx, { stack: 'shop' }));
-  expect(rollback?.message).toBe('stack shop was deployed only once');
+  expect(rollback?.message).toBe('stack shop has had only one working version');
   expect(rollbackTo?.code).toBe('LOCK_HELD');
   expect((await windlass(sim, ['rollback', 'shop', '--yes'])).err).not.toContain('check the name');
 });

@@ -61,7 +61,7 @@ export async function findRollbackTarget(
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
   const problem = state.stack.previous.get(stack)
     ? 'has no earlier version left to return to'
-    : 'was deployed only once';
+    : 'has had only one working version';
   throw new Fault('NOT_FOUND', `stack ${stack} ${problem}`, {
     data: { cure: `choose a commit with --to; \`windlass history ${stack}\` and \`git log\` list them` },
   });

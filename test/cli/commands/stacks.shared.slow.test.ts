@@ -692,7 +692,7 @@ describe('one stack', () => {
 
   it('rollback shows a preview, prompts, and lasts until git changes', async () => {
     const { sim, run } = await fleet();
-    expect((await run('rollback shop --yes')).err).toMatch(/deployed only once/);
+    expect((await run('rollback shop --yes')).err).toMatch(/only one working version/);
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') });
     await run('apply --yes');
     sim.world.clearCalls();

@@ -188,7 +188,7 @@ export function describeActions(ui: Dashboard): void {
       });
       await page.getByText(`${refusal.message}; ${refusal.help}`).waitFor();
       expect(await findButton(page, 'Resume').isDisabled()).toBe(true);
-      expect(await findButton(page, 'Roll back').getAttribute('title')).toContain('deployed only once');
+      expect(await findButton(page, 'Roll back').getAttribute('title')).toContain('only one working version');
       await ui.checkLayout(page, 'refused-actions');
     });
 
