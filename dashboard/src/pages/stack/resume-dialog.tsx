@@ -62,7 +62,7 @@ function NextDeploy({ waiting, failed }: StatusSummary) {
       <Text size="sm">
         {waiting.state === 'invalid'
           ? 'Nothing is deployed while this change is invalid: '
-          : `The change that waits goes ahead${waiting.closedWindow ? ` in the next deploy window (${waiting.closedWindow})` : ''}: `}
+          : `The change that waits is then tried${waiting.closedWindow ? ` in the next deploy window (${waiting.closedWindow})` : ''}, unless it must wait for another stack: `}
         <Commit commit={waiting.commit} />
       </Text>
     );
