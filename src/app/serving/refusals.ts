@@ -6,6 +6,7 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { assertNotRestoring } from '../../operations/deploy/rollback.ts';
 import { findRollbackTarget } from '../../operations/deploy/rollback-target.ts';
+import { BLOCKING_STATES } from '../../operations/guards/blocking-states.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { assertNotHalfDeployed } from '../../operations/jobs/run-job.ts';
 import { isLeaseHeld } from '../../state/activities.ts';
@@ -66,7 +67,8 @@ export async function listRefusals(ctx: OperationContext, { stack }: StackInput)
   const rollbackTo = await findRefusal(checkRollback);
   // A hold refers the client to the controller's host, which is of no use if there is no version to return to.
   const findTarget = async () => findRollbackTarget(ctx.forStack(stack), stack, await readNewest(ctx), undefined);
-  const noTarget = rollbackTo && rollbackTo.code !== 'LOCK_HELD' ? null : await findRefusal(findTarget);
+  const isOnlyHeld = rollbackTo?.code === 'LOCK_HELD' && !BLOCKING_STATES.restore(deps, { stack });
+  const noTarget = rollbackTo && !isOnlyHeld ? null : await findRefusal(findTarget);
   return {
     resume: await findRefusal(async () => {
       await planServedResume(ctx, { stack });
