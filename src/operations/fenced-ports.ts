@@ -15,6 +15,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'observe',
         'observeProject',
         'observeImages',
+        'findImageId',
         'listImageVolumes',
         'readImageDefaults',
         'digestImageContent',

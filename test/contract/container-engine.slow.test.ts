@@ -267,6 +267,9 @@ describe.each([
       ]);
       const image = observed.images.find((candidate) => candidate.tags.includes('windlass-test/web:1'));
       expect(web[0]?.imageId).toBe(image?.id);
+      const { signal } = new AbortController();
+      expect(await world.runtime.findImageId('windlass-test/web:1', signal)).toBe(image?.id);
+      expect(await world.runtime.findImageId('windlass-test/web:absent', signal)).toBeNull();
     });
 
     test('a container that Compose did not create is observed too', async () => {

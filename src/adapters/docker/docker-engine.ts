@@ -52,6 +52,7 @@ import { pullImage } from './image-pull.ts';
 import {
   digestImageContent,
   findEqualImage,
+  findImageId,
   listImageVolumes,
   loadImage,
   readImageDefaults,
@@ -368,6 +369,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       withRegistryAuth(image, { environment, run, signal }, (auth) =>
         digests.read({ client, image, auth, isOnThisHost: options.isOnThisHost, signal }),
       ),
+    findImageId: (image, signal) => findImageId(client, image, signal),
     listImageVolumes: (image, signal) => listImageVolumes(client, image, signal),
     readImageDefaults: (image, signal) => readImageDefaults(client, image, signal),
     digestImageContent: (id, signal, platform) => digestImageContent(client, id, signal, platform),

@@ -8,14 +8,26 @@ import { type ApiClient, toAbortFault } from './api/client.ts';
 import { splitImage } from './image-pull.ts';
 import { containerPath } from './state-reader.ts';
 
+const toInspectPath = (image: string): string => `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
+
+export async function findImageId(client: ApiClient, image: string, signal: AbortSignal): Promise<string | null> {
+  const found = await client.json<{ Id?: string }>({
+    method: 'GET',
+    path: toInspectPath(image),
+    accept: [404],
+    signal,
+  });
+  return found.Id ?? null;
+}
+
 export async function listImageVolumes(client: ApiClient, image: string, signal: AbortSignal): Promise<string[]> {
-  const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
+  const path = toInspectPath(image);
   const found = await client.json<{ Config?: { Volumes?: object | null } | null }>({ method: 'GET', path, signal });
   return Object.keys(found.Config?.Volumes ?? {});
 }
 
 export async function readImageDefaults(client: ApiClient, image: string, signal: AbortSignal): Promise<ImageDefaults> {
-  const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
+  const path = toInspectPath(image);
   const { Config } = await client.json<{
     Config?: { Env?: string[] | null; User?: string; Cmd?: string[] | null } | null;
   }>({ method: 'GET', path, signal });

@@ -1,6 +1,7 @@
 // Makes a Compose model name the exact images that were selected for its services (the pins), so that no container or
 // job gets the image of a tag that has moved.
 
+import { awaitAll } from '../../core/async/concurrency.ts';
 import { editModel } from '../../core/compose/edit-model.ts';
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { namePinnedImage } from '../../core/images/pins.ts';
@@ -34,6 +35,16 @@ function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
   });
 }
 
+/** Asks for each tag, because the engine takes longer to list its images the more it has. */
+async function areTagsInPlace(pins: ImagePins, engine: ContainerEngine, signal: AbortSignal): Promise<boolean> {
+  const byReference = [...Map.groupBy(Object.values(pins), ({ reference }) => reference)];
+  const answers = byReference.map(async ([reference, group]) => {
+    const current = await engine.findImageId(reference, signal);
+    return group.every(({ id }) => id === current);
+  });
+  return (await awaitAll(answers)).every(Boolean);
+}
+
 /**
  * Returns `resolved` with a model that names the exact images in `pins`. The tags are compared each time the model is
  * used, because they can move while a deploy pulls or runs its hooks.
@@ -47,8 +58,9 @@ export function pinResolved(resolved: Resolved, pins: ImagePins, engine: Contain
       const model = await unpinned.model(signal);
       if (Object.keys(pins).length === 0) return model;
       // A Swarm stack names its images by digest, and its node's own engine may be down.
-      const images = model.swarm ? [] : await engine.observeImages(signal);
-      return pinModel(model, pins, indexObserved({ ...EMPTY_ENGINE, images }));
+      if (model.swarm) return pinModel(model, pins, indexObserved(EMPTY_ENGINE));
+      if (await areTagsInPlace(pins, engine, signal)) return model;
+      return pinModel(model, pins, indexObserved({ ...EMPTY_ENGINE, images: await engine.observeImages(signal) }));
     },
   };
 }

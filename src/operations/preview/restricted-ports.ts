@@ -125,6 +125,7 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     observe: ({ inspect }) => engine.observe({ inspect, signal }),
     observeProject: (project, _signal, inspect) => engine.observeProject(project, signal, inspect),
     observeImages: () => engine.observeImages(signal),
+    findImageId: (image) => engine.findImageId(image, signal),
     // A comparison with a running container would tell the pull request's author whether a guessed value is right.
     readSettings: () => Promise.reject(notPreviewed('it takes over running containers')),
     readFile: () => Promise.reject(notPreviewed('it takes over running containers')),

@@ -390,6 +390,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       call({ method: 'pull', mutating: true, target: image, signal }, () => pullSimImage(world, image)),
     readRegistryDigest: (image, signal) =>
       call({ method: 'readRegistryDigest', mutating: false, target: image, signal }, () => readSimDigest(world, image)),
+    findImageId: (image, signal) =>
+      call({ method: 'observe', mutating: false, target: 'images', signal }, () => engine.imageId(image)),
     listImageVolumes: () => Promise.reject(new Fault('ENGINE_REFUSED', 'the simulator knows no image volumes')),
     readImageDefaults: async () => ({ environment: {}, user: '', command: [] }),
     digestImageContent: (id, signal) =>
