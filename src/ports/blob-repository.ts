@@ -69,8 +69,8 @@ export interface TreeReader {
   locate(location: ResticLocation, signal?: AbortSignal): Promise<SnapshotAddress | null>;
   /** Finds the payload's snapshot, which no prune touches until `work` has ended. */
   withTree<T>(payload: PayloadRecord, signal: AbortSignal, work: (tree: StoredTree) => Promise<T>): Promise<T>;
-  /** Yields the entries at and below `path`. It reads the content of no file. */
-  list(payload: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry>;
+  /** Yields the entries at and below `path`, several at a time. It reads the content of no file. */
+  list(payload: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<readonly TarEntry[]>;
   /** Presents the entries at and below `path` with their content. */
   scan(payload: PayloadRecord, path: string, visitor: EntryVisitor, signal: AbortSignal): Promise<void>;
   verify(

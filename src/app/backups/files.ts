@@ -124,7 +124,9 @@ export async function listArchivedFiles(
       try {
         if (payload.format !== 'restic')
           await files.scan(store.readBlob(payload.blob.digest, signal), payload, onEntry);
-        else for await (const entry of store.trees.list(payload, toInnerPath(root, path), signal)) onEntry(entry);
+        else
+          for await (const entries of store.trees.list(payload, toInnerPath(root, path), signal))
+            for (const entry of entries) onEntry(entry);
       } catch (error) {
         throw await explainFailure(selection, error, signal);
       }

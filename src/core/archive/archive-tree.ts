@@ -21,12 +21,17 @@ export type ArchiveRoot =
  * Converts a name to a string with one character for each byte. It accepts ordinary text, and the names of a
  * `TarEntry`, in which lone surrogates stand for bytes that are not UTF-8.
  */
-export const toByteString = (name: string): string =>
-  name.isWellFormed()
+export function toByteString(name: string): string {
+  if (isAscii(name)) return name;
+  return name.isWellFormed()
     ? Buffer.from(name).toString('latin1')
     : name.replace(/[\udc80-\udcff]/g, (char) => String.fromCharCode(char.charCodeAt(0) - 0xdc00));
+}
 
-export const fromByteString = (path: string): string => Buffer.from(path, 'latin1').toString();
+export const fromByteString = (path: string): string => (isAscii(path) ? path : Buffer.from(path, 'latin1').toString());
+
+/** Most names are, and a listing converts every name of a volume. */
+const isAscii = (name: string): boolean => !/[\x80-\uffff]/.test(name);
 
 /**
  * Converts a path that the user gave to a path in the archive's tree. Only a host path starts with a slash, and ''

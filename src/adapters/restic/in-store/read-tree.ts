@@ -48,30 +48,30 @@ export interface TreeEntry extends TarEntry {
 type Reader = Pick<StoreSession, 'restic' | 'signal'>;
 
 /**
- * Like `listTree`, but reads the repository's files in this process. If a folder is damaged or too large for that,
- * restic lists the rest, or reports the damage.
+ * Like `listTree`, but reads the repository's files in this process, and yields several entries at a time. If a
+ * folder is damaged or too large for that, restic lists the rest, or reports the damage.
  */
 export async function* listTreeQuickly(
   session: Reader & Pick<StoreSession, 'files'>,
   snapshot: string,
   path: string,
-): AsyncGenerator<TreeEntry> {
+): AsyncGenerator<readonly TreeEntry[]> {
   const top = toSnapshotPath(path);
   const enters = (folder: string): boolean =>
     isWithin(fromByteString(folder), top) || isWithin(top, fromByteString(folder));
   let listedCount = 0;
   try {
-    for await (const entries of walkSnapshot({ files: session.files, snapshot }, session.signal, enters))
-      for (const { path: bytes, node } of entries) {
+    for await (const nodes of walkSnapshot({ files: session.files, snapshot }, session.signal, enters)) {
+      const entries = nodes.flatMap(({ path: bytes, node }) => {
         const fullPath = fromByteString(bytes);
-        const [entry] = isWithin(fullPath, top) ? toTreeEntries(node, fullPath) : [];
-        if (!entry) continue;
-        listedCount++;
-        yield entry;
-      }
+        return isWithin(fullPath, top) ? toTreeEntries(node, fullPath) : [];
+      });
+      listedCount += entries.length;
+      yield entries;
+    }
   } catch (error) {
     ignoreCodes('ARCHIVE_DAMAGED')(error);
-    for await (const entry of listTree(session, snapshot, path)) if (listedCount-- <= 0) yield entry;
+    for await (const entry of listTree(session, snapshot, path)) if (listedCount-- <= 0) yield [entry];
   }
 }
 

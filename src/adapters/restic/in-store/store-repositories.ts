@@ -176,7 +176,7 @@ export class StoreRepositories implements SnapshotReader, TreeReader, NodeReposi
     );
   }
 
-  list({ restic }: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<TarEntry> {
+  list({ restic }: PayloadRecord, path: string, signal: AbortSignal): AsyncIterable<readonly TarEntry[]> {
     return this.#stream(restic, signal, (session, snapshot) => listTreeQuickly(session, snapshot, path));
   }
 

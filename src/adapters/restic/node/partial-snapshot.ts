@@ -1,8 +1,9 @@
 // Makes a snapshot in memory that has only the part of a stored one that a drill or rehearsal restores. With patterns,
 // restic would compare each file with each of the hundreds of selected paths, three times over.
 import { posix } from 'node:path';
+import { fromByteString } from '../../../core/archive/archive-tree.ts';
 import { sha256Hex } from '../../../core/archive/canonical-json.ts';
-import { createPartFilter, type PayloadPart } from '../../../core/archive/payload-part.ts';
+import { createPartFilter, listParents, type PayloadPart } from '../../../core/archive/payload-part.ts';
 import type { UnknownMap } from '../../../core/json.ts';
 import { isWithin } from '../../../core/paths.ts';
 import { type StoredTree, TREE_ROOT } from '../../../ports/trees.ts';
@@ -49,11 +50,10 @@ export async function narrowSnapshot(tree: StoredTree, part: PayloadPart, signal
   return { ...tree, snapshot, files: overlayFiles(tree.files, added, new Set()) };
 }
 
-/** Lists only the folders that may lose entries. The others keep their stored trees. */
+/** Lists only the folders that may lose entries, and reads none that loses all. The others keep their stored trees. */
 async function listPart(tree: StoredTree, part: PayloadPart, signal: AbortSignal): Promise<Listings> {
   const isInPart = createPartFilter(part);
-  const toPartPath = (nodePath: string): string =>
-    Buffer.from(nodePath.slice(TREE_ROOT.length + 1), 'latin1').toString();
+  const toPartPath = (nodePath: string): string => fromByteString(nodePath.slice(TREE_ROOT.length + 1));
   // The type matters only for the hard links of a tar. In a snapshot, each link has the content.
   const stays = (nodePath: string): boolean =>
     isWithin(nodePath, TREE_ROOT) && isInPart({ path: toPartPath(nodePath), type: 'file', linkTarget: null });
@@ -61,8 +61,12 @@ async function listPart(tree: StoredTree, part: PayloadPart, signal: AbortSignal
     const path = toPartPath(nodePath);
     return stays(nodePath) && part.without.some((folder) => isWithin(path, folder) || isWithin(folder, path));
   };
+  const leadingOn = new Set([...part.emptyFolders, ...part.kept].flatMap(listParents));
+  // No name has a zero byte, so this one stands for each entry that the part does not name.
+  const mayKeepEntries = (nodePath: string): boolean => leadingOn.has(toPartPath(nodePath)) || stays(`${nodePath}/\0`);
+  const enters = (nodePath: string): boolean => mayLoseEntries(nodePath) && mayKeepEntries(nodePath);
   const listings = new Map([['/', new Map<string, UnknownMap>()]]);
-  for await (const entries of walkSnapshot(tree, signal, mayLoseEntries))
+  for await (const entries of walkSnapshot(tree, signal, enters))
     for (const { path, node } of entries.filter(({ path }) => stays(path))) {
       listings.get(posix.dirname(path))?.set(path, node);
       if (node['type'] === 'dir' && mayLoseEntries(path)) listings.set(path, new Map());

@@ -57,13 +57,9 @@ export function restoreTree(
   target: PayloadTarget,
   options: WritePayloadOptions,
 ): Promise<PayloadWritten> {
-  const { signal, expected, part } = options;
+  const { signal, expected } = options;
   return fillNewTarget(access, target, options, async (location) => {
-    // If a folder is too large for this process to read, or damaged, restic selects the part or reports the damage.
-    const narrowed = part && (await narrowSnapshot(tree, part, signal).catch(ignoreCodes('ARCHIVE_DAMAGED')));
-    const restore = narrowed
-      ? new TreeRestore(node, access, location, narrowed, { ...options, part: undefined })
-      : new TreeRestore(node, access, location, tree, options);
+    const restore = new TreeRestore(node, access, location, tree, options);
     const { scan, hasAttributes, lostAttributes } = await restore.run();
     const shifts = planOwnerShifts(scan.owners, expected.ownerBase ?? null, await access.findOwnerBase());
     if (shifts.length > 0) await access.shiftOwners(location, shifts, signal);
@@ -76,8 +72,8 @@ class TreeRestore {
   readonly #node: ResticNode;
   readonly #access: TargetAccess;
   readonly #location: PayloadLocation;
-  readonly #tree: StoredTree;
-  readonly #options: WritePayloadOptions;
+  #tree: StoredTree;
+  #options: WritePayloadOptions;
   #helper: ResticHelper | null = null;
   #needsAdmin = false;
 
@@ -96,14 +92,10 @@ class TreeRestore {
   }
 
   async run(): Promise<Restored> {
-    const { signal, assertOwnership } = this.#options;
     let [hasWritten, hasFailed] = [false, false];
     try {
-      const helper = await this.#openHelper(signal);
-      await helper.read(['find', TREE_ROOT, '-mindepth', '1', '-print', '-quit'], { signal }, () => {
-        throw notEmptyFault(this.#location);
-      });
-      assertOwnership?.();
+      await awaitAll([this.#openEmptyTarget(), this.#narrow()]);
+      this.#options.assertOwnership?.();
       hasWritten = true;
       return await this.#fill();
     } catch (error) {
@@ -113,6 +105,22 @@ class TreeRestore {
     } finally {
       await this.#helper?.remove(hasFailed);
     }
+  }
+
+  async #openEmptyTarget(): Promise<void> {
+    const { signal } = this.#options;
+    const helper = await this.#openHelper(signal);
+    await helper.read(['find', TREE_ROOT, '-mindepth', '1', '-print', '-quit'], { signal }, () => {
+      throw notEmptyFault(this.#location);
+    });
+  }
+
+  /** If a folder is too large for this process to read, or damaged, restic selects the part or reports the damage. */
+  async #narrow(): Promise<void> {
+    const { part, ...options } = this.#options;
+    const narrowed =
+      part && (await narrowSnapshot(this.#tree, part, options.signal).catch(ignoreCodes('ARCHIVE_DAMAGED')));
+    if (narrowed) [this.#tree, this.#options] = [narrowed, options];
   }
 
   /** Starts a new helper container. The previous one is removed first, which ends its programs. */

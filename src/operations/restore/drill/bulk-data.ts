@@ -54,7 +54,9 @@ async function selectBulkData(
     const scan = async (selector: BulkSelector): Promise<BulkSelector> => {
       if (format !== 'restic')
         await files?.scan(store.readBlob(payload.blob.digest, signal), payload, (entry) => selector.add(entry));
-      else for await (const entry of store.trees.list(payload, '', signal)) selector.add(entry);
+      else
+        for await (const entries of store.trees.list(payload, '', signal))
+          for (const entry of entries) selector.add(entry);
       return selector;
     };
     const first = await scan(new BulkSelector(folders, sample));

@@ -42,7 +42,7 @@ it.each(['', 'a', 'a/y/z', 'a b', 'same', 'empty', 'q', 'missing'])(
   async (path) => {
     const expected = await Array.fromAsync(listTree(session, snapshot, path));
     const reader = { files: session.files, signal: session.signal, restic: null };
-    expect(await Array.fromAsync(listTreeQuickly(reader, snapshot, path))).toEqual(expected);
+    expect((await Array.fromAsync(listTreeQuickly(reader, snapshot, path))).flat()).toEqual(expected);
     expect(expected.length === 0).toBe(path === 'missing');
   },
 );
@@ -52,7 +52,7 @@ it('lets restic list the rest after a folder that cannot be read here', async ()
   const read = (path, ...range) =>
     path.startsWith('data/') && ++reads > 3 ? Promise.resolve(null) : session.files.read(path, ...range);
   const reader = { files: { ...session.files, read }, signal: session.signal, restic: session.restic };
-  const entries = await Array.fromAsync(listTreeQuickly(reader, snapshot, ''));
+  const entries = (await Array.fromAsync(listTreeQuickly(reader, snapshot, ''))).flat();
   expect(reads).toBe(4);
   expect(entries).toEqual(await Array.fromAsync(listTree(session, snapshot, '')));
 });

@@ -86,6 +86,14 @@ it('keeps the root of a volume of which nothing is selected', async () => {
   expect(statSync(data).mode).toBe(statSync(join(root, 'data')).mode);
 });
 
+it('reads no folder that comes back empty', async () => {
+  const unreadable = await addSnapshot({ nodes: [{ name: 'data', type: 'dir', subtree: 'a'.repeat(64) }] });
+  const narrowed = await narrowSnapshot(unreadable, { without: [''], emptyFolders: [], kept: [] }, signal);
+  expect((await Array.fromAsync(walkSnapshot(narrowed, signal))).flat().map(({ path }) => path)).toEqual(['/data']);
+  const withFile = narrowSnapshot(unreadable, { without: [''], emptyFolders: [], kept: ['a'] }, signal);
+  await expect(withFile).rejects.toMatchObject({ code: 'ARCHIVE_DAMAGED' });
+});
+
 it('keeps every digit of a large inode number', async () => {
   const node = { name: 'data', type: 'file', inode: JSON.rawJSON('18446744073709551613') };
   const { files, snapshot } = await narrowSnapshot(await addSnapshot({ nodes: [node] }), PART, signal);
