@@ -3,10 +3,11 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/app/system/doctor/check-result.ts';
 import { getTreeDir } from '../../../src/operations/stack-paths.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { windlass } from '../fake-terminal.ts';
 
-const CHECKS = ['stacks', 'holds', 'secrets', 'ports', 'exclusions', 'undeclared', 'storage'];
+const CHECKS = ['stacks', 'holds', 'secrets', 'ports', 'exclusions', 'undeclared', 'storage', 'upgrade'];
 const WEB = 'windlass-test/busybox:1';
 let sim: SimEnvironment;
 
@@ -86,4 +87,18 @@ it('names two stacks of one Compose file only if they write to the same relative
   store.putApplied({ ...beta, desired: { ...beta.desired, mountRoots } });
   state.stack.storage.put('beta', state.stack.storage.get(shop.stack)!);
   expect(await listWarnings()).toEqual(['storage']);
+});
+
+it('names a stack whose last backup is from an earlier release, but not from an earlier patch', async () => {
+  new SimArchives(sim);
+  const runAs = (version: string) => Object.assign(sim.deps.settings, { version });
+  runAs('0.8.3');
+  await apply({ 'shop/compose.yaml': declareService({}) });
+  expect((await windlass(sim, ['backup', 'shop'])).code).toBe(0);
+  runAs('0.8.4');
+  expect(await listWarnings()).toEqual([]);
+  runAs('0.9.0');
+  expect(await listWarnings()).toEqual(['upgrade']);
+  expect((await windlass(sim, ['backup', '--all'])).code).toBe(0);
+  expect(await listWarnings()).toEqual([]);
 });

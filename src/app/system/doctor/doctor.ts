@@ -24,6 +24,7 @@ import {
   toWarning,
 } from './check-result.ts';
 import { checkArchiveDates } from './date-check.ts';
+import { checkEarlierBackups } from './earlier-backups-check.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
@@ -72,15 +73,16 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(ctx, tip));
   results.push(...checkHostAccess(ctx.deps));
   if (ctx.deps.statusWriter) results.push(await checkStatus(ctx.deps, ctx.deps.statusWriter, signal));
-  const listings: (readonly ListedArchive[])[] = [];
+  const listings = new Map<string | undefined, readonly ListedArchive[]>();
   const listStore = async (replica: string | undefined): Promise<readonly ListedArchive[]> => {
     const listed = await new ArchiveCatalog(ctx.deps, replica).list();
-    listings.push(listed);
+    listings.set(replica, listed);
     return listed;
   };
   for (const target of listStores(ctx))
     await check(target.name, '', () => doctorChecks.store(target, () => listStore(target.replica)));
-  results.push(...checkArchiveDates(listings.flat(), ctx.deps.clock.nowMs()));
+  results.push(...checkArchiveDates([...listings.values()].flat(), ctx.deps.clock.nowMs()));
+  results.push(...(await checkEarlierBackups(ctx.deps, listings.get(undefined) ?? [])));
   results.push(...checkStoreHealth(ctx.deps));
   results.push(...(await checkReplicaRetention(ctx, results)));
   if (archives) results.push(...(await checkEncryption(archives)));
