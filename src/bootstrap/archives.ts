@@ -118,7 +118,7 @@ export function openArchiveBackend(
       // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
       ...(replica === undefined ? { holdsElsewhere } : {}),
       wrap(store, wasEncrypted) {
-        const listed = withRecordedListing(withMemory(store, memory, identity), state, replica);
+        const listed = withRecordedListing(withMemory(store, memory, identity), state, identity);
         return at.kind === 'dir'
           ? listed
           : withRecordedKey(listed, state, { replica, identity: tools.identity, wasEncrypted });
@@ -159,6 +159,7 @@ export function openArchiveBackend(
     store,
     own,
     health: openStoreHealth(mainParts, mainCheck),
+    location: place && place.kind !== 'dir' ? formatRemoteLocation(place) : directory,
     isRemote: place !== undefined && place.kind !== 'dir',
     ...(place === undefined || place.kind === 'dir' ? { directory } : {}),
     replicas,

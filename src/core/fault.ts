@@ -112,6 +112,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'bring the data back with `windlass bootstrap` or `windlass request recover`; `--without-data` installs the stack empty',
   },
+  DATA_MAY_BE_IN_ARCHIVE: {
+    retry: 'retry',
+    help: 'make the main archive store readable, and the install is tried again by itself; if the stack is new, `--without-data` installs it at once',
+  },
   VALUE_LOST: {
     retry: 'manual',
     help: 'set the variable again, or put the values back into the env file; `--accept-loss` deploys without them',

@@ -50,6 +50,8 @@ export interface ArchiveBackend {
   readonly store: ArchiveStore;
   /** The store without the fallback to replicas. It may be absent if there are no replicas. */
   readonly own?: ArchiveStore;
+  /** The main store's folder or URL, without credentials. Absent in a simulation. */
+  readonly location?: string;
   /** True if the main store is on another machine, so that it uses no local disk space. */
   readonly isRemote?: boolean;
   /** Null if the main store is remote and has `encrypt: false`. Absent for a folder. */

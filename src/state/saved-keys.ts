@@ -37,6 +37,8 @@ export const listUnsavedKeys = ({
     archive.unfreedSpace,
     // A bootstrap lists the replicas anew.
     archive.replicaEntries,
+    // A stack may have been added and archived after the backup.
+    archive.listedStacks,
     request.open,
     request.transfers,
     stack.currentSteps,

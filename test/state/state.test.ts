@@ -162,6 +162,7 @@ const KEYS = {
     archiveSnapshots: 'store-snapshots/',
     givenUpArchives: 'store-given-up/',
     storeArchives: 'store-held/',
+    listedStacks: 'store-stacks',
     damagedBlobs: 'blob-damaged/',
     expectedArchives: 'store-expected/',
     storeChecks: 'store-check/',

@@ -107,7 +107,9 @@ export async function listAwaitingArchives(
 ): Promise<readonly string[]> {
   const archived = evaluations.filter((evaluation) => {
     const stakes = getEvaluatedStack(evaluation)?.stakes ?? [];
-    return stakes.length > 0 && stakes.every(({ code }) => code === 'DATA_IN_ARCHIVE');
+    return (
+      stakes.length > 0 && stakes.every(({ code }) => code === 'DATA_IN_ARCHIVE' || code === 'DATA_MAY_BE_IN_ARCHIVE')
+    );
   });
   if (archived.length === 0) return [];
   const { findPendingRestores } = await import('../../operations/requests/pending-restores.ts');

@@ -33,6 +33,7 @@ export const FAULT_REASONS = {
   DATABASE_IN_CONTAINER: 'VolumeChanged',
   DATABASE_IN_USE: 'Conflict',
   DATA_IN_ARCHIVE: 'VolumeChanged',
+  DATA_MAY_BE_IN_ARCHIVE: 'Failed',
   BACKUP_INCOMPLETE: 'Failed',
   VALUE_LOST: 'Failed',
   SECRET_INCOMPLETE: 'Failed',

@@ -15,7 +15,7 @@ const REGENERATED =
 /** These programs call their data a log. */
 const LOG_STORES = /kafka|redpanda|zookeeper|loki|logs$|syslog/;
 /** These servers are a database or a cache, and only the name of their storage or service tells which. */
-const KEY_VALUE_STORES = /redis|valkey|keydb|dragonfly/;
+export const KEY_VALUE_STORES = /redis|valkey|keydb|dragonfly/;
 
 /** `desired` is a version of the stack that has the mount. */
 export function describePlace(desired: Desired, { service, target, location }: Mount): PlaceSigns {

@@ -1,31 +1,51 @@
 // Holds the first install of a stack whose data is only in the archives of another controller, as on a new host.
+// While the store cannot be read, any stack with data may be such a stack.
 import { type Manifest, readManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { waitAtMost } from '../../core/async/race.ts';
 import { isServerImage } from '../../core/databases/products.ts';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { getImageName } from '../../core/images/image-name.ts';
 import type { Stake } from '../../core/start-check/stake.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
+import { isExpendable, KEY_VALUE_STORES } from '../../core/storage/expendable.ts';
 import { isAnonymous } from '../../core/storage/location.ts';
 import { listDefinedUses } from '../../core/storage/stack-uses.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { listUnreadArchives, wasListedWithout } from '../../state/listed-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 import { isRestoring } from '../storage/review-deploy.ts';
 import { observeOtherNodes } from '../storage/swarm-nodes.ts';
 import { NO_RECORD } from '../storage/track-storage.ts';
+import { isSuppliedByGit } from './empty-start.ts';
 
 const STORE_TIMEOUT_MS = 30_000;
-/** How long one listing, or the lack of one, serves all new stacks. */
+/** A store that has just failed gets less time, because other stacks are evaluated together with the one that waits. */
+const RETRY_TIMEOUT_MS = 2_000;
+/** How long one listing serves all new stacks. */
 const LISTING_VALID_MS = 60_000;
+const FAILURE_VALID_MS = 10_000;
 
-/** `locked` is an encrypted store whose key this controller lacks, and null one that does not answer. */
-type Listing = readonly ArchiveStoreEntry[] | 'locked' | null;
+interface Listing {
+  readonly entries: readonly ArchiveStoreEntry[];
+  /** The store is encrypted to a key that this controller lacks. */
+  readonly isLocked?: boolean;
+  /** Why the store may have more archives than `entries` shows. */
+  readonly problem?: string | undefined;
+}
 
-const LISTINGS = new WeakMap<ArchiveBackend, { readonly listing: Promise<Listing>; validUntilMs: number }>();
+interface CachedListing {
+  listing: Promise<Listing>;
+  validUntilMs: number;
+  hasFailed: boolean;
+}
+
+const LISTINGS = new WeakMap<ArchiveBackend, CachedListing>();
 
 export async function listArchivedData(deps: Dependencies, evaluated: EvaluatedStack): Promise<Stake[]> {
   const { archives } = deps;
@@ -37,12 +57,9 @@ export async function listArchivedData(deps: Dependencies, evaluated: EvaluatedS
   const uses = listDefinedUses(desired, index).filter(({ isWritable }) => isWritable);
   // The image of a server declares a volume by itself.
   if (uses.length === 0 && !desired.services.some(({ image }) => isServerImage(image))) return [];
-  const listing = await listArchives(deps, archives);
-  const own = (listing === 'locked' ? [] : (listing ?? [])).filter(
-    (entry) => entry.kind === 'archive' && entry.stack === name && !entry.only,
-  );
-  const [newest] = own;
-  if (!newest && listing !== 'locked') return [];
+  const { entries, isLocked, problem } = await listArchives(deps, archives);
+  const newest = entries.find((entry) => entry.kind === 'archive' && entry.stack === name && !entry.only);
+  if (!newest && !isLocked) return problem === undefined ? [] : listUnknownData(deps, evaluated, uses, problem);
   const manifest = newest && (await readUntrusted(deps, archives, newest.id));
   // Without a manifest, nothing tells which of the mounts had data.
   const wanted = manifest ? listArchivedMounts(evaluated, manifest, uses) : [uses];
@@ -60,6 +77,43 @@ export async function listArchivedData(deps: Dependencies, evaluated: EvaluatedS
       acceptedBy: 'without-data',
     },
   ];
+}
+
+/** Lists the stake of an install while the store cannot tell whether it has archives of the stack. */
+async function listUnknownData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  uses: readonly Use[],
+  problem: string,
+): Promise<Stake[]> {
+  const { name, resolved } = evaluated;
+  const location = deps.archives?.location;
+  if (wasListedWithout(deps.state, location, name) || !(await lacksData(deps, evaluated, uses))) return [];
+  const store = location === undefined ? 'the archive store' : `the archive store ${location}`;
+  return [
+    {
+      code: 'DATA_MAY_BE_IN_ARCHIVE',
+      services: resolved.desired.services.map((service) => service.name),
+      message: `it would be installed empty while ${store}, which may have backups of it, cannot be read`,
+      // The problem is no part of the message, because an acceptance must outlast a change of the error.
+      cure: `make the store readable (${deps.redact(problem)}), and the controller tries again by itself`,
+      acceptedBy: 'without-data',
+    },
+  ];
+}
+
+/** Whether a service would start on empty storage that is meant for data. A network share outlasts a host. */
+async function lacksData(deps: Dependencies, evaluated: EvaluatedStack, uses: readonly Use[]): Promise<boolean> {
+  const { desired } = evaluated.resolved;
+  const storage = uses.filter((use) => !isSuppliedByGit(deps, evaluated, use));
+  const usesImageVolume = ({ name, image }: DesiredService): boolean =>
+    isServerImage(image) && !KEY_VALUE_STORES.test(getImageName(image)) && !storage.some((use) => use.service === name);
+  if (desired.services.some(usesImageVolume)) return true;
+  for (const use of storage) {
+    const isShare = use.location.kind === 'volume' && use.location.share !== undefined;
+    if (!isShare && !isExpendable(desired, use) && (await isEmpty(deps, evaluated, [use]))) return true;
+  }
+  return false;
 }
 
 /** The record of a stack's storage outlasts its removal, and its history a purge. */
@@ -80,8 +134,9 @@ export function allowEmptyInstall({ state, store }: Dependencies, stack: string)
 
 /** A store whose key is missing may have the archives of any stack. */
 export async function mayHaveArchives(deps: Dependencies, stack: string): Promise<boolean> {
-  const listing = deps.archives && (await listArchives(deps, deps.archives));
-  return listing === 'locked' || (listing ?? []).some((entry) => entry.kind === 'archive' && entry.stack === stack);
+  if (!deps.archives) return false;
+  const { entries, isLocked = false } = await listArchives(deps, deps.archives);
+  return isLocked || entries.some((entry) => entry.kind === 'archive' && entry.stack === stack);
 }
 
 /** Returns null if the work has not ended in time. */
@@ -89,25 +144,41 @@ async function readInTime<T>({ clock }: Dependencies, work: Promise<T>): Promise
   return (await waitAtMost(clock, STORE_TIMEOUT_MS, work)) ? work : null;
 }
 
-function listArchives(deps: Dependencies, archives: ArchiveBackend): Promise<Listing> {
+/**
+ * An answer that comes too late serves the next attempt, so a large store is not given up on for good. Until it has
+ * come, the store is not asked again, because each call to a disk that hangs occupies a thread.
+ */
+function listArchives({ clock }: Dependencies, archives: ArchiveBackend): Promise<Listing> {
   const last = LISTINGS.get(archives);
-  if (last && deps.clock.nowMs() < last.validUntilMs) return last.listing;
-  const isLocked = (code: string): boolean => code === 'ARCHIVE_KEY_WRONG';
-  const listing = (archives.own ?? archives.store).list().then(
-    (entries): Listing =>
-      entries.length > 0 && entries.every((entry) => entry.kind === 'damaged' && isLocked(entry.code))
-        ? 'locked'
-        : entries,
-    (error: unknown) => (isLocked(asFault(error, 'ARCHIVE_FAILED').code) ? 'locked' : null),
-  );
-  const entry = {
+  if (last && clock.nowMs() < last.validUntilMs) return last.listing;
+  const answer = readListing(archives).then((listing) => {
+    cached.listing = Promise.resolve(listing);
+    cached.hasFailed = listing.problem !== undefined;
+    cached.validUntilMs = clock.nowMs() + (cached.hasFailed ? FAILURE_VALID_MS : LISTING_VALID_MS);
+    return listing;
+  });
+  const cached: CachedListing = {
+    listing: waitAtMost(clock, last?.hasFailed ? RETRY_TIMEOUT_MS : STORE_TIMEOUT_MS, answer).then((isInTime) =>
+      isInTime ? answer : { entries: [], problem: 'it has not answered yet' },
+    ),
     validUntilMs: Number.POSITIVE_INFINITY,
-    listing: readInTime(deps, listing).finally(() => {
-      entry.validUntilMs = deps.clock.nowMs() + LISTING_VALID_MS;
-    }),
+    hasFailed: false,
   };
-  LISTINGS.set(archives, entry);
-  return entry.listing;
+  LISTINGS.set(archives, cached);
+  return cached.listing;
+}
+
+async function readListing(archives: ArchiveBackend): Promise<Listing> {
+  const isKeyWrong = ({ code }: { readonly code: string }): boolean => code === 'ARCHIVE_KEY_WRONG';
+  try {
+    const entries = await (archives.own ?? archives.store).list();
+    const unread = listUnreadArchives(entries);
+    const isLocked = entries.length > 0 && unread.filter(isKeyWrong).length === entries.length;
+    return { entries, isLocked, problem: unread.find((entry) => !isKeyWrong(entry))?.why };
+  } catch (error) {
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    return isKeyWrong(fault) ? { entries: [], isLocked: true } : { entries: [], problem: fault.message };
+  }
 }
 
 /** A new controller does not trust the old one's key yet. A forged manifest could only hold an install. */

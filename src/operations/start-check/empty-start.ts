@@ -93,7 +93,7 @@ function listTracked(
 }
 
 /** Whether git now has what the service reads there: a single file, or a folder that the service cannot write to. */
-const isSuppliedByGit = (deps: Dependencies, evaluated: EvaluatedStack, mount: Use): boolean =>
+export const isSuppliedByGit = (deps: Dependencies, evaluated: EvaluatedStack, mount: Use): boolean =>
   listTracked(deps, evaluated, mount).some((path) => path === '' || !mount.isWritable);
 
 export interface MovedTarget {

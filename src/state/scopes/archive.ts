@@ -63,6 +63,11 @@ export function defineArchiveScope(store: StateStore) {
     givenUpArchives: new Repository<readonly string[]>(store, 'store-given-up/'),
     /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */
     storeArchives: new Repository<readonly string[]>(store, 'store-held/'),
+    /** The stacks that had archives in the main store when all of it could last be listed. */
+    listedStacks: new SingleValue<{ readonly location: string; readonly stacks: readonly string[] }>(
+      store,
+      'store-stacks',
+    ),
     /** The blobs and manifests that were found damaged. The ID is `STORE LOCATION DIGEST`. */
     damagedBlobs: new Repository<true>(store, 'blob-damaged/'),
     /** The archives that a store must have, because this host has not removed them. The ID is `STORE LOCATION ARCHIVE`. */

@@ -510,8 +510,8 @@ describe('a stack that only the archives have', () => {
   });
 
   it.each([
-    ['hangs', () => new Promise<never>(() => {}), undefined],
-    ['fails', () => Promise.reject(new Fault('ARCHIVE_FAILED', 'no route')), undefined],
+    ['hangs', () => new Promise<never>(() => {}), 'DATA_MAY_BE_IN_ARCHIVE'],
+    ['fails', () => Promise.reject(new Fault('ARCHIVE_FAILED', 'no route')), 'DATA_MAY_BE_IN_ARCHIVE'],
     ['has another key', () => Promise.reject(new Fault('ARCHIVE_KEY_WRONG', 'locked')), 'DATA_IN_ARCHIVE'],
   ])('judges a store that %s', async (_name, list, code) => {
     vi.spyOn(world.archives, 'list').mockImplementation(list);
