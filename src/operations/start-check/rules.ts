@@ -13,6 +13,7 @@ import { listOlderImages } from './older-image.ts';
 import { listRenamedHosts } from './renamed-host.ts';
 import { listSecondServers } from './second-server.ts';
 import { listLostSettings } from './takeover-settings.ts';
+import { listUnpinnedData } from './unpinned-data.ts';
 import { listValueStakes } from './values.ts';
 
 export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promise<readonly Stake[]>;
@@ -21,6 +22,7 @@ export type StartRule = (deps: Dependencies, evaluated: EvaluatedStack) => Promi
 const RULES: readonly StartRule[] = [
   listMissingData,
   listLeftData,
+  listUnpinnedData,
   listCoveredWrites,
   listRenamedHosts,
   listLostSettings,

@@ -2,12 +2,15 @@
 // timeout.
 
 import { plural } from '../../../core/plural.ts';
+import type { LoadedFleet } from '../../../core/spec/loaded.ts';
 import { describeUnencrypted } from '../../../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import { getHostname } from '../../../core/swarm/service-report.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
+import { listUnpinnedServices } from '../../../operations/storage/data-nodes.ts';
 import { type CheckResult, toFailedCheck, toPass, toWarning } from './check-result.ts';
 
 export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
@@ -15,10 +18,26 @@ export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Pr
   const snapshot = await readCurrentFleet(ctx).catch(() => null);
   const nodes = listNodesInUse(ctx, snapshot?.fleet);
   const managers = nodes.filter((node) => ctx.nodeNames.includes(node) && ctx.forNode(node).observer.usesSwarm());
-  return await Promise.all([
+  const results = await Promise.all([
     ...nodes.map((node) => checkNode(ctx, node, signal)),
     ...managers.map((node) => checkSwarm(ctx.forNode(node), node === LOCAL_NODE ? 'swarm' : `swarm ${node}`)),
+    ...managers.map((node) => checkPlacement(ctx.forNode(node), snapshot?.fleet)),
   ]);
+  return results.flat();
+}
+
+/** Names the services whose next update is held for lack of a constraint. `checkSwarm` reports a Swarm that is down. */
+async function checkPlacement(ctx: OperationContext, fleet: LoadedFleet | undefined): Promise<readonly CheckResult[]> {
+  const swarm = await ctx.observer.observeSwarm().catch(() => null);
+  const help =
+    'add a constraint that only the node with its data meets, such as `node.hostname == NAME`, to `deploy.placement.constraints`';
+  return [...(fleet?.stacks.values() ?? [])].flatMap(({ name, onDataLeft }) => {
+    const desired = getNodeName(name) === ctx.node.name && ctx.deps.store.applied(name)?.desired;
+    if (!swarm || !desired || onDataLeft === 'warn' || onDataLeft === 'allow') return [];
+    return listUnpinnedServices(desired, swarm).map((service) =>
+      toWarning('placement', `${name}: ${service} has a local volume, but Swarm may run it on several nodes`, help),
+    );
+  });
 }
 
 async function checkNode(ctx: OperationContext, node: string, signal: AbortSignal): Promise<CheckResult> {

@@ -39,7 +39,8 @@ export async function changeSwarmRunState(ctx: OperationContext, request: RunSta
   const isOneShot = (service: SwarmService): boolean =>
     isJob(service) || roles[getServiceKey(service, getNamespace(service))] === 'completed';
   const affected = services.filter((service) => !isOneShot(service) && edit(service.Spec) !== null);
-  if (action === 'start') for (const { Spec } of affected) assertCanReturn(before, Spec, edit(Spec) ?? Spec);
+  if (action !== 'stop')
+    for (const service of affected) assertCanReturn(before, service, edit(service.Spec) ?? service.Spec);
   await request.beforeChange(affected.map((service) => getServiceKey(service, getNamespace(service))));
   let after = before;
   for (const service of affected) {

@@ -17,10 +17,12 @@ import { findService } from '../../../core/swarm/stack-objects.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EngineObserver } from '../../nodes/engine-observer.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { findDataNodes } from '../../storage/data-nodes.ts';
 import { reportMovedData } from '../../storage/track-storage.ts';
 import { collectLogTail } from '../log-tail.ts';
 import type { Availability, RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { applyChanges } from './apply.ts';
+import { keepServicesOnNode } from './data/keep-on-node.ts';
 import { returnServicesToNode } from './data/return-to-node.ts';
 import { removeLeftovers, removeStack } from './remove.ts';
 import { assessRollout, continuePausedUpdates } from './sent-updates.ts';
@@ -81,15 +83,22 @@ export class SwarmRuntime implements StackRuntime {
 
   async apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
     await correctOwners(this.#deps, stack, ctx);
-    return applyChanges({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, ctx);
+    return applyChanges(await this.#keepWithData(stack), stack, ctx);
+  }
+
+  /** Returns dependencies with which each changed service starts on the node of its local volumes. */
+  async #keepWithData(stack: EvaluatedStack): Promise<Dependencies> {
+    const nodeIds = await findDataNodes(this.#deps, stack);
+    const deps = { ...this.#deps, swarm: returnServicesToNode(this.#deps) };
+    return { ...deps, swarm: keepServicesOnNode(deps, (_volume, { Name }) => nodeIds.get(Name)) };
   }
 
   assessService(stack: EvaluatedStack, key: string): Availability {
     return assessAvailability(stack, key);
   }
 
-  startService(stack: EvaluatedStack, key: string, ctx: RunContext): Promise<void> {
-    return startService({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, key, ctx);
+  async startService(stack: EvaluatedStack, key: string, ctx: RunContext): Promise<void> {
+    return startService(await this.#keepWithData(stack), stack, key, ctx);
   }
 
   listReplacedServices({ diff }: EvaluatedStack): readonly string[] {

@@ -77,7 +77,11 @@ describe('a service that gives up its data', () => {
   });
   afterEach(() => shop.dispose());
 
-  const using = (...volumes: string[]) => ({ ...WEB, volumes });
+  const using = (...volumes: string[]) => ({
+    ...WEB,
+    volumes,
+    deploy: { placement: { constraints: ['node.hostname==worker1'] } },
+  });
   async function deploy(services: object, settings = '') {
     shop.declare(services, settings, { volumes: { x: {}, y: {}, old: share(':/a'), renamed: share(':/a') } });
     return (await shop.apply())?.code;
