@@ -74,11 +74,13 @@ export const dropEngineTriggers = (trigger: string): string =>
     .join(', ');
 
 /**
- * An engine event can wake the controller first, but it explains no run whose causes are changed inputs. Neither does the
- * retry of another version, if this run is the first try of its own.
+ * An engine event can wake the controller first, but it explains no first try whose causes are changed inputs. Neither
+ * does the retry of another version. The inputs of a later try had changed before, so only the event explains that one.
  */
-export function correctTrigger(trigger: string, causes: readonly RunCause[] = [], isFirstTry = false): string {
+export function correctTrigger(trigger: string, causes: readonly RunCause[] = [], isFirstTry = true): string {
   const derived = new Set(causes.flatMap(({ kind }) => CAUSE_TRIGGERS[kind] ?? []));
-  const own = trigger.split(', ').filter((part) => !isFirstTry || part !== 'retry');
-  return derived.size === 0 ? trigger : dropEngineTriggers(own.join(', ')) || [...derived].join(', ');
+  if (derived.size === 0) return trigger;
+  if (!isFirstTry) return dropEngineTriggers(trigger) || trigger;
+  const own = trigger.split(', ').filter((part) => part !== 'retry');
+  return dropEngineTriggers(own.join(', ')) || [...derived].join(', ');
 }

@@ -1,7 +1,6 @@
 // Writes the history record of one run, from its start to its result.
 
 import type { HookRecord, KeptLog, RunRecord } from '../../core/status/event.ts';
-import { correctTrigger } from '../../core/status/run-cause.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export type RunStart = Pick<RunRecord, 'operation' | 'trigger' | 'revision' | 'digest'> &
@@ -33,7 +32,7 @@ export class RunRecorder {
       id: id ?? clock.id(),
       stack: this.#stack,
       ...subject,
-      ...(causes && { causes, trigger: correctTrigger(subject.trigger, causes) }),
+      ...(causes && { causes }),
       startedAtMs: clock.nowMs(),
       endedAtMs: 0,
       outcome: 'running',

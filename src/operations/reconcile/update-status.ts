@@ -123,7 +123,8 @@ export function updateStackStatus(
   if (
     !status.event ||
     result.isUnannounced ||
-    (status.event.reason === 'Suspended' && isSuspensionAnnounced(deps, stack))
+    (status.event.reason === 'Suspended' && isSuspensionAnnounced(deps, stack)) ||
+    (status.event.reason === 'RehearsalFailed' && isVerdictAnnounced(deps, stack))
   )
     return { requeue: status.requeue, event: null };
   const event = nameArchives(status.event);
@@ -137,6 +138,15 @@ function isSuspensionAnnounced({ store }: Dependencies, stack: string): boolean 
   const hold = store.holds(stack).find(({ kind }) => kind === 'suspended');
   const events = store.events({ stack, limit: 100 });
   return hold !== undefined && events.some(({ reason, atMs }) => reason === 'Suspended' && atMs >= hold.sinceMs);
+}
+
+/** An unrelated commit takes a held update through the gate again, which reuses the result of the last rehearsal. */
+function isVerdictAnnounced({ store }: Dependencies, stack: string): boolean {
+  const [rehearsal] = store.runs({ stack, operations: ['rehearsal'], limit: 1 });
+  const sinceMs = Math.max(rehearsal?.endedAtMs ?? 0, store.attempt(stack)?.startedAtMs ?? Infinity);
+  return store
+    .events({ stack, limit: 100 })
+    .some(({ reason, atMs }) => reason === 'RehearsalFailed' && atMs >= sinceMs);
 }
 
 /** Names the host files and secrets whose change the stack is failing to deploy. */

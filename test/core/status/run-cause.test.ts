@@ -22,3 +22,8 @@ it.each([
 ] as const)('stores the trigger `%s` of a run that a %s has caused as `%s`', (trigger, kind, stored) => {
   expect(correctTrigger(trigger, [{ kind }])).toBe(stored);
 });
+
+it('does not blame a push for a later try that an engine event has started', () => {
+  expect(correctTrigger('container die', [{ kind: 'commit' }], false)).toBe('container die');
+  expect(correctTrigger('container die, retry', [{ kind: 'commit' }], false)).toBe('retry');
+});
