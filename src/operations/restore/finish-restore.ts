@@ -174,6 +174,13 @@ async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal
       const { payloads } = requireArchiveTools(host);
       await (copy.kind === 'volume' ? payloads.removeVolume(copy.name, signal) : payloads.removePath(copy, signal));
       if (copy.kind === 'volume') state.volume.owners.delete(toVolumeKey(plan.target, copy.name));
+      const { items } = journal.record;
+      const item = describeLocation(copy);
+      if (Object.hasOwn(items, item))
+        journal.save(
+          { items: { ...items, [item]: 'written and verified; temporary, and removed after the switch' } },
+          'soon',
+        );
     } catch (error) {
       retainForRemoval(journal, copy);
       journal.report(

@@ -61,6 +61,8 @@ describe('the safety archive of a restore', () => {
     expect(await complete(world)).toEqual([]);
     expect(world.sim.world.mutatingCalls()).toHaveLength(calls);
     expect(await listSafetyIds(world)).toEqual([getSafetyId(world)]);
+    const [first] = world.sim.deps.store.runs({ stack: 'shop', operations: ['backup'] });
+    expect(first?.changes.at(-1)).toContain(`replaced by ${getSafetyId(world).slice(0, 12)}`);
     await undo(world);
     expect(world.readMount('shop-web-1', '/data')).toBe('late shop_data');
   });

@@ -11,6 +11,7 @@ import { chooseBootMode } from '../../../core/spec/restore-boot.ts';
 import { hasElapsed } from '../../../core/status/stored-times.ts';
 import type { BlobWriter as RepositoryWriter } from '../../../ports/blob-repository.ts';
 import { formatArchivePin } from '../../../state/codecs/archive-pin.ts';
+import { formatBackupRunMessage } from '../../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { RestoreRecord } from '../../../state/records/restore.ts';
 import type { SafetySource } from '../../../state/records/safety-source.ts';
@@ -134,7 +135,8 @@ async function completeSafetyArchive(journal: RestoreJournal, signal: AbortSigna
     old.kind === 'dump' ||
     carried.includes(old) ||
     previous.atRest.some(({ identity }) => isSamePayload(old, identity));
-  if (omitted.length === 0 && first.payloads.every(isReplaced)) await removeFirstArchive(ctx, firstId, archive);
+  if (omitted.length === 0 && first.payloads.every(isReplaced))
+    await removeFirstArchive(ctx, first.stack, firstId, archive);
 }
 
 /**
@@ -156,12 +158,18 @@ function listExposedSources(
  * Removes the incomplete safety archive, so that an operator cannot restore it by mistake. If it is in use, it stays
  * and expires later.
  */
-async function removeFirstArchive(ctx: OperationContext, id: string, successor: string): Promise<void> {
+async function removeFirstArchive(ctx: OperationContext, stack: string, id: string, successor: string): Promise<void> {
   ctx.deps.state.archive.pins.delete(id);
   const snapshot = await readCurrentFleet(ctx);
   if (!snapshot) return;
   const why = `replaced by ${successor.slice(0, 12)}, which also has the later writes`;
-  await new ArchiveCatalog(ctx.deps).removeArchive(snapshot, id, true, why).catch(ignoreFault);
+  if (!(await new ArchiveCatalog(ctx.deps).removeArchive(snapshot, id, true, why).catch(ignoreFault))) return;
+  // The message of the backup's run names the archive, and must stay as it is.
+  const run = ctx.deps.store
+    .runs({ stack, operations: ['backup'] })
+    .find(({ message }) => message === formatBackupRunMessage(id));
+  if (run)
+    ctx.deps.state.runResults.save({ ...run, changes: [...run.changes, `this archive was removed, and ${why}`] });
 }
 
 /** Returns null if the first archive already holds exactly this data. */
