@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { createRows, filterRows, NO_FILTER, parseFilter } from '../../dashboard/src/pages/overview/filter.ts';
 import { describeStack } from '../../dashboard/src/status/stack-status.ts';
+import { withoutIdleRetry } from '../../src/core/status/compute-status.ts';
 import { COMMIT, failing, ready, summarize, unreachable } from './summaries.ts';
 
 const unhealthy = summarize('a', { kind: 'in-sync' }, { health: { state: 'failed', detail: 'web is unhealthy' } });
@@ -69,16 +70,21 @@ it('keeps the cause of a failing stack during its retry', () => {
 it('does not count a stack as failing that waits for its window after a rollback', () => {
   const { conditions: previous } = summarize('a', { kind: 'in-sync' }, { rolledBack: 'manual rollback' });
   const stack = summarize('a', { kind: 'outside-window', nextOpenMs: Date.UTC(2100, 0) }, { previous });
-  expect(stack.conditions.find(({ type }) => type === 'Reconciling')?.reason).toBe('Retrying');
-  expect(describeStack(stack).group).toBe('progressing');
+  const conditions = withoutIdleRetry(null, stack.conditions);
+  expect(conditions.find(({ type }) => type === 'Reconciling')?.reason).toBe('OutsideWindow');
+  expect(describeStack({ ...stack, conditions }).group).toBe('progressing');
 });
 
-it('counts a suspended stack with an invalid commit as failing and as on hold', () => {
+it('counts a suspended stack with an invalid commit only as failing', () => {
   const suspension = { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' } as const;
   const rows = createRows([summarize('a', { kind: 'invalid', diagnostics: [] }, {}, [suspension]), ready('b')]);
   expect(rows[0]?.label).toBe('Invalid configuration, suspended');
   expect(filterRows(rows, { ...NO_FILTER, status: 'failing' })).toEqual([rows[0]]);
-  expect(filterRows(rows, { ...NO_FILTER, status: 'paused' })).toEqual([rows[0]]);
+  expect(filterRows(rows, { ...NO_FILTER, status: 'paused' })).toEqual([]);
+});
+
+it('does not label a stack that counts as a warning like one that counts as ready', () => {
+  expect(describeStack({ ...ready('a'), protection: overdue }).label).toBe('Ready, with warning');
 });
 
 describe('the rows', () => {

@@ -1,5 +1,5 @@
 // The fleet overview: every stack, with problems first.
-import { Anchor, Button, Paper } from '@mantine/core';
+import { Anchor, Paper } from '@mantine/core';
 import { Layers, RefreshCw, SearchX } from 'lucide-react';
 import { useEffect, useMemo } from 'react';
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
@@ -7,6 +7,7 @@ import type { StackEvent } from '../../../src/core/status/event.ts';
 import { useAction, useApi, useMayAct, useStacks } from '../api/queries.ts';
 import { Banner } from '../components/banner.tsx';
 import { EventList } from '../components/event-list.tsx';
+import { LiveButton } from '../components/live-button.tsx';
 import { Page, Panel } from '../components/page.tsx';
 import { EmptyState, ErrorState, QueryView } from '../components/states.tsx';
 import { useQueryParams } from '../frame/location.ts';
@@ -28,9 +29,9 @@ export default function OverviewPage() {
     return () => clearTimeout(timer);
   }, [isSuccess, reset]);
   const actions = useMayAct(null, 'reconciler') && (
-    <Button variant="default" leftSection={<RefreshCw size={15} />} loading={isPending} onClick={() => mutate({})}>
+    <LiveButton variant="default" leftSection={<RefreshCw size={15} />} loading={isPending} onClick={() => mutate({})}>
       Reconcile all
-    </Button>
+    </LiveButton>
   );
   return (
     <Page title="Stacks" description={<SourceLine />} actions={actions}>

@@ -41,8 +41,6 @@ export interface Appearance {
 
 export interface StackState {
   readonly group: Group;
-  /** A stack that fails may be on hold as well. */
-  readonly isOnHold: boolean;
   readonly tone: Tone;
   /** Such as `Ready` or `Image unavailable, retrying`. */
   readonly label: string;
@@ -82,9 +80,6 @@ export function describeStack(stack: StackFacts): StackState {
   return { ...state, group: 'progressing', tone: 'busy', label: 'Request running', message: progress };
 }
 
-export const isInGroup = (state: StackState, group: string): boolean =>
-  group === 'paused' ? state.isOnHold : state.group === group;
-
 function describeConditions(stack: StackFacts): StackState {
   const { problem, sync, holds } = stack.summary;
   const condition = findCondition(stack, 'Ready');
@@ -99,13 +94,14 @@ function describeConditions(stack: StackFacts): StackState {
   // A hold or a change that waits must not hide a service that is down.
   const outage =
     problem?.condition === 'Healthy' && ready?.status !== 'True' && usual !== 'failing' ? problem : undefined;
-  const group = outage ? 'failing' : usual;
   const pause = holds.find(isPause);
+  const unpaused = outage ? 'failing' : usual;
+  // Each stack is in one group, so that the counts add up. A failure comes before a hold.
+  const group = pause && unpaused !== 'failing' ? 'paused' : unpaused;
   // The Ready condition gives only one reason.
   const others = [outage, pause].flatMap((other) => (other && other.reason !== ready?.reason ? other.reason : []));
   return {
     group,
-    isOnHold: usual === 'paused' || pause !== undefined || holds.some(({ rollback }) => rollback?.isHeld),
     tone: GROUPS[group].tone,
     label: [formatLabel(stack, ready), ...others.map((reason) => formatReason(reason).toLowerCase())].join(', '),
     message: shortenIds((outage ?? warning ?? ready)?.message ?? ''),
@@ -117,8 +113,8 @@ function describeConditions(stack: StackFacts): StackState {
 
 function formatLabel(stack: StackFacts, ready: Condition | undefined): string {
   if (ready === undefined) return 'New';
-  if (ready.status === 'True')
-    return findCondition(stack, 'Drifted')?.status === 'True' ? 'Ready, with drift' : 'Ready';
+  if (ready.status === 'True' && findCondition(stack, 'Drifted')?.status === 'True') return 'Ready, with drift';
+  if (ready.status === 'True') return findWarning(stack) ? 'Ready, with warning' : 'Ready';
   return `${formatReason(ready.reason)}${stack.summary.problem?.isRetrying ? ', retrying' : ''}`;
 }
 
@@ -130,8 +126,7 @@ function getGroup(stack: StackFacts, ready: Condition | undefined): Group {
   if (findCondition(stack, 'Stalled')?.status === 'True') return 'failing';
   if (HOLD_REASONS.includes(ready.reason)) return 'paused';
   const reconciling = findCondition(stack, 'Reconciling');
-  // `Retrying` outlasts a rollback or a failure until the next deploy, but nothing is tried while the window is closed.
-  if (reconciling?.reason === 'Retrying' && ready.reason !== 'OutsideWindow') return 'failing';
+  if (reconciling?.reason === 'Retrying') return 'failing';
   if (WORKING_REASONS.includes(ready.reason)) return 'progressing';
   // The stack cannot be observed, or waits for something else.
   return ready.status === 'Unknown' || reconciling?.status === 'True' ? 'warning' : 'failing';

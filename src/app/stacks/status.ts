@@ -8,7 +8,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { RestoredVersion } from '../../core/state/revision.ts';
 import { FLEET, getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Activity } from '../../core/status/activity.ts';
-import { computeStatus, withDeployInProgress, withFirstAttempt } from '../../core/status/compute-status.ts';
+import { computeStatus, withDeployInProgress, withoutIdleRetry } from '../../core/status/compute-status.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import type { CurrentStep } from '../../core/status/current-step.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
@@ -255,7 +255,7 @@ export function withLiveState(
   const rehearsals = findGateFailure(previous) ? listRehearsals(ctx.deps, stack).map(({ result }) => result) : [];
   const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
   if (!failure && !isReady)
-    return withFirstAttempt(
+    return withoutIdleRetry(
       ctx.deps.store.attempt(stack),
       dropRetriedFailure(ctx.deps, stack, previous) ??
         withFailedClientHooks(ctx.deps, stack, withRehearsalTime(previous, rehearsals)),

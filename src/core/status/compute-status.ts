@@ -22,6 +22,7 @@ import {
   isFailure,
   type StatusEvent,
   selectStatusEvent,
+  WAITING_REASONS,
 } from './status-events.ts';
 import { STATUS_RULES } from './status-rules.ts';
 
@@ -80,11 +81,21 @@ export function withDeployInProgress(
   });
 }
 
-/** The stored reason `Retrying` only carries an earlier failure along. The first attempt at a change retries nothing. */
-export function withFirstAttempt(attempt: Attempt | null, conditions: readonly Condition[]): readonly Condition[] {
-  if (attempt?.count !== 1 || attempt.lastFault !== null || attempt.operation === 'heal') return conditions;
-  const shown = { reason: 'Progressing', message: 'reconciliation in progress' } as const;
-  return conditions.map((condition) => (condition.reason === 'Retrying' ? { ...condition, ...shown } : condition));
+/**
+ * The stored reason `Retrying` only carries an earlier failure along. Nothing is retried while the stack waits, nor by
+ * the first attempt at a change.
+ */
+export function withoutIdleRetry(attempt: Attempt | null, conditions: readonly Condition[]): readonly Condition[] {
+  const ready = conditions.find(({ type }) => type === 'Ready');
+  const isWaiting = ready && (WAITING_REASONS.has(ready.reason) || ready.reason === 'DependencyNotReady');
+  const isFirst = attempt?.count === 1 && attempt.lastFault === null && attempt.operation !== 'heal';
+  if (!isWaiting && !isFirst) return conditions;
+  const { reason, message } = isWaiting
+    ? ready
+    : ({ reason: 'Progressing', message: 'reconciliation in progress' } as const);
+  return conditions.map((condition) =>
+    condition.reason === 'Retrying' ? { ...condition, reason, message } : condition,
+  );
 }
 
 function applyRules(facts: StatusFacts): RuleResult {

@@ -57,7 +57,7 @@ export interface Blocker {
 
 type Detector = (deps: Dependencies, subject: GuardSubject) => Blocker | null;
 
-const KEEP_RUNNING = 'keep the controller running, or start it: it finishes that work or rolls it back';
+const KEEP_RUNNING = 'keep the controller running: it finishes that work or rolls it back';
 
 export const BLOCKING_STATES = {
   restore: detectRestore,

@@ -82,6 +82,7 @@ export function describeLiveData(ui: Dashboard): void {
       await ui.sample.stopController();
       try {
         await waitForConnection(page, 'Offline');
+        expect(await page.getByRole('button', { name: 'Reconcile all' }).isDisabled()).toBe(true);
         await page.getByRole('table', { name: 'Stacks' }).getByRole('link', { name: shop, exact: true }).click();
         await page.getByRole('heading', { level: 1, name: shop }).waitFor();
         for (const name of ['Nodes', 'Requests', 'Events', 'Backups']) {

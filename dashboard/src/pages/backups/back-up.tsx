@@ -1,9 +1,10 @@
 // Takes a backup from the Backups pages, after a confirmation, and shows how it ended.
-import { Button, Text } from '@mantine/core';
+import { Text } from '@mantine/core';
 import { useState } from 'react';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
 import { OutcomeUnknown, stackPath } from '../../api/client.ts';
 import { useAction, useMayAct } from '../../api/queries.ts';
+import { LiveButton } from '../../components/live-button.tsx';
 import { Message } from '../../components/message.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { Dialog } from '../stack/dialog.tsx';
@@ -18,9 +19,9 @@ export function BackUp({ stack }: { readonly stack: string }) {
   };
   return (
     <div className="backup-action">
-      <Button variant="default" size="xs" loading={isPending} onClick={() => setAsking(true)}>
+      <LiveButton variant="default" size="xs" loading={isPending} onClick={() => setAsking(true)}>
         Back up
-      </Button>
+      </LiveButton>
       <Text component="div" size="xs" role="status">
         {data && (
           <StatusBadge plain tone={data.partial ? 'warn' : 'good'}>

@@ -1,15 +1,7 @@
 // Sorts and filters the overview's rows.
 import type { StackSummary } from '../../../../src/app/stacks/status.ts';
 import { isPseudoStack } from '../../../../src/core/state/stack-id.ts';
-import {
-  describeStack,
-  findCondition,
-  GROUPS,
-  HEALTH,
-  isInGroup,
-  type StackState,
-  SYNC,
-} from '../../status/stack-status.ts';
+import { describeStack, findCondition, GROUPS, HEALTH, type StackState, SYNC } from '../../status/stack-status.ts';
 
 export interface StackRow extends StackState {
   readonly stack: StackSummary;
@@ -55,7 +47,7 @@ export function filterRows(rows: readonly StackRow[], { q, status, health, sync,
   const accepts = (wanted: string, actual: string): boolean => wanted === '' || wanted === actual;
   return rows.filter(
     (row) =>
-      (status === '' || isInGroup(row, status)) &&
+      accepts(status, row.group) &&
       accepts(health, row.health) &&
       accepts(sync, row.sync) &&
       accepts(node, row.stack.node) &&

@@ -117,7 +117,11 @@ function Cells({ row: { stack, group, tone, label, message, health, sync, sinceM
           'no data'
         ) : (
           <StatusBadge plain tone={PROTECTION[protection.state].tone}>
-            {protection.state === 'ok' && backup?.last ? <RelativeTime ms={backup.last.atMs} /> : protection.state}
+            {protection.state === 'ok' && backup?.last ? (
+              <RelativeTime ms={backup.last.atMs} />
+            ) : (
+              PROTECTION[protection.state].label.toLowerCase()
+            )}
           </StatusBadge>
         )}
       </td>

@@ -1,7 +1,7 @@
 // Counts the stacks by status. Each count is also a filter.
 import { Layers } from 'lucide-react';
 import { TONE_ICONS } from '../../components/status-badge.tsx';
-import { GROUPS, isInGroup } from '../../status/stack-status.ts';
+import { GROUPS } from '../../status/stack-status.ts';
 import type { StackRow } from './filter.ts';
 
 interface Props {
@@ -15,7 +15,7 @@ export function Summary({ rows, selected, onSelect }: Props) {
   const tiles = [
     { group: '', label: 'All', tone: 'neutral', Icon: Layers, count: rows.length },
     ...Object.entries(GROUPS).map(([group, { label, tone }]) => {
-      const count = rows.filter((row) => isInGroup(row, group)).length;
+      const count = rows.filter((row) => row.group === group).length;
       return { group, label, tone: count === 0 ? 'neutral' : tone, Icon: TONE_ICONS[tone], count };
     }),
   ];

@@ -1,6 +1,7 @@
 // The button of an action. It is disabled while the API would refuse the action, and then says why.
-import { Button, type ButtonProps } from '@mantine/core';
+import type { ButtonProps } from '@mantine/core';
 import type { Refusals } from '../../../../src/app/serving/refusals.ts';
+import { LiveButton } from '../../components/live-button.tsx';
 import { useRefusals } from './queries.ts';
 
 interface Props extends ButtonProps {
@@ -18,6 +19,6 @@ export function ActionButton({ stack, action, obstacle, disabled = false, ...but
   const refusal = data?.[action];
   const reason = refusal ? `${refusal.message}; ${refusal.help}` : obstacle;
   return (
-    <Button variant="default" {...button} disabled={disabled || isPending || reason !== undefined} title={reason} />
+    <LiveButton variant="default" {...button} disabled={disabled || isPending || reason !== undefined} title={reason} />
   );
 }

@@ -1,10 +1,11 @@
 // The buttons of the operator's actions on a stack, and their confirmations.
 
-import { Button, Checkbox, NativeSelect, Text, TextInput } from '@mantine/core';
+import { Checkbox, NativeSelect, Text, TextInput } from '@mantine/core';
 import { Archive, FastForward, type LucideIcon, Pause, Play, RefreshCw, Undo2 } from 'lucide-react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { findGateFailure } from '../../../../src/core/status/rehearsal.ts';
 import { useMayAct } from '../../api/queries.ts';
+import { LiveButton } from '../../components/live-button.tsx';
 import { nameAcceptance, toAcceptRequest } from '../../status/start-hold.ts';
 import { ActionButton } from './action-button.tsx';
 import { Dialog } from './dialog.tsx';
@@ -55,27 +56,27 @@ export function ActionButtons({ status, actions }: Props) {
       onClick: () =>
         action === 'resume' && !needsConfirmation ? run(action, { keepRollback: true }) : propose({ action }),
     };
-    if (action === 'suspend') return <Button variant="default" {...button} />;
+    if (action === 'suspend') return <LiveButton variant="default" {...button} />;
     return <ActionButton stack={status.name} action={action} {...button} />;
   };
   return (
     <div className="stack-actions">
-      <Button
+      <LiveButton
         leftSection={<RefreshCw size={16} />}
         loading={calls.reconcile.isPending}
         onClick={() => run('reconcile')}
       >
         Reconcile
-      </Button>
+      </LiveButton>
       {isOperator && commit && (
-        <Button
+        <LiveButton
           variant="default"
           leftSection={<FastForward size={16} />}
           loading={calls.skipRehearsal.isPending}
           onClick={() => propose({ action: 'skipRehearsal', commit })}
         >
           Skip the rehearsal
-        </Button>
+        </LiveButton>
       )}
       {applied && createButton('rollback', isRolledBack ? 'Go further back' : 'Roll back', Undo2)}
       {!isSuspended && !isSuspendedInGit && createButton('suspend', 'Suspend', Pause)}

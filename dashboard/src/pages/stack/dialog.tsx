@@ -1,6 +1,7 @@
 // The dialog that confirms an action.
 import { Button, Group, Modal, Stack } from '@mantine/core';
 import { type ReactNode, useEffect, useState } from 'react';
+import { LiveButton } from '../../components/live-button.tsx';
 
 interface Props {
   readonly title: string;
@@ -40,9 +41,9 @@ export function Dialog({ title, confirm, isWide = false, onClose, onSubmit, chil
                 <Button variant="default" onClick={onClose}>
                   Cancel
                 </Button>
-                <Button type="submit" disabled={onSubmit === undefined}>
+                <LiveButton type="submit" disabled={onSubmit === undefined}>
                   {confirm}
-                </Button>
+                </LiveButton>
               </Group>
             </Stack>
           </form>

@@ -1,11 +1,11 @@
 // Shows a stack's next step. Where the page can do what a command does, a button stands in the command's place.
 
-import { Button } from '@mantine/core';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { formatAccept } from '../../../../src/core/start-check/stake.ts';
 import type { NextStep } from '../../../../src/core/status/next-step.ts';
 import { formatAcknowledge } from '../../../../src/core/storage/record.ts';
 import { useMayAct } from '../../api/queries.ts';
+import { LiveButton } from '../../components/live-button.tsx';
 import { Message } from '../../components/message.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { nameAcceptance } from '../../status/start-hold.ts';
@@ -70,9 +70,15 @@ export function NextStepLine(props: Props) {
         const [label, onClick] = shortcuts.get(command) ?? [];
         if (!label) return <Message key={index} text={part} />;
         return (
-          <Button key={index} size="compact-xs" variant="default" aria-label={`Next step: ${label}`} onClick={onClick}>
+          <LiveButton
+            key={index}
+            size="compact-xs"
+            variant="default"
+            aria-label={`Next step: ${label}`}
+            onClick={onClick}
+          >
             {label}
-          </Button>
+          </LiveButton>
         );
       })}
     </div>

@@ -1,10 +1,11 @@
 // Shows the work that runs on a stack and its current steps, with the button that cancels it.
-import { Button } from '@mantine/core';
+
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import { nameActivity } from '../../../../src/core/status/activity.ts';
 import { formatStep } from '../../../../src/core/status/current-step.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
+import { LiveButton } from '../../components/live-button.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import type { Actions } from './use-actions.ts';
 
@@ -17,9 +18,14 @@ export function RunningWork({ status: { name, activities = [], steps = [] }, act
   const isOperator = useMayAct(name);
   if (activities.length + steps.length === 0) return null;
   const cancel = isOperator && activities.some(({ isCancellable }) => isCancellable) && (
-    <Button size="xs" variant="default" loading={calls.cancel.isPending} onClick={() => propose({ action: 'cancel' })}>
+    <LiveButton
+      size="xs"
+      variant="default"
+      loading={calls.cancel.isPending}
+      onClick={() => propose({ action: 'cancel' })}
+    >
       Cancel the work
-    </Button>
+    </LiveButton>
   );
   return (
     <Banner tone="busy" title="Running now" action={cancel}>

@@ -13,6 +13,7 @@ import type { StackHold } from '../../../../src/core/status/stack-holds.ts';
 import type { RunningVersion } from '../../../../src/core/status/summary-facts.ts';
 import { useMayAct } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
+import { LiveButton } from '../../components/live-button.tsx';
 import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { RequestProgress } from '../../components/request-progress.tsx';
@@ -154,9 +155,9 @@ export function LeftBehindBanner({
   readonly actions: Actions;
 }) {
   const acknowledge = useMayAct(actions.stack) && (
-    <Button size="xs" variant="default" onClick={() => actions.propose({ action: 'acknowledge', shown: messages })}>
+    <LiveButton size="xs" variant="default" onClick={() => actions.propose({ action: 'acknowledge', shown: messages })}>
       Acknowledge
-    </Button>
+    </LiveButton>
   );
   return (
     <Banner tone="warn" title="Data was left behind or has vanished" action={acknowledge}>
@@ -332,8 +333,7 @@ export function StackSummary({ status, actions }: Props) {
           note={
             applied && (
               <>
-                {commit && `${formatAuthor(commit.author)} · `}deployed{' '}
-                <RelativeTime ms={running?.adoptedAtMs ?? getDeployTime(applied)} />
+                {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={getDeployTime(applied)} />
                 {running?.isPartlyReplaced && '; an unfinished deploy has changed containers since'}
               </>
             )
