@@ -11,7 +11,7 @@ import { listCoverage } from './backups/coverage.ts';
 import { backUpGroup, backUpStack, selectAllStacks } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
 import { extractArchivedFiles, listArchivedFiles } from './backups/files.ts';
-import { listArchives, showArchive } from './backups/list.ts';
+import { listArchivesWithCommits, showArchive } from './backups/list.ts';
 import { openStackBackup } from './backups/open.ts';
 import { pruneArchives, removeArchives } from './backups/remove.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
@@ -172,7 +172,7 @@ export class App {
       create: expose(ctx, thenPublish(backUpStack)),
       selectAll: expose(ctx, selectAllStacks),
       createGroup: expose(ctx, thenPublish(backUpGroup, { force: true })),
-      list: expose(ctx, listArchives),
+      list: expose(ctx, listArchivesWithCommits),
       timeline: expose(ctx, listTimelines),
       coverage: expose(ctx, listCoverage),
       sharedData: expose(ctx, listSharedData),

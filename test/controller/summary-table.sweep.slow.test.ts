@@ -312,9 +312,9 @@ it.each([
     await incident.settle();
     const { resume, summary } = await sim.run(getStack(sim.ctx, { stack: 'shop' }));
     expect(resume?.deploys?.id).toBe(isDeployed ? commit : undefined);
-    expect(summary.nextStep?.help.includes('is then deployed')).toBe(isDeployed);
+    expect(summary.nextStep?.help.includes('is then next')).toBe(isDeployed);
     const { err } = await windlass(sim, ['resume', 'shop']);
-    expect(err).toContain(isDeployed ? `${commit.slice(0, 7)} will be deployed` : 'stays rolled back');
+    expect(err).toContain(isDeployed ? `${commit.slice(0, 7)} is next` : 'stays rolled back');
     await incident.settle();
     expect(incident.readLiveCommit() === commit).toBe(isDeployed);
   },
@@ -371,6 +371,10 @@ it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and th
   await fleet.within(60_000, () => false);
   const status = await sim.run(commands.stacks.get({ stack: 'shop' }, call));
   expect(status.attempt?.count).toBe(1);
+  const verdicts = sim.deps.store
+    .events({ stack: 'shop', limit: 100 })
+    .filter(({ reason }) => reason === 'RehearsalFailed');
+  expect(verdicts).toHaveLength(1);
   expect(status.lastRun?.revision).toBe(broken);
   expect(sim.deps.store.runs({ stack: 'shop', operations: ['deploy'], outcome: 'failed' })).toHaveLength(1);
   expect(status.rehearsedCommitId).toBe(broken);
@@ -379,6 +383,7 @@ it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and th
   await sim.run(commands.stacks.suspend({ stack: 'shop', reason: 'not now', untilMs: 0 }, call));
   await fleet.until(() => fleet.status.reason === 'Suspended');
   expect((await sim.run(commands.stacks.get({ stack: 'shop' }, call))).rehearsalNote).toBeUndefined();
+  expect((await readSummary()).nextStep?.help).toContain(`commit ${broken.slice(0, 7)}, which has failed before`);
   await sim.run(commands.stacks.resume({ stack: 'shop' }, call));
   await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
   const afterSeq = sim.deps.store.events({ limit: 1 })[0]?.seq ?? 0;
@@ -387,6 +392,22 @@ it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and th
   expect(await readSummary()).toMatchObject({ failed: null, holds: [], nextStep: null });
   const isDeployed = sim.deps.store.events({ afterSeq, limit: 50 }).some(({ reason }) => reason === 'Deployed');
   expect(isDeployed).toBe(cure === 'a fix');
+});
+
+it('does not say that a failed rehearsal holds no update while the next one runs', async () => {
+  const fleet = await SlowWorkFleet.deploy('safeUpdates: when-possible');
+  const { sim, commands, call } = fleet;
+  await fleet.startController();
+  sim.source.push({
+    'shop/compose.yaml': gatedCompose(3).replace('environment: {', 'command: [sh, -c, "exit 1"], environment: {'),
+  });
+  await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+  fleet.slowStep = 'write';
+  fleet.release(4);
+  await fleet.until(() => fleet.isHanging);
+  const status = await sim.run(commands.stacks.get({ stack: 'shop' }, call));
+  expect(status.lastRehearsal?.outcome).toBe('failed');
+  expect(status.rehearsalNote).toBeUndefined();
 });
 
 it('names the commit that has removed a stack which awaits its confirmation', async () => {
@@ -402,9 +423,10 @@ it('names the commit that has removed a stack which awaits its confirmation', as
   });
 });
 
-it('gives a Ready stack one commit in the list', async () => {
+it('names the commit that made the version of a Ready stack in the list', async () => {
   const incident = await Incident.create();
-  const newest = incident.push({ 'README.md': 'The fleet' }).slice(0, 7);
+  incident.push({ 'README.md': 'The fleet' });
+  const made = incident.commits.get(2)?.slice(0, 7);
   await incident.until({ shop: READY });
-  expect(await incident.run('get')).toMatch(new RegExp(`^shop +True +Succeeded +${newest} `, 'm'));
+  expect(await incident.run('get')).toMatch(new RegExp(`^shop +True +Succeeded +${made} `, 'm'));
 });

@@ -4,12 +4,13 @@ import { expect, it, onTestFinished } from 'vitest';
 import { nameVersion } from '../../src/app/backups/list.ts';
 import { listRefusals } from '../../src/app/serving/refusals.ts';
 import { getStack } from '../../src/app/stacks/details.ts';
+import { listEvents } from '../../src/app/stacks/events.ts';
 import { findFailingChange, findWaitingChange } from '../../src/app/stacks/failing-change.ts';
+import { listRuns } from '../../src/app/stacks/history.ts';
 import { listStacks } from '../../src/app/stacks/status.ts';
 import { getDeployTime } from '../../src/core/state/applied.ts';
 import { findCondition } from '../../src/core/status/condition.ts';
 import { formatReason } from '../../src/core/status/format-reason.ts';
-import { toDeployedVersion } from '../../src/operations/reconcile/list-versions.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { readSummary } from '../../src/operations/status/read-summary.ts';
 import { windlass } from '../cli/fake-terminal.ts';
@@ -439,30 +440,51 @@ it.each(['before', 'with'])(
     expect(waiting?.commit.id).toBe(change);
     expect(waiting?.state).toBe('valid');
     expect((await sim.run(findWaitingChange(sim.ctx, { stack: 'shop' })))?.services).toHaveLength(1);
+    await fleet.run('resume', 'shop');
+    await fleet.until({ shop: READY });
+    expect(listStacks(sim.ctx).find(({ name }) => name === 'shop')?.summary.running?.commitId).toBe(change);
   },
 );
 
-it('names a commit of git, and its time, for a version that git has taken over from a restore', async () => {
-  const fleet = await Shop.deploy();
-  const { ctx, deps, clock } = fleet.sim;
-  const { store, state } = deps;
-  const restore = 'f'.repeat(40);
-  const applied = store.applied('shop')!;
-  state.archive.restoredVersions.put(restore, { archive: 'a'.repeat(64) });
-  store.putApplied({ ...applied, commitId: restore, deployedAtMs: clock.nowMs() - 600_000 });
-  state.stack.deployedVersions.put('shop', [toDeployedVersion(store.applied('shop')!)]);
-  const readListed = () => listStacks(ctx).find(({ name }) => name === 'shop')?.summary.running;
-  expect(readListed()?.commitId).toBeUndefined();
-  expect(await fleet.run('get', 'shop')).toMatch(/^deployed .*, \d+s ago/m);
+it.each([
+  ['crashed', 'sleep 20; exit 1'],
+  ['rolled-back', 'sleep 88888'],
+])(
+  'notes in the history that a deployed version has %s, and finds its rollback by its commit',
+  async (later, script) => {
+    const fleet = await Shop.deploy();
+    const { sim } = fleet;
+    const web = { image: NEW, command: ['sh', '-c', script], restart: 'always' };
+    const bad = fleet.push(declare('shop', '', JSON.stringify({ services: { web } })));
+    await fleet.wait(150_000);
+    fleet.push({ 'README.md': 'Our fleet' });
+    await fleet.wait(5_000);
+    const { revision } = sim.deps.state.stack.previous.get('shop')!;
+    await fleet.run('rollback', 'shop', '--to', fleet.first.slice(0, 7), '--yes');
+    await fleet.until({ shop: 'False RolledBack' });
+    expect(sim.deps.store.applied('shop')?.revision).toBe(revision);
+    const runs = await sim.run(listRuns(sim.ctx, { stack: 'shop', limit: 100 }));
+    const deploys = runs.filter(({ operation }) => operation === 'deploy');
+    expect(deploys.map(({ laterFailure }) => laterFailure)).toEqual([later, undefined]);
+    const found = await sim.run(listEvents(sim.ctx, { stack: 'shop', search: bad, limit: 100 }));
+    expect(found.map(({ reason }) => reason)).toContain('RollbackRequested');
+  },
+);
 
+it('promises no deploy for a resume while another stack keeps the change waiting', async () => {
+  const fleet = await Shop.deploy();
   fleet.push(shop(NEW));
   await fleet.until({ shop: READY });
   await fleet.run('rollback', 'shop', '--yes');
   await fleet.until({ shop: 'False RolledBack' });
-  const { holds, problem } = (await fleet.read()).summary;
-  expect(holds[0]?.rollback?.commitId).not.toBe(restore);
-  expect(problem?.message).not.toMatch(/archive|fffffff/);
-  expect(readListed()?.commitId).not.toBe(restore);
+  await fleet.run('suspend', 'shop', '--reason', 'looking into it');
+  const api = JSON.stringify({ services: { web: { image: OLD, command: ['sh', '-c', 'exit 1'] } } });
+  fleet.push({ ...declare('api', '', api), ...shop(NEW, 'sleep 88888', 'dependsOn: [api]') });
+  await fleet.wait(30_000);
+  expect((await fleet.read()).summary.nextStep?.help).toContain('is then next, and its deploy ends the rollback');
+  await fleet.run('resume', 'shop');
+  await fleet.until({ shop: 'False DependencyNotReady' });
+  expect(findCondition((await fleet.read()).conditions, 'Reconciling')?.reason).toBe('DependencyNotReady');
 });
 
 it('says that a resume leaves the change to the next deploy window', async () => {

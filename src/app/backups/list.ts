@@ -15,6 +15,8 @@ import { findFailedDrill } from '../../state/failed-drills.ts';
 import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { Detailed } from '../call.ts';
 
+const MAX_SEARCHED_VERSIONS = 500;
+
 export interface StoreInput {
   /** The name of a replica. By default, the main store. */
   readonly store?: string | undefined;
@@ -35,7 +37,11 @@ export interface ShowArchiveInput extends StoreInput {
   readonly allFiles?: boolean;
 }
 
-export type ArchiveSummary = LocatedArchive['listed'] & Omit<LocatedArchive, 'listed'>;
+export type ArchiveSummary = LocatedArchive['listed'] &
+  Omit<LocatedArchive, 'listed'> & {
+    /** The commit that made the archived version, which may be older than `commit`. */
+    readonly commitId?: string;
+  };
 
 /** Says where a payload's snapshot is, so that it can be read with plain restic, without Windlass. */
 export interface SnapshotDescription {
@@ -81,6 +87,32 @@ export async function listArchives(
   return archives
     .filter(({ removed }) => allStores || !removed)
     .map(({ listed, ...metadata }) => ({ ...listed, ...metadata }));
+}
+
+/** Adds `commitId`. Each revision costs a search of the git history, unless it is the one that its stack still runs. */
+export async function listArchivesWithCommits(
+  ctx: OperationContext,
+  input: ListArchivesInput,
+): Promise<readonly ArchiveSummary[]> {
+  const found = new Map<string, string | undefined>();
+  const findCommitId = async (stack: string, revision: string): Promise<string | undefined> => {
+    const applied = ctx.deps.store.applied(stack);
+    if (applied?.revision === revision && !findRestoredVersion(ctx.deps.state, revision))
+      return applied.commitId ?? revision;
+    const key = `${stack} ${revision}`;
+    if (!found.has(key) && found.size < MAX_SEARCHED_VERSIONS) {
+      const { restored, commitId = restored?.commit } = await nameVersion(ctx, stack, revision);
+      found.set(key, commitId);
+    }
+    return found.get(key);
+  };
+  const named: ArchiveSummary[] = [];
+  for (const archive of await listArchives(ctx, input)) {
+    const commitId =
+      archive.kind === 'archive' && archive.commit && (await findCommitId(archive.stack, archive.commit));
+    named.push({ ...archive, ...(commitId && { commitId }) });
+  }
+  return named;
 }
 
 /** Here and in the other backup methods, an archive's ID may be shortened to a unique prefix. */

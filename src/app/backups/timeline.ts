@@ -8,7 +8,7 @@ import { getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts
 import type { LastDrill } from '../../state/records/drill.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { requireStack } from '../stacks/lookup.ts';
-import { type ArchiveSummary, listArchives, nameVersion } from './list.ts';
+import { type ArchiveSummary, listArchives, listArchivesWithCommits } from './list.ts';
 
 /** Only this many of the newest backups and drills are searched. */
 const MAX_SEARCHED_RUNS = 1_000;
@@ -20,9 +20,6 @@ export type BackupRun = Pick<RunRecord, 'id' | 'trigger' | 'outcome' | 'message'
   /** Set for a drill that succeeded, but with an archive that leaves out data. */
   readonly isPartial: boolean;
 };
-
-/** `commitId` made the archived version. Only the timeline of one stack has it, because finding it reads git. */
-export type TimelineArchive = ArchiveSummary & { readonly commitId?: string };
 
 export interface StackTimeline {
   readonly stack: string;
@@ -41,7 +38,7 @@ export interface StackTimeline {
   /** Absent for UTC. */
   readonly drillTimezone?: string;
   /** The newest archives, newest first. */
-  readonly archives: readonly TimelineArchive[];
+  readonly archives: readonly ArchiveSummary[];
   readonly archiveCount: number;
   /** The recent drills, and the recent backups that have created no archive, newest first. */
   readonly runs: readonly BackupRun[];
@@ -66,14 +63,14 @@ export async function listTimelines(
 ): Promise<BackupTimelines> {
   const { store, state } = ctx.deps;
   let fault: BackupTimelines['fault'] = null;
-  const listed = await listArchives(ctx, { stack: only, allStores: true }).catch((error: unknown) => {
+  // Finding the commits reads git, and only the timeline of one stack shows them.
+  const list = only === undefined ? listArchives : listArchivesWithCommits;
+  const listed = await list(ctx, { stack: only, allStores: true }).catch((error: unknown) => {
     if (!(error instanceof Fault)) throw error;
     fault = { code: error.code, message: error.message, help: error.help };
     return [];
   });
-  const archives = Map.groupBy(only === undefined ? listed : await withVersionCommits(ctx, listed), (archive) =>
-    archive.kind === 'archive' ? archive.stack : archive.wasOf,
-  );
+  const archives = Map.groupBy(listed, (archive) => (archive.kind === 'archive' ? archive.stack : archive.wasOf));
   if (only !== undefined && !archives.has(only) && fault === null) await requireStack(ctx, only);
   const history = store.runs({ stack: only, operations: ['backup', 'drill'], limit: MAX_SEARCHED_RUNS });
   const runs = Map.groupBy(history, ({ stack }) => stack);
@@ -94,21 +91,6 @@ export async function listTimelines(
     runs: (runs.get(stack) ?? []).flatMap((run) => toBackupRun(run, archives.get(stack) ?? [])).slice(0, limit),
   }));
   return { stacks, otherArchives: archives.get(null)?.slice(0, MAX_ENTRIES.oneStack) ?? [], fault };
-}
-
-async function withVersionCommits(
-  ctx: OperationContext,
-  archives: readonly ArchiveSummary[],
-): Promise<readonly TimelineArchive[]> {
-  const named: TimelineArchive[] = [];
-  for (const archive of archives) {
-    const isShown = archive.kind === 'archive' && named.length < MAX_ENTRIES.oneStack;
-    const { restored, commitId = restored?.commit } = isShown
-      ? await nameVersion(ctx, archive.stack, archive.commit)
-      : {};
-    named.push({ ...archive, ...(commitId && { commitId }) });
-  }
-  return named;
 }
 
 function describeBackups(

@@ -24,7 +24,7 @@ import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { findChangeId, findShownChange } from '../../operations/source/last-change.ts';
+import { findChangeId } from '../../operations/source/last-change.ts';
 import { readStartHold, type StartHold } from '../../operations/start-check/read-hold.ts';
 import { readSummary } from '../../operations/status/read-summary.ts';
 import { listCurrentSteps } from '../../state/current-steps.ts';
@@ -185,8 +185,7 @@ async function readLiveServices(
 
 /** The status is also shown while git or the node hangs. */
 const findRehearsedCommit = async (ctx: OperationContext, { stack, revision }: Rehearsal): Promise<string> =>
-  (await withNodeTimeout(getNodeName(stack), findChangeId(ctx, stack, revision, findShownChange)).catch(ignoreFault)) ??
-  revision;
+  (await withNodeTimeout(getNodeName(stack), findChangeId(ctx, stack, revision)).catch(ignoreFault)) ?? revision;
 
 function describeRehearsal(
   { deps }: OperationContext,
@@ -197,7 +196,9 @@ function describeRehearsal(
   const isBehindHold = summary.holds.length > 0 && (summary.waiting || summary.failed?.state === 'undeployed');
   // The same goes for a failed change behind an invalid commit, whose correction may leave that change as it is.
   const isUndecided = isBehindHold || (summary.waiting?.state === 'invalid' && summary.failed?.state === 'undeployed');
-  if (isClear(lastRehearsal) || findGateFailure(conditions) || isUndecided) return { lastRehearsal };
+  // An update that is under way may be waiting for another rehearsal.
+  const isUpdating = deps.store.attempt(name)?.operation === 'update';
+  if (isClear(lastRehearsal) || findGateFailure(conditions) || isUndecided || isUpdating) return { lastRehearsal };
   const { revision, atMs } = lastRehearsal;
   const deploy = deps.store
     .runs({ stack: name, operations: ['deploy'] })

@@ -17,7 +17,6 @@ import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import {
   findChangeId,
   findLastChange,
-  findShownChange,
   formatImageChanges,
   isFleetInvalid,
 } from '../../operations/source/last-change.ts';
@@ -134,8 +133,8 @@ async function compareVersions(
     commit,
     ...(restored && { restored }),
     state,
-    good: restored ? good.revision : await findChangeId(ctx, stack, good.revision, findShownChange),
-    failing: commit?.id ?? (await findChangeId(ctx, stack, failing.revision, findShownChange)),
+    good: restored ? good.revision : await findChangeId(ctx, stack, good.revision),
+    failing: commit?.id ?? (await findChangeId(ctx, stack, failing.revision)),
     run: failing.digest === undefined ? null : findFirstRun(deps, stack, failing),
     images: formatImageChanges(good.images ?? {}, failing.images ?? {}),
   };

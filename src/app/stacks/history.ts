@@ -2,10 +2,11 @@
 
 import { ignoreFault } from '../../core/fault.ts';
 import type { CommitSummary, RestoredVersion } from '../../core/state/revision.ts';
-import { BACKUP_OPERATIONS, type RunRecord } from '../../core/status/event.ts';
+import { BACKUP_OPERATIONS, type LaterFailure, type RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
-import { findShownChange } from '../../operations/source/last-change.ts';
+import { findLastChange } from '../../operations/source/last-change.ts';
+import { findLaterFailures } from '../../operations/status/failing-versions.ts';
 import { withRestoredVersion } from '../../state/restored-revisions.ts';
 import { requireStack } from './lookup.ts';
 
@@ -22,6 +23,8 @@ export interface RunSummary extends RunRecord {
   readonly commit?: CommitSummary;
   /** Set if `revision` is that of a restore, and so no commit of the repository. */
   readonly restored?: RestoredVersion;
+  /** Set if the deploy succeeded, but its version got into a crash loop or was rolled back afterwards. */
+  readonly laterFailure?: LaterFailure;
 }
 
 /** Returns the newest runs first. An unknown stack is an error, not an empty history. */
@@ -31,9 +34,15 @@ export async function listRuns(ctx: OperationContext, input: HistoryInput): Prom
   // The stored runs must be shown even if git cannot be read.
   const fleet = runs.length === 0 ? undefined : (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const summaries: RunSummary[] = [];
+  const laterFailures = new Map<string, ReadonlyMap<string, LaterFailure>>();
   for (const run of runs) {
-    const commit = await findShownChange(ctx, fleet, run.stack, run.revision);
-    summaries.push(withRestoredVersion(ctx.deps.state, commit ? { ...run, commit } : run));
+    const laterFailure = laterFailures
+      .getOrInsertComputed(run.stack, (stack) => findLaterFailures(ctx.deps, stack))
+      .get(run.id);
+    const commit = await findLastChange(ctx, fleet, run.stack, run.revision);
+    summaries.push(
+      withRestoredVersion(ctx.deps.state, { ...run, ...(commit && { commit }), ...(laterFailure && { laterFailure }) }),
+    );
   }
   return summaries;
 }

@@ -27,19 +27,22 @@ import { formatHealthCheck, formatKeptLog } from './fault.ts';
 import { formatTable } from './table.ts';
 
 /** The problem comes first. It differs from the Ready condition during a retry, and in an outage behind a hold. */
-function formatMessage({ conditions, summary: { problem, holds } }: StackSummary): string {
+function formatMessage({ conditions, summary: { problem, holds, running } }: StackSummary): string {
   const [ready, healthy] = [findCondition(conditions, 'Ready'), findCondition(conditions, 'Healthy')];
   const isDown = healthy?.status === 'False' && healthy.reason !== 'Stopped' && healthy.reason !== ready?.reason;
   const isUrgent = problem?.level === 'error' && problem.reason !== ready?.reason;
   const hidden = holds.filter((hold) => isPause(hold) && hold.reason !== ready?.reason).map(({ message }) => message);
-  const messages = [isUrgent && problem.message, isDown && healthy.message, ...hidden, ready?.message];
+  // The message of a Ready stack names the newest commit, which may be about another stack.
+  const version = formatRunning(running);
+  const unchanged = running?.upToDateWith?.startsWith(version) === false && `unchanged since ${version}`;
+  const messages = [isUrgent && problem.message, isDown && healthy.message, ...hidden, ready?.message, unchanged];
   return [...new Set(messages.filter(Boolean))].join('; ');
 }
 
 function formatRunning(running: RunningVersion | null): string {
   if (!running) return '-';
-  const { revision, commitId, restored, upToDateWith } = running;
-  if (upToDateWith || !restored) return shortenRevision(upToDateWith ?? commitId ?? revision);
+  const { revision, commitId = revision, restored } = running;
+  if (!restored) return shortenRevision(commitId);
   return restored.commit ? shortenRevision(restored.commit) : `archive:${restored.archive.slice(0, 12)}`;
 }
 
@@ -273,10 +276,14 @@ function formatDeployed(io: Painter, status: StackStatus, nowMs: number): Row[] 
   if (node !== LOCAL_NODE) rows.push(['node', node]);
   if (swarm) rows.push(['runtime', 'swarm']);
   if (applied) {
-    const { commit, restored, isPartlyReplaced, adoptedAtMs } = status.summary.running ?? {};
-    const version = restored ? formatRestored(restored) : commit ? formatChange(commit) : applied.revision.slice(0, 12);
+    const { commit, restored, isPartlyReplaced } = status.summary.running ?? {};
+    const version = restored
+      ? formatRestored(restored)
+      : commit
+        ? formatChange(commit)
+        : (applied.commitId ?? applied.revision).slice(0, 12);
     const note = isPartlyReplaced ? '; an unfinished deploy has changed containers since' : '';
-    rows.push(['deployed', `${version}, ${formatAge(nowMs - (adoptedAtMs ?? getDeployTime(applied)))} ago${note}`]);
+    rows.push(['deployed', `${version}, ${formatAge(nowMs - getDeployTime(applied))} ago${note}`]);
     for (const { name, image, replicas } of liveServices || swarm?.services?.length ? [] : applied.desired.services)
       rows.push([
         'service',

@@ -21,7 +21,7 @@ export const REMAINING = {
 } as const;
 
 export const describeNextDeploy = ({ id }: CommitSummary): string =>
-  `the waiting commit ${shortenRevision(id)} will be deployed, which ends the rollback`;
+  `the waiting commit ${shortenRevision(id)} is next, and its deploy will end the rollback`;
 
 export function describeResume(stack: string, { lifted, endsRollback, remains, deploys }: ResumeEffect): string {
   const ended = lifted.map(({ kind }) => kind).join(', ');

@@ -154,6 +154,13 @@ export interface RunRecord {
   readonly hooks?: readonly HookRecord[];
 }
 
+/** Says what became of a version after its deploy had succeeded. */
+export const LATER_FAILURES = {
+  crashed: 'this version got into a crash loop afterwards',
+  'rolled-back': 'this version was rolled back afterwards',
+} as const;
+export type LaterFailure = keyof typeof LATER_FAILURES;
+
 /** A return to the deployed version in git runs the hooks of a rollback and is stored as one, but nobody has rolled back. */
 export const nameOperation = ({ operation, causes = [] }: Pick<RunRecord, 'operation' | 'causes'>): string =>
   operation === 'rollback' && causes.length > 0 && causes.every(({ kind }) => kind !== 'rollback')

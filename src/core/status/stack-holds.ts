@@ -120,7 +120,7 @@ function describeConditionHold(facts: SummaryFacts, condition: Condition | undef
   return { ...WHOLE_STACK, kind, reason: condition.reason, message: condition.message, end };
 }
 
-/** Whether the change that waits is deployed as soon as the stack is no longer suspended, stopped or held. */
+/** Whether no rollback keeps out the change that waits. A dependency, a window or a check may still hold that change. */
 export const isWaitingChangeNext = (waiting: WaitingChange | null, holds: readonly StackHold[]): boolean =>
   waiting?.state === 'valid' && holds.every(({ kind, end }) => kind !== 'rollback' || end.action === 'wait');
 
@@ -135,12 +135,12 @@ function findRollbackEnd(facts: SummaryFacts, { isHeld }: StandingRollback): Nex
     if (isKeptOut && waiting.closedWindow)
       return {
         action: 'resume',
-        help: `${resume} to deploy the change that waits in the next deploy window; ${waiting.closedWindow}`,
+        help: `${resume} to end the rollback; the change that waits also needs its deploy window: ${waiting.closedWindow}`,
       };
     return isKeptOut
       ? {
           action: 'resume',
-          help: `${resume} to ${waiting.isRevert ? 'follow git, which has the running version again' : 'deploy the change that waits'}`,
+          help: `${resume} to ${waiting.isRevert ? 'follow git, which has the running version again' : 'end the rollback, which keeps out the change that waits'}`,
         }
       : { action: 'wait', help: 'the change that waits ends the rollback when it is deployed' };
   }

@@ -15,8 +15,6 @@ export interface RunningVersion {
   readonly commitId?: string;
   /** The commit that made this version, which may be older than `revision`. Absent if git was not read. */
   readonly commit?: CommitSummary;
-  /** When git's commit took this version over from a restore. Absent if no restore brought the version. */
-  readonly adoptedAtMs?: number;
   /** The newest commit that is known to declare this version. Absent unless the stack is Ready. */
   readonly upToDateWith?: string;
   /** Set while an unfinished deploy has replaced containers, so that not all of them run this version. */
@@ -45,6 +43,8 @@ export interface WaitingChange {
   readonly commit: CommitSummary;
   /** Set if the change returns to the version that the stack is rolled back to, so that its deploy changes nothing. */
   readonly isRevert?: true;
+  /** Set if the last deploy of this change has failed, also in its rehearsal, or if its services crashed afterwards. */
+  readonly hasFailed?: true;
   /** Says until when the stack's deploy window is closed. The change waits for the window even if every hold ends. */
   readonly closedWindow?: string;
 }
@@ -80,6 +80,8 @@ export interface SummaryFacts {
   readonly rollback: StandingRollback | null;
   /** Set if the rollback has also rejected the change that waits, which was pushed before it. */
   readonly isWaitingRejected?: boolean;
+  /** Set if git's newest commit was compared with the version that runs, and declares the same. */
+  readonly isSameAsGit?: boolean;
   readonly hasArchive?: boolean;
   readonly startHold: HoldFacts | null;
   readonly request?: RequestActivity | undefined;

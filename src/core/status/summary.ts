@@ -4,6 +4,7 @@
 import type { FaultCode } from '../fault.ts';
 import { type Condition, findCondition, type Reason } from './condition.ts';
 import { FAULT_REASONS } from './fault-reason.ts';
+import { shortenRevision } from './format-condition.ts';
 import {
   findProblem,
   INVALID_REASONS,
@@ -41,11 +42,24 @@ export function summarizeStatus(facts: SummaryFacts): StatusSummary {
   const failed: FailedChange | null = isDue ? { ...facts.failed, state: 'rollback-due' } : facts.failed;
   const holds = listHolds(facts);
   const found = findCurrentProblem(facts);
-  const nextStep = findNextStep(facts, holds, found);
+  const nextStep = withKnownFailure(facts, findNextStep(facts, holds, found));
   const sync = judgeSync(facts, holds);
   if (!found) return { running, failed, waiting, holds, sync, problem: null, nextStep };
   const { help: _help, ...problem } = found;
   return { running, failed, waiting, holds, sync, problem, nextStep };
+}
+
+/** A step that lets the stack follow git again must not hide that git's version is known to fail. */
+function withKnownFailure({ waiting, failed, rollback }: SummaryFacts, step: NextStep | null): NextStep | null {
+  if (step?.action !== 'resume' && step?.action !== 'start' && step?.action !== 'unsuspend') return step;
+  const commit = waiting
+    ? waiting.hasFailed && waiting.commit
+    : !rollback && failed?.state === 'undeployed' && failed.commit;
+  if (!commit) return step;
+  return {
+    ...step,
+    help: `${step.help}; note that git still has commit ${shortenRevision(commit.id)}, which has failed before`,
+  };
 }
 
 /** With these reasons, Ready is False whether or not the stack runs git's version. */
@@ -59,6 +73,9 @@ function judgeSync(facts: SummaryFacts, holds: readonly StackHold[]): StatusSumm
   if (facts.newest === undefined && ready?.sync) return ready.sync;
   if (waiting?.isRevert) return 'synced';
   if (waiting || rollback?.isDone) return 'pending';
+  // Until a restored stack follows git again, its conditions do not compare it with git.
+  const isApart = ready?.revision === running.revision || holds.some(({ kind }) => kind === 'held');
+  if (running.restored && isApart) return facts.isSameAsGit ? 'synced' : 'unknown';
   // The stack is compared with the newest verified commit, and not with one that was refused.
   const converged = holds.some(({ kind }) => kind === 'unverified') ? 'unknown' : 'synced';
   if (ready?.status === 'True' || isServiceFailure(ready?.reason)) return converged;
@@ -99,7 +116,7 @@ function findPause({ rollback, waiting }: SummaryFacts, holds: readonly StackHol
   const withSequel = (sequel: string) => ({ ...pause, end: { ...pause.end, help: `${pause.end.help}; ${sequel}` } });
   if (isWaitingChangeNext(waiting, holds))
     return withSequel(
-      `the change that waits is then deployed${waiting?.closedWindow ? ' in the next deploy window' : ''}, which ends the rollback`,
+      `the change that waits is then next, and its deploy${waiting?.closedWindow ? ' in a later deploy window' : ''} ends the rollback`,
     );
   return rollback.isDone ? pause : withSequel('the rollback then runs');
 }

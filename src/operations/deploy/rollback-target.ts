@@ -50,7 +50,12 @@ export async function findRollbackTarget(
     [attempt?.revision, applied?.revision].find((revision) => revision && revision !== commit) ??
     newest.revision.commit;
   if (to !== undefined) {
-    const commit = (await source.commit(to)).id;
+    const { id } = await source.commit(to);
+    // The history names a version by the commit that made it, and its images are recorded under the deployed revision.
+    const named =
+      candidates.find(({ revision }) => revision === id) ??
+      candidates.find(({ commitId, jobsRevision }) => commitId === id && !jobsRevision);
+    const commit = named?.revision ?? id;
     const current = applied && stored ? toDeployedVersion(applied) : null;
     const others = commit === applied?.revision ? [current] : [state.stack.previous.get(stack)];
     const version = [...candidates, ...others].find((other) => other?.revision === commit) ?? undefined;

@@ -11,6 +11,7 @@ import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { isByValues } from '../../core/status/run-cause.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
+import { nameRestoredVersions } from '../../state/restored-revisions.ts';
 import type { State } from '../../state/state.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -171,6 +172,8 @@ export async function recordManualRollback(
   // The search for a stack's last change passes over the commits that change only jobs.
   const change = rejected.jobs === undefined ? await findLastChange(ctx, snapshot.fleet, stack, commit) : null;
   const commitId = change?.id ?? commit;
+  const left = await findChangeId(ctx, stack, from);
+  const leaves = left === commitId ? '' : nameRestoredVersions(state, `; it leaves ${left.slice(0, 7)}`);
   await pinRejected(ctx, stack, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
   assertNotRestoring(ctx.deps, stack);
@@ -203,7 +206,7 @@ export async function recordManualRollback(
     stack,
     level: 'warning',
     reason: 'RollbackRequested',
-    message: `rollback to ${commitId.slice(0, 7)} requested${trigger ? ` by ${user ?? trigger}` : ''}`,
+    message: `rollback to ${commitId.slice(0, 7)} requested${trigger ? ` by ${user ?? trigger}` : ''}${leaves}`,
     revision: snapshot.revision.commit,
   });
   return { from, to: commit };

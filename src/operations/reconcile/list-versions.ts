@@ -3,7 +3,6 @@
 import type { Applied } from '../../core/state/applied.ts';
 import type { DeployedVersion } from '../../core/state/deployed-versions.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export const toDeployedVersion = ({ revision, commitId, desired, images, roles }: Applied): DeployedVersion => ({
@@ -24,14 +23,7 @@ export function listDeployedVersions(deps: Dependencies, stack: string): readonl
  * Returns the commit by which people know the stack's version at `revision`, without reading git. A revision is only
  * the newest commit of some moment, and may be about another stack.
  */
-export function findVersionCommit(deps: Dependencies, stack: string, revision: string): string {
-  const commitId = findRecordedCommit(deps, stack, revision);
-  // A version that git has taken over from a restore keeps the restore's revision in its records, and git lacks that ID.
-  return findRestoredVersion(deps.state, commitId) ? revision : commitId;
-}
-
-/** Returns the ID that the records have for the version at `revision`, which may be the revision of a restore. */
-export function findRecordedCommit({ store, state }: Dependencies, stack: string, revision: string): string {
+export function findVersionCommit({ store, state }: Dependencies, stack: string, revision: string): string {
   const rollback = state.stack.rollbacks.get(stack);
   if (rollback?.instead === revision && rollback.commitId) return rollback.commitId;
   const versions = [store.applied(stack), ...(state.stack.deployedVersions.get(stack) ?? [])];

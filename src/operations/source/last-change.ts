@@ -37,7 +37,8 @@ export async function summarizeCommit(deps: Dependencies, id: string): Promise<C
 /**
  * Returns the newest commit up to `revision` that changed the stack, among those that touch the files that it has in
  * `fleet`. If there is none within reach, it returns `revision` itself. Asking Compose whether such a commit changed the
- * stack can take seconds, so `onCandidate` gets each one first, for a caller that cannot wait.
+ * stack can take seconds, so `onCandidate` gets each one first, for a caller that cannot wait. The search also works
+ * while and after fleet.yaml is invalid.
  */
 export async function findLastChange(
   ctx: OperationContext,
@@ -46,30 +47,17 @@ export async function findLastChange(
   revision: string,
   onCandidate?: (commit: CommitSummary | null) => void,
 ): Promise<CommitSummary | null> {
-  const { deps } = ctx;
-  const start = findSearchStart(deps, stack, revision);
-  const paths = fleet && revision !== '' ? listPaths(fleet, stack) : [];
-  const found =
-    paths.length === 0 ? null : await searchHistory(ctx, stack, paths, start, { onCandidate }).catch(ignoreFault);
-  return summarizeCommit(deps, found ?? start);
-}
-
-/** Like `findLastChange`, for a status or a history. It also finds the change while and after fleet.yaml is invalid. */
-export async function findShownChange(
-  ctx: OperationContext,
-  fleet: LoadedFleet | undefined,
-  stack: string,
-  revision: string,
-): Promise<CommitSummary | null> {
   // An invalid fleet does not know the stack's files, so an earlier commit must list them.
   const isEarlier = fleet && isFleetInvalid(fleet, stack) && revision !== fleet.commit;
   const deployed = ctx.deps.store.applied(stack)?.revision;
   const earlier = deployed && !findRestoredVersion(ctx.deps.state, deployed) ? deployed : revision;
   const declaring = isEarlier ? (await ctx.versions.readFleet(earlier).catch(ignoreFault))?.fleet : fleet;
-  const change = await findLastChange(ctx, declaring, stack, revision);
-  if (!change || change.restored || !declaring?.stacks.has(stack)) return change;
-  const id = (await skipFleetRepair(ctx, declaring, stack, change.id).catch(ignoreFault)) ?? change.id;
-  return id === change.id ? change : summarizeCommit(ctx.deps, id);
+  const start = findSearchStart(ctx.deps, stack, revision);
+  const paths = declaring && revision !== '' ? listPaths(declaring, stack) : [];
+  if (!declaring || paths.length === 0) return summarizeCommit(ctx.deps, start);
+  const found = await searchHistory(ctx, stack, paths, start, { onCandidate }).catch(ignoreFault);
+  const change = found ?? start;
+  return summarizeCommit(ctx.deps, (await skipFleetRepair(ctx, declaring, stack, change).catch(ignoreFault)) ?? change);
 }
 
 /** Whether an error of the whole fleet keeps the stack from being loaded. */
@@ -86,7 +74,8 @@ async function skipFleetRepair(
   stack: string,
   change: string,
 ): Promise<string> {
-  const { source } = ctx.deps;
+  const { source, state } = ctx.deps;
+  if (!fleet.stacks.has(stack) || findRestoredVersion(state, change)) return change;
   const key = `${stack} before ${change}`;
   const known = remembered.get(source)?.get(key);
   if (known) return known;
@@ -100,7 +89,7 @@ async function skipFleetRepair(
     }
     if (!isFleetInvalid((await ctx.versions.readFleet(parent)).fleet, stack)) {
       const isChanged = commit === change || (await changesStack(ctx, stack, parent, change));
-      const result = isChanged === false ? ((await findShownChange(ctx, fleet, stack, parent))?.id ?? change) : change;
+      const result = isChanged === false ? ((await findLastChange(ctx, fleet, stack, parent))?.id ?? change) : change;
       if (isChanged !== null) remembered.get(source)?.set(key, result);
       return result;
     }
@@ -110,14 +99,9 @@ async function skipFleetRepair(
 }
 
 /** Returns the commit by which people know the stack's version at `revision`, or `revision` if git cannot tell. */
-export async function findChangeId(
-  ctx: OperationContext,
-  stack: string,
-  revision: string,
-  findChange: typeof findShownChange = findLastChange,
-): Promise<string> {
+export async function findChangeId(ctx: OperationContext, stack: string, revision: string): Promise<string> {
   const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
-  return (await findChange(ctx, fleet, stack, revision))?.id ?? revision;
+  return (await findLastChange(ctx, fleet, stack, revision))?.id ?? revision;
 }
 
 /**
@@ -135,7 +119,9 @@ export async function findDeployedChange(
   const applied = store.applied(stack)?.revision;
   const isComparable = applied !== undefined && !findRestoredVersion(state, applied);
   const known = isComparable ? { differsFrom: applied } : { isInstall: applied === undefined };
-  return (await searchHistory(ctx, stack, listPaths(fleet, stack), revision, known).catch(ignoreFault)) ?? revision;
+  const change =
+    (await searchHistory(ctx, stack, listPaths(fleet, stack), revision, known).catch(ignoreFault)) ?? revision;
+  return (await skipFleetRepair(ctx, fleet, stack, change).catch(ignoreFault)) ?? change;
 }
 
 /** Skips the commits since the deployed version first ran, unless a revert in git has brought that version back. */

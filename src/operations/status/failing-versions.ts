@@ -1,7 +1,7 @@
 // Finds the version of a stack that fails, is held by its rehearsal or was rolled back, and the last good one.
 
 import type { ImagePins } from '../../core/state/image-pin.ts';
-import type { RunRecord } from '../../core/status/event.ts';
+import { type LaterFailure, nameOperation, type RunRecord } from '../../core/status/event.ts';
 import { isServiceFailure } from '../../core/status/next-step.ts';
 import type { FailedChange } from '../../core/status/summary-facts.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
@@ -71,4 +71,36 @@ export function findFirstRun({ store }: Dependencies, stack: string, { digest }:
     (run, index) => index > newest && (run.digest !== digest || run.outcome === 'succeeded'),
   );
   return deploys.at(earlier < 0 ? -1 : earlier - 1) ?? null;
+}
+
+const MAX_SEARCHED_EVENTS = 1_000;
+
+/** Finds the successful deploys whose version got into a crash loop or was rolled back. The keys are IDs of runs. */
+export function findLaterFailures(deps: Dependencies, stack: string): ReadonlyMap<string, LaterFailure> {
+  const runs = deps.store
+    .runs({ stack, operations: ['deploy', 'rollback', 'restore'] })
+    .filter((run) => !run.hasChangedNothing);
+  const crashes = deps.store
+    .events({ stack, limit: MAX_SEARCHED_EVENTS })
+    .filter(({ reason }) => reason === 'CrashLoop');
+  const failures = new Map<string, LaterFailure>();
+  for (const [index, { id, operation, outcome, digest, endedAtMs }] of runs.entries()) {
+    if (operation !== 'deploy' || outcome !== 'succeeded') continue;
+    const next = runs[index - 1];
+    if (crashes.some(({ atMs }) => atMs >= endedAtMs && atMs <= (next?.startedAtMs ?? Infinity)))
+      failures.set(id, 'crashed');
+    else if (next?.outcome === 'succeeded' && nameOperation(next) === 'rollback' && next.digest !== digest)
+      failures.set(id, 'rolled-back');
+  }
+  return failures;
+}
+
+/** Returns the last deploy that came to a result, if it failed or its services crashed afterwards. */
+export function findFailedDeploy(deps: Dependencies, stack: string): RunRecord | undefined {
+  const last = deps.store
+    .runs({ stack, operations: ['deploy'] })
+    .find(({ outcome }) => outcome === 'failed' || outcome === 'succeeded');
+  return last && (last.outcome === 'failed' || findLaterFailures(deps, stack).get(last.id) === 'crashed')
+    ? last
+    : undefined;
 }

@@ -27,9 +27,9 @@ import type { Comparison } from '../reconcile/stack-versions.ts';
 import { findWantedVersion, readRollback } from '../reconcile/wanted-version.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { findShownChange, formatImageChanges } from '../source/last-change.ts';
+import { findLastChange, formatImageChanges } from '../source/last-change.ts';
 import { readStartHold } from '../start-check/read-hold.ts';
-import { findFirstRun, selectFailingVersions } from './failing-versions.ts';
+import { findFailedDeploy, findFirstRun, selectFailingVersions } from './failing-versions.ts';
 
 /** The status as it is shown, which knows more than the stored one. */
 type ShownStatus = Pick<SummaryFacts, 'conditions' | 'holds' | 'request'>;
@@ -57,7 +57,7 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
   const hasLeft = snapshot && applied && !isDeclared(snapshot.fleet, stack);
   const declaring = hasLeft ? await limit(ctx.versions.readFleet(applied.revision)) : snapshot;
   const findCommit = (revision: string): Promise<CommitSummary | null> =>
-    limit(findShownChange(ctx, declaring?.fleet, stack, revision));
+    limit(findLastChange(ctx, declaring?.fleet, stack, revision));
 
   const commit = applied && (await findCommit(applied.revision));
   const running = facts.running && { ...facts.running, ...(commit && { commit }) };
@@ -75,13 +75,16 @@ export async function readSummary(ctx: OperationContext, stack: string, shown?: 
   const mayWait = snapshot && (!running?.upToDateWith || facts.holds.length > 0 || declaredSuspension);
   const change = mayWait ? await findCommit(snapshot.revision.commit) : null;
   const isNew = snapshot && change && change.id !== (failedCommit ?? commit)?.id;
-  const waiting = isNew
-    ? await judgeChange(ctx, facts, snapshot, change, failing?.revision ?? applied?.revision)
-    : null;
+  const judged = isNew ? await judgeChange(ctx, facts, snapshot, change, failing?.revision ?? applied?.revision) : null;
+  // A restore ends a failed deploy, so that its change waits again.
+  const failedDeploy = judged?.state === 'valid' && running?.restored ? findFailedDeploy(deps, stack) : undefined;
+  const hasFailed = failedDeploy && (await findCommit(failedDeploy.revision))?.id === change?.id;
+  const waiting: WaitingChange | null = judged && { ...judged, ...(hasFailed && { hasFailed }) };
+  const isSameAsGit = Boolean(snapshot && change && !judged && !failing && isDeclared(snapshot.fleet, stack));
   const newest = snapshot?.revision.commit;
   const wanted = facts.rollback && waiting && newest ? await limit(findWantedVersion(ctx, stack, newest)) : null;
   const isWaitingRejected = wanted?.decidedBy === 'rollback';
-  const read = { running, failed, waiting, declaredSuspension, stalledWork, newest, isWaitingRejected };
+  const read = { running, failed, waiting, declaredSuspension, stalledWork, newest, isWaitingRejected, isSameAsGit };
   return summarizeStatus({ ...facts, ...read });
 }
 
@@ -171,17 +174,12 @@ function readRunningVersion(
   const { revision, commitId } = store.applied(stack) ?? {};
   if (revision === undefined) return null;
   const restored = findRestoredVersion(state, revision);
-  const isAdopted = !restored && findRestoredVersion(state, commitId) !== null;
-  const [adoption] = isAdopted
-    ? store.runs({ stack, operations: ['deploy', 'rollback'], outcome: 'succeeded', limit: 1 })
-    : [];
   const ready = findCondition(conditions, 'Ready');
   const changedBy = store.attempt(stack)?.changedBy;
   const isUpToDate = ready?.status === 'True' && ready.revision !== '' && !findRestoredVersion(state, ready.revision);
   return {
     revision,
-    ...(commitId && !isAdopted && { commitId }),
-    ...(adoption && { adoptedAtMs: adoption.endedAtMs }),
+    ...(commitId && { commitId }),
     ...(restored && { restored }),
     ...(isUpToDate && { upToDateWith: ready.revision }),
     ...((changedBy === 'update' || changedBy === 'rollback') && { isPartlyReplaced: true }),

@@ -62,7 +62,7 @@ export function describeActions(ui: Dashboard): void {
         expect(resumed.request().postDataJSON()).toEqual({ keepRollback: true });
         await findButton(page, 'Suspend').waitFor(SLOW);
         await resume.click();
-        await dialog.getByText('The change that was rolled back is deployed again').waitFor();
+        await dialog.getByText('The change that was rolled back is next again').waitFor();
         await dialog.getByText(subject).waitFor();
         await ui.checkLayout(page, 'resume-rollback');
         await confirm(page, 'Cancel');

@@ -1,7 +1,7 @@
 // Turns a stack's backups into labels, tones and one ordered list of entries.
 
 import type { ArchiveSummary } from '../../../../src/app/backups/list.ts';
-import type { BackupRun, StackTimeline, TimelineArchive } from '../../../../src/app/backups/timeline.ts';
+import type { BackupRun, StackTimeline } from '../../../../src/app/backups/timeline.ts';
 import { describeReason } from '../../../../src/core/archive/reason.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { getOutcomeTime } from '../../status/labels.ts';
@@ -47,7 +47,7 @@ export function listEntries({ archives, runs }: Pick<StackTimeline, 'archives' |
 export const formatArchiveSize = ({ sizeBytes }: { readonly sizeBytes: number }): string =>
   `${formatSize(sizeBytes)} of data and configuration`;
 
-export function describeArchive(archive: TimelineArchive): Entry {
+export function describeArchive(archive: ArchiveSummary): Entry {
   const common = { key: archive.id, kind: 'backup', archive } as const;
   if (archive.kind === 'damaged')
     return { ...common, label: 'Unreadable archive', tone: 'bad', atMs: null, detail: archive.why };

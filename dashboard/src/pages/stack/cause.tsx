@@ -37,7 +37,7 @@ export function CommitTitle({ commit: { id, subject, url } }: { readonly commit:
 }
 
 export function Commit({ commit }: { readonly commit: CommitSummary }) {
-  if (commit.restored) return formatRestored(commit.restored);
+  if (commit.restored) return `the version in ${formatRestored(commit.restored)}`;
   return (
     <>
       commit <CommitTitle commit={commit} />{' '}

@@ -8,6 +8,7 @@ import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
 import {
   BACKUP_OPERATIONS,
   isWholeRequest,
+  LATER_FAILURES,
   nameOperation,
   runsHooksOnCopy,
 } from '../../../../src/core/status/event.ts';
@@ -115,9 +116,9 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
         <div className="history-title">
           <b>{run.job === undefined ? nameOperation(run) : `job ${run.job}`}</b>
           {isWholeRequest(run) && <span>the whole request</span>}
-          {revision && revision !== commit?.id && !isWholeRequest(run) && (
+          {revision && (!commit || run.restored) && !isWholeRequest(run) && (
             <span>
-              at <Revision id={revision} restored={run.restored} />
+              at <Revision id={versionId} restored={run.restored} />
             </span>
           )}
           <span className="dimmed grow" title={trigger}>
@@ -134,15 +135,19 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
             <span className="dimmed">Cause:</span> {otherCauses}
           </div>
         )}
-        {commit && (
+        {commit && !run.restored && (
           <div>
-            {commit.id !== revision && <span className="dimmed">Last changed by </span>}
             <Commit commit={commit} />
           </div>
         )}
         {message && (
           <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>
             <Message text={formatMessage(message)} />
+          </div>
+        )}
+        {run.laterFailure && (
+          <div className="toned" data-tone="bad">
+            Note: {LATER_FAILURES[run.laterFailure]}.
           </div>
         )}
         {run.healthCheck && <HealthCheckOutput text={run.healthCheck} />}

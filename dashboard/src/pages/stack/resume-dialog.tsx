@@ -56,14 +56,27 @@ export function ResumeDialog({ status, actions: { propose, run } }: Props) {
   );
 }
 
+const MayWait = ({ closedWindow }: { readonly closedWindow?: string | undefined }) => (
+  <Text component="span" display="block" size="sm">
+    {closedWindow
+      ? `It waits for the next deploy window (${closedWindow}), and another stack or a check may hold it too.`
+      : 'Another stack, a deploy window or a check such as its rehearsal may still hold it.'}
+  </Text>
+);
+
 function NextDeploy({ waiting, failed }: StatusSummary) {
+  if (waiting?.hasFailed)
+    return (
+      <Banner tone="warn" title="The change that waits has failed before">
+        <Commit commit={waiting.commit} />
+      </Banner>
+    );
   if (waiting)
     return (
       <Text size="sm">
-        {waiting.state === 'invalid'
-          ? 'Nothing is deployed while this change is invalid: '
-          : `The change that waits is then tried${waiting.closedWindow ? ` in the next deploy window (${waiting.closedWindow})` : ''}, unless it must wait for another stack: `}
+        {waiting.state === 'invalid' ? 'Nothing is deployed while this change is invalid: ' : 'This change is next: '}
         <Commit commit={waiting.commit} />
+        {waiting.state === 'valid' && <MayWait closedWindow={waiting.closedWindow} />}
       </Text>
     );
   if (failed?.state !== 'rolled-back' && failed?.state !== 'rollback-due')
@@ -78,11 +91,12 @@ function NextDeploy({ waiting, failed }: StatusSummary) {
       tone="warn"
       title={
         failed.state === 'rolled-back'
-          ? 'The change that was rolled back is deployed again'
-          : 'The change that was to be rolled back goes ahead'
+          ? 'The change that was rolled back is next again'
+          : 'The change that was to be rolled back is no longer kept out'
       }
     >
       {failed.commit && <Commit commit={failed.commit} />}
+      <MayWait />
     </Banner>
   );
 }

@@ -72,7 +72,7 @@ export const list: Command = {
         archives.map((archive) => [
           ...formatArchiveRow(archive, nowMs),
           ...(hasReplicas ? [formatReplicas(archive)] : []),
-          archive.commit?.slice(0, 7) ?? '-',
+          (('commitId' in archive && archive.commitId) || archive.commit)?.slice(0, 7) ?? '-',
           archive.reason ?? '-',
         ]),
       );
@@ -219,7 +219,7 @@ export const show: Command = {
         `stack      ${manifest.stack}${manifest.app ? ` (app ${manifest.app.name} ${manifest.app.version})` : ''}`,
         `created    ${new Date(manifest.madeAtMs).toISOString()} by Windlass ${manifest.windlass}, ${manifest.purpose}`,
         ...(manifest.only ? [`only       ${manifest.only.join(', ')}`] : []),
-        `revision   ${manifest.revision?.commit ?? 'none'}`,
+        `revision   ${result.commitId ?? result.restored?.commit ?? manifest.revision?.commit ?? 'none'}`,
         `signed by  ${signedBy}`,
         ...drill,
         `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,

@@ -5,7 +5,13 @@ import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { formatCommit } from '../../../core/state/revision.ts';
-import { BACKUP_OPERATIONS, isWholeRequest, nameOperation, type RunRecord } from '../../../core/status/event.ts';
+import {
+  BACKUP_OPERATIONS,
+  isWholeRequest,
+  LATER_FAILURES,
+  nameOperation,
+  type RunRecord,
+} from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { summarizeRehearsal } from '../../../core/status/rehearsal.ts';
 import { CAUSE_TRIGGERS, formatCauses, listOutsideCauses } from '../../../core/status/run-cause.ts';
@@ -60,8 +66,8 @@ export const command: Command = {
   },
 };
 
-const formatVersion = ({ revision, restored }: Pick<RunSummary, 'revision' | 'restored'>): string =>
-  restored ? `archive:${restored.archive.slice(0, 12)}` : revision.slice(0, 7);
+const formatVersion = ({ revision, commit, restored }: RunSummary): string =>
+  restored ? `archive:${restored.archive.slice(0, 12)}` : (commit?.id ?? revision).slice(0, 7);
 
 /** The revision does not explain a change outside git, so such a change is named. */
 function formatTrigger({ trigger, causes = [] }: RunRecord): string {
@@ -70,13 +76,14 @@ function formatTrigger({ trigger, causes = [] }: RunRecord): string {
   return oneLine(`${formatCauses(causes)}${isRepeated ? '' : ` (${trigger})`}`);
 }
 
-function formatChanges(run: RunRecord): string {
-  const { operation, job, message, changes, hooks = [] } = run;
+function formatChanges(run: RunSummary): string {
+  const { operation, job, message, changes, hooks = [], laterFailure } = run;
   if (isWholeRequest(run)) return message || 'the whole request';
   if (job !== undefined) return message === '' ? job : `${job}: ${message}`;
   if (operation === 'rehearsal') return message || 'on a copy of the data';
   if (operation === 'restart' && !message) return changes.join(', ');
-  return [message || plural(changes.length, 'change'), ...hooks.map(formatHook)].join('; ');
+  const later = laterFailure ? [LATER_FAILURES[laterFailure]] : [];
+  return [message || plural(changes.length, 'change'), ...later, ...hooks.map(formatHook)].join('; ');
 }
 
 function formatRehearsals(runs: readonly RunRecord[]): string {
@@ -108,14 +115,10 @@ function formatKeptLogs(runs: readonly RunSummary[]): string {
 /** A table cuts long lines, so each revision is explained once below it. */
 function formatCommits(runs: readonly RunSummary[]): string {
   const versions = runs.filter((run) => !isWholeRequest(run));
-  const lines = versions.flatMap(({ revision, commit, restored }) => {
-    if (restored)
-      return restored.commit
-        ? `${formatVersion({ revision, restored })}  made at commit ${restored.commit.slice(0, 7)}`
-        : [];
-    if (!commit) return [];
-    const origin = commit.id === revision ? '' : `changed in ${commit.id.slice(0, 7)}: `;
-    return `${revision.slice(0, 7)}  ${origin}${oneLine(formatCommit(commit))}`;
+  const lines = versions.flatMap((run) => {
+    const { commit, restored } = run;
+    if (restored) return restored.commit ? `${formatVersion(run)}  made at commit ${restored.commit.slice(0, 7)}` : [];
+    return commit ? `${formatVersion(run)}  ${oneLine(formatCommit(commit))}` : [];
   });
   return lines.length === 0 ? '' : `\n\n${[...new Set(lines)].join('\n')}`;
 }

@@ -21,7 +21,7 @@ import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { openPageCheck } from '../../reconcile/check-pages.ts';
 import { findLastDeploy } from '../../reconcile/deploy-causes.ts';
 import { recordSettled } from '../../reconcile/health-record.ts';
-import { findRecordedCommit } from '../../reconcile/list-versions.ts';
+import { findVersionCommit } from '../../reconcile/list-versions.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
 import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
@@ -149,7 +149,7 @@ async function findCommitId(
   const { name, snapshot } = evaluated;
   const { commit } = snapshot.revision;
   if (findRestoredVersion(deps.state, commit)) return commit;
-  if (before?.revision === commit || evaluated.rolledBackFrom) return findRecordedCommit(deps, name, commit);
+  if (before?.revision === commit || evaluated.rolledBackFrom) return findVersionCommit(deps, name, commit);
   const causes = findLastDeploy(deps, name)?.causes ?? [];
   if (before && causes.length > 0 && listOutsideCauses(causes).length === causes.length) return getCommitId(before);
   return findDeployedChange(ctx, snapshot.fleet, name, commit);
@@ -171,13 +171,15 @@ async function storeApplied(
   const isNew = isNewVersion(evaluated, before);
   const hasNewJobs = before !== null && !isNew && (await changesJobs(run.ctx, evaluated, before, built));
   const isHeal = (store.attempt(name)?.operation ?? 'heal') === 'heal';
-  const isSameDeploy = before && isHeal && !isNew && !hasNewJobs && (before.hooks ?? built.hooks) === built.hooks;
+  // A version that git takes over from a restore gets git's commit and a new time, even if no container changes.
+  const continued = before?.revision !== built.revision && findRestoredVersion(state, before?.revision) ? null : before;
+  const isSameDeploy = continued && isHeal && !isNew && !hasNewJobs && (continued.hooks ?? built.hooks) === built.hooks;
   const commitId =
-    before && (isSameDeploy || hasNewJobs) ? getCommitId(before) : await findCommitId(run, evaluated, before);
+    continued && (isSameDeploy || hasNewJobs) ? getCommitId(continued) : await findCommitId(run, evaluated, continued);
   const after: Applied = {
     ...built,
     ...(commitId !== built.revision && { commitId }),
-    ...(isSameDeploy && { deployedAtMs: getDeployTime(before) }),
+    ...(isSameDeploy && { deployedAtMs: getDeployTime(continued) }),
   };
   const change = hasNewJobs ? 'jobs' : null;
   await recordDeployedVersion(run.deps, after, isNew ? 'services' : change);

@@ -19,6 +19,7 @@ import { findDatabasesOfCopy } from '../../links/database-uses.ts';
 import type { Version } from '../../links/host-names.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { ignoreUnresolved } from '../../resolve/invalid-stack.ts';
+import { findChangeId } from '../../source/last-change.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { formatPort } from '../restore-report.ts';
 import { listHostFiles, listSecretNames } from '../rotated-secrets.ts';
@@ -69,7 +70,7 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
       (data) => !isKeptWhole(plan.kept, data),
     ),
     writable: [...new Set(writable)],
-    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
+    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.stack, manifest.revision?.commit) },
     ports: listPorts(desired),
     secrets: findSecretsOrigin(manifest, request),
     providers: listProviders(evaluated.stack.integrate),
@@ -101,7 +102,7 @@ export async function readDeployedEffects(
     isNew: target !== stack,
     replaced: [],
     writable: [],
-    version: { source: 'deployed', commit: await findGitCommit(ctx, revision) },
+    version: { source: 'deployed', commit: await findGitCommit(ctx, stack, revision) },
     ports: listPorts(desired, ports),
     secrets: secrets === 'mint' ? 'new' : 'current',
     providers: listProviders(integrate, overrides),
@@ -141,7 +142,7 @@ export async function foreseeRestoreEffects(
     isNew: store.applied(stack) === null,
     replaced: [],
     writable: [],
-    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.revision?.commit) },
+    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.stack, manifest.revision?.commit) },
     ports: listPorts(desired, mergePortOverrides(manifest.requestedPorts, request.ports)),
     ...(desired === undefined && { hasUnknownPorts: true }),
     secrets: request.currentSecrets && secrets === 'archived' ? 'current' : secrets,
@@ -224,7 +225,8 @@ async function foreseeUsedDatabases(
 }
 
 /** A restored stack runs a commit that Windlass has built from the archive, and that the repository does not have. */
-async function findGitCommit({ deps }: OperationContext, commit: string | undefined): Promise<string | null> {
+async function findGitCommit(ctx: OperationContext, stack: string, commit: string | undefined): Promise<string | null> {
+  const { deps } = ctx;
   if (commit === undefined || deps.source.variant(commit)) return null;
-  return (await deps.source.commit(commit).catch(ignoreFault)) ? commit : null;
+  return (await deps.source.commit(commit).catch(ignoreFault)) ? findChangeId(ctx, stack, commit) : null;
 }
