@@ -33,9 +33,9 @@ function formatMessage({ conditions, summary: { problem, holds, running } }: Sta
   const isUrgent = problem?.level === 'error' && problem.reason !== ready?.reason;
   const hidden = holds.filter((hold) => isPause(hold) && hold.reason !== ready?.reason).map(({ message }) => message);
   // The message of a Ready stack names the newest commit, which may be about another stack.
-  const version = formatRunning(running);
-  const unchanged = running?.upToDateWith?.startsWith(version) === false && `unchanged since ${version}`;
-  const messages = [isUrgent && problem.message, isDown && healthy.message, ...hidden, ready?.message, unchanged];
+  const hasLaterCommits = running?.upToDateWith?.startsWith(formatRunning(running)) === false;
+  const state = hasLaterCommits ? 'up to date; no later commit changes it' : ready?.message;
+  const messages = [isUrgent && problem.message, isDown && healthy.message, ...hidden, state];
   return [...new Set(messages.filter(Boolean))].join('; ');
 }
 

@@ -465,6 +465,16 @@ shop  True   Succeeded  ${revision}   True     False    0s   up to date with rev
     expect(err).toMatch(/no controller/);
   });
 
+  it('names one commit in a row, also after a commit that leaves the stack alone', async () => {
+    const { sim, run } = await fleet();
+    const revision = sim.source.head!.slice(0, 7);
+    sim.source.push({ 'README.md': 'The fleet' });
+    await run('apply --yes');
+    expect((await run('get')).out).toMatch(
+      new RegExp(`^shop .* ${revision} .* up to date; no later commit changes it$`, 'm'),
+    );
+  });
+
   it('shows one stack in full', async () => {
     const { run, json } = await fleet();
     await run('suspend shop --until 2h --reason moving');
