@@ -35,19 +35,21 @@ export async function streamLogs(
   { stop, onItem, note }: StreamCall<ContainerLogLine>,
 ): Promise<void> {
   const node = ctx.forStack(stack);
-  const failure = await hideDeployedSecrets(node, stack, { includesLiterals: true });
-  if (failure) {
+  async function hideSecrets(): Promise<void> {
+    const failure = await hideDeployedSecrets(node, stack, { includesLiterals: true });
+    if (!failure) return;
     const problem = `cannot redact all secrets from the logs of stack ${stack}: ${failure.message}`;
     const cure = `fix this, or run \`windlass logs ${stack}\` on the controller's host, without --server`;
     if (requiresRedaction) throw new Fault(failure.code, problem, { data: { cure }, cause: failure });
     note(`warning: ${problem}`);
   }
+  await hideSecrets();
   const kept = findKeptLog(ctx.deps.store, stack);
   if (kept && (service ?? kept.service) === kept.service)
     note(`\`windlass history ${stack}\` shows what ${kept.service} printed when it last failed`);
   const onLine = (container: string, { text, atMs }: LogLine): void =>
     onItem({ container, line: text, atMs: atMs === undefined ? null : Math.floor(atMs) });
-  const request = { stack, service, tail, sinceMs, follow, signal: stop, onLine, note };
+  const request = { stack, service, tail, sinceMs, follow, signal: stop, hideSecrets, onLine, note };
   if (await getStackControl(node, stack).readLogs(node, request)) return;
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);

@@ -32,6 +32,8 @@ export interface LogRequest {
   readonly follow: boolean;
   /** Ends the request without an error. */
   readonly signal: AbortSignal;
+  /** Loads the secrets to redact again. Call it before a new container is read, whose deploy may have brought others. */
+  hideSecrets(): Promise<void>;
   onLine(container: string, line: LogLine): void;
   note(line: string): void;
 }

@@ -12,7 +12,7 @@ export interface LogSource {
 
 export class LogMerger {
   readonly #request: LogRequest;
-  /** By source, the time of the newest past line. */
+  /** By source, the time of the newest line that was shown. */
   readonly #shownUntil = new Map<string, number>();
 
   constructor(request: LogRequest) {
@@ -52,16 +52,18 @@ export class LogMerger {
   }
 
   /**
-   * Prints a container's lines from where `readPast` stopped. With `isNew`, it had no past lines and is shown in full.
+   * Prints a container's lines after those that were shown. With `isNew`, that includes what it has written already.
    */
-  async follow({ name, read }: LogSource, { signal, isNew = false, follow = true }: FollowOptions): Promise<void> {
+  async follow({ name, read }: LogSource, options: FollowOptions): Promise<void> {
+    const { signal, isNew = false, follow = true, startedAtMs } = options;
     const { tail, onLine } = this.#request;
     let shownUntil = this.#shownUntil.get(name);
-    const sinceMs = shownUntil === undefined ? this.#request.sinceMs : Math.floor(shownUntil);
-    const options = { tail: tail > 0 || isNew ? CATCH_UP_LINES : 0, follow, timestamps: true, signal };
-    for await (const line of read({ ...options, ...(sinceMs !== undefined && { sinceMs }) })) {
+    const sinceMs = shownUntil === undefined ? (startedAtMs ?? this.#request.sinceMs) : Math.floor(shownUntil);
+    const wanted = { tail: tail > 0 || isNew ? CATCH_UP_LINES : 0, follow, timestamps: true, signal };
+    for await (const line of read({ ...wanted, ...(sinceMs !== undefined && { sinceMs }) })) {
       if (shownUntil !== undefined && (line.atMs ?? 0) <= shownUntil) continue;
       shownUntil = undefined;
+      this.#shownUntil.set(name, line.atMs ?? 0);
       onLine(name, line);
     }
   }
@@ -70,6 +72,8 @@ export class LogMerger {
 interface FollowOptions {
   readonly signal: AbortSignal;
   readonly isNew?: boolean;
+  /** Where a source begins of which no line was shown. */
+  readonly startedAtMs?: number;
   /** False for a source that has ended. */
   readonly follow?: boolean;
 }

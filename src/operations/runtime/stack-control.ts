@@ -2,7 +2,8 @@
 import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
-import { changeComposeRunState, readComposeLogs } from './compose/control.ts';
+import { changeComposeRunState } from './compose/control.ts';
+import { readComposeLogs } from './compose/logs.ts';
 import type { LogRequest, RunStateChange, RunStateRequest } from './control-types.ts';
 import { readSwarmLogs } from './swarm/logs.ts';
 import { changeSwarmRunState } from './swarm/run-state.ts';

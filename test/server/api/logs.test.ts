@@ -54,3 +54,30 @@ it.each([
   );
   expect(lines).toEqual(expected);
 });
+
+it.each([0, 50])('are followed through a short restart and into a new container, after %i past lines', async (tail) => {
+  const { sim, server, write } = await serveLogs();
+  const stop = new AbortController();
+  const lines: string[] = [];
+  const onItem = ({ line }: { line: string }): void => void lines.push(line);
+  const call = { ...QUIET_CALL, stop: stop.signal, onItem };
+  const following = server.app.stacks.logs({ stack: 'shop', tail, follow: true }, call);
+  const pass = (ms: number) => sim.run(sim.clock.sleep(ms));
+  await pass(1_000);
+  for (const text of ['five', 'six']) {
+    sim.world.stop('shop-a-1');
+    await pass(100);
+    sim.world.start('shop-a-1');
+    write(0, text);
+    sim.world.stop('shop-a-1');
+    await pass(5_000);
+  }
+  sim.source.push({ 'stacks/shop/compose.yaml': SERVICES.replace('" }', '", environment: { A: b } }') });
+  await sim.apply();
+  const replaced = sim.world.containersOf('shop').find(({ name }) => name === 'shop-a-1')!;
+  sim.world.engine.appendLog(replaced, { stream: 'stdout', text: 'seven' });
+  await pass(5_000);
+  stop.abort();
+  await sim.run(following);
+  expect(lines).toEqual([...(tail > 0 ? ['one', 'two', 'three', 'four'] : []), 'five', 'six', 'seven']);
+});

@@ -23,7 +23,7 @@ interface Options {
   readonly service: string | undefined;
   /** While this is false, the stream is closed and the lines stay as they are. */
   readonly isFollowing: boolean;
-  /** A stream covers only the containers that run when it opens, so it is opened again when this value changes. */
+  /** The running containers. When they change, the stream is opened again, so that it shows only their lines. */
   readonly containers: string;
 }
 
@@ -73,7 +73,7 @@ export function useLogs(stack: string, { service, isFollowing, containers }: Opt
         if (stop.signal.aborted) return;
         if (!hasEnded) error ??= new Error('the connection was lost');
         flush('ended');
-        // A container that restarts keeps its ID, so only a new stream shows its next lines.
+        // A stream ends once no container runs, so only a new one shows the lines of the next start.
         timer = setTimeout(() => setReconnects((count) => count + 1), RECONNECT_MS);
       });
     return () => {

@@ -1,4 +1,4 @@
-// Stops, starts and restarts the containers of a Compose project, and reads their logs.
+// Stops, starts and restarts the containers of a Compose project.
 
 import { isAbsolute } from 'node:path';
 import { hasPreStartHooks } from '../../../core/diff/compose-hooks.ts';
@@ -12,8 +12,7 @@ import { sortByStartOrder } from '../../../core/state/start-order.ts';
 import { withQuiesced } from '../../../state/stops.ts';
 import type { OperationContext } from '../../context.ts';
 import { recordCoveredData } from '../../storage/covered-data.ts';
-import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
-import { LogMerger, type LogSource } from '../merge-logs.ts';
+import type { LifecycleAction, RunStateChange, RunStateRequest } from '../control-types.ts';
 import { createStopSettings, loadComposeHookInput } from './compose-hook-input.ts';
 import { startAtFixedAddresses } from './fixed-addresses.ts';
 import { isRunning, selectRestarted, selectService } from './select-restart.ts';
@@ -106,20 +105,4 @@ function orderContainers(
 function isAffected(action: LifecycleAction, container: ObservedContainer, completed: boolean): boolean {
   if (action === 'start') return (container.state === 'exited' || container.state === 'created') && !completed;
   return isRunning(container);
-}
-
-export async function readComposeLogs({ deps, observer }: OperationContext, request: LogRequest): Promise<boolean> {
-  const { stack, service, follow, signal } = request;
-  const index = await observer.observe('known');
-  const sources = (index.containers.get(getProjectName(stack)) ?? [])
-    .filter((container) => service === undefined || container.service === service)
-    .map(({ id, name }): LogSource => ({ name, read: (options) => deps.engine.logs(id, options) }));
-  const merger = new LogMerger(request);
-  try {
-    await merger.readPast(sources);
-    if (follow) await Promise.all(sources.map((source) => merger.follow(source, { signal })));
-  } catch (error) {
-    if (!signal.aborted) throw error;
-  }
-  return sources.length > 0;
 }
