@@ -58,7 +58,7 @@ function withKnownFailure({ waiting, failed, rollback }: SummaryFacts, step: Nex
   if (!commit) return step;
   return {
     ...step,
-    help: `${step.help}; note that git still has commit ${shortenRevision(commit.id)}, which has failed before`,
+    help: `push a fix first, because git still has commit ${shortenRevision(commit.id)}, which has failed before; to go on, ${step.help}`,
   };
 }
 
