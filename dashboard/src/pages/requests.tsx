@@ -91,7 +91,7 @@ function RequestList({ requests, omitted }: RequestReviews) {
         </Title>
         {open.length === 0 && (
           <Text size="sm" c="dimmed">
-            No request is waiting.
+            No request is waiting. One in a pull request appears here once that is merged.
           </Text>
         )}
         {open.map((request) => (

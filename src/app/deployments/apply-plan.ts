@@ -1,6 +1,7 @@
 // Executes a plan in this process.
 
 import { asFault, Fault } from '../../core/fault.ts';
+import { formatVersionId } from '../../core/state/revision.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isAncestryFault } from '../../core/status/rejection.ts';
@@ -235,7 +236,7 @@ async function rollBack(
   if (failed) return note(`${planned.name}: the rollback failed too: ${failed.message}`);
   const { fleet, revision } = rolledBack.snapshot;
   const change = await findLastChange(ctx, fleet, planned.name, revision.commit);
-  note(`${planned.name}: rolled back to ${(change?.id ?? revision.commit).slice(0, 7)}`);
+  note(`${planned.name}: rolled back to ${formatVersionId(change?.id ?? revision.commit, change?.restored)}`);
 }
 
 /**

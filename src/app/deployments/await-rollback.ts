@@ -9,6 +9,7 @@ import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { findVersionCommit } from '../../operations/reconcile/list-versions.ts';
 import { readRollback } from '../../operations/reconcile/wanted-version.ts';
 import { listChangingRuns } from '../../state/live-runs.ts';
+import { nameRestoredVersions } from '../../state/restored-revisions.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { findController } from '../system/controller-link.ts';
@@ -48,7 +49,7 @@ export async function awaitRollback(
   if (to === undefined) throw new Fault('NOT_FOUND', `stack ${stack} has no rollback to wait for`);
   const deadlineMs = deps.clock.nowMs() + timeoutMs;
   const listNewSteps = followSteps(deps, [stack]);
-  const subject = `the rollback to ${shortenRevision(findVersionCommit(deps, stack, to))}`;
+  const subject = nameRollback(deps, stack, to);
   for (let shown = ''; ; await deps.clock.sleep(POLL_MS, stop)) {
     const end = judgeRollback(ctx, stack, to, askedAtMs);
     for (const { line } of listNewSteps()) note(`${stack}: ${line}`);
@@ -64,10 +65,13 @@ export async function awaitRollback(
   }
 }
 
+const nameRollback = (deps: OperationContext['deps'], stack: string, to: string): string =>
+  nameRestoredVersions(deps.state, `the rollback to ${shortenRevision(findVersionCommit(deps, stack, to))}`);
+
 /** Returns null while the rollback is under way. */
 function judgeRollback({ deps }: OperationContext, stack: string, to: string, askedAtMs: number): RollbackEnd | null {
   const { store, state } = deps;
-  const subject = `the rollback to ${shortenRevision(findVersionCommit(deps, stack, to))}`;
+  const subject = nameRollback(deps, stack, to);
   const [latest] = listChangingRuns(store, { stack, limit: 1 });
   const run = store.runs({ stack, operations: ['rollback', 'deploy', 'heal'] }).find(({ revision }) => revision === to);
   if (run?.outcome === 'running') return null;

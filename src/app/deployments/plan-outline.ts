@@ -5,7 +5,7 @@ import type { Fault } from '../../core/fault.ts';
 import type { StackReview } from '../../core/plan/review.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Hold } from '../../core/state/applied.ts';
-import type { Revision } from '../../core/state/revision.ts';
+import type { RestoredVersion, Revision } from '../../core/state/revision.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 
 export interface EvaluatedOutline {
@@ -95,6 +95,8 @@ export interface PlannedRollback {
   readonly hasFix: boolean;
   /** The commit that made the version at `to`, if it is older. */
   readonly commitId?: string;
+  /** Set if `to` is the revision of a restore, which git does not have. */
+  readonly restored?: RestoredVersion;
 }
 
 /** The stacks that a plan reports on one by one. */

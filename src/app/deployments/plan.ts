@@ -31,6 +31,7 @@ import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findLastChange, summarizeCommit } from '../../operations/source/last-change.ts';
 import { listInventory, listUndeclared } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
+import { findRestoredVersion } from '../../state/restored-revisions.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
@@ -180,7 +181,15 @@ async function describeRollbacks(
     const waiting = { id: change?.id ?? commit, subject: change?.subject ?? '' };
     const to = snapshot.revision.commit;
     const commitId = findVersionCommit(ctx.deps, name, to);
-    rollbacks[name] = { to, ...(commitId !== to && { commitId }), waiting, isHeld, hasFix };
+    const restored = findRestoredVersion(ctx.deps.state, commitId);
+    rollbacks[name] = {
+      to,
+      ...(commitId !== to && { commitId }),
+      ...(restored && { restored }),
+      waiting,
+      isHeld,
+      hasFix,
+    };
   }
   return Object.keys(rollbacks).length > 0 ? { rollbacks } : {};
 }

@@ -36,7 +36,7 @@ import { listCurrentSteps } from '../../state/current-steps.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listRehearsals } from '../../state/rehearsal-results.ts';
-import { findRestoredVersion } from '../../state/restored-revisions.ts';
+import { findRestoredVersion, nameRestoredVersions } from '../../state/restored-revisions.ts';
 import { isQuiescedByBackup } from '../../state/stops.ts';
 import { listUndoneWrites } from '../../state/undone-writes.ts';
 import { requireNode } from '../nodes/node-fault.ts';
@@ -296,7 +296,7 @@ function withUnfinishedUpdate(
   if (!attempt?.changedBy || findCondition(conditions, 'Ready')?.status !== 'True') return conditions;
   return withDeployInProgress(
     conditions,
-    `the deploy of revision ${shortenRevision(attempt.revision)} has not finished`,
+    nameRestoredVersions(deps.state, `the deploy of revision ${shortenRevision(attempt.revision)} has not finished`),
     attempt.startedAtMs,
   );
 }

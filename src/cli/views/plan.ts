@@ -19,7 +19,7 @@ import { plural } from '../../core/plural.ts';
 import { hasErrors, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import { formatNameList } from '../../core/spec/suggest.ts';
 import type { Hold } from '../../core/state/applied.ts';
-import { formatRevision } from '../../core/state/revision.ts';
+import { formatRevision, formatVersionId } from '../../core/state/revision.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
@@ -161,7 +161,7 @@ export function describePlannedRollback(stack: string, rollback: PlannedRollback
   const { to, commitId = to, waiting, isHeld, hasFix } = rollback;
   const commit = `commit ${shortenRevision(waiting.id)}${waiting.subject && ` (${oneLine(waiting.subject)})`}`;
   const resume = `\`windlass resume ${stack}\``;
-  const state = `rolled back to ${shortenRevision(commitId)}`;
+  const state = `rolled back to ${formatVersionId(commitId, rollback.restored)}`;
   if (hasFix) return [state, `${commit} changes the stack, but the rollback's hold keeps it out until ${resume}`];
   return [state, `${commit} waits ${isHeld ? 'until' : 'for a fix in git, or until'} ${resume}`];
 }

@@ -26,6 +26,10 @@ export interface RestoredVersion {
 export const formatRestored = ({ archive, commit }: RestoredVersion): string =>
   `archive ${archive.slice(0, 12)}${commit ? ` (commit ${commit.slice(0, 7)})` : ''}`;
 
+/** Git does not have the ID of a restored version, so its archive is named instead. */
+export const formatVersionId = (id: string, restored: RestoredVersion | null | undefined, digits = 7): string =>
+  restored ? formatRestored(restored) : id.slice(0, digits);
+
 /** Names a commit for people. The subject and author are one line each, and must be shown as text. */
 export interface CommitSummary {
   readonly id: string;

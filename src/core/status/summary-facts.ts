@@ -54,6 +54,8 @@ export interface StandingRollback {
   readonly to: string;
   /** The commit that made the version at `to`, if it is older. */
   readonly commitId?: string;
+  /** Set if `to` is the revision of a restore, which git does not have. */
+  readonly restored?: RestoredVersion;
   /** Whether the rollback lasts until the stack is resumed, whatever is committed. */
   readonly isHeld: boolean;
   /** Whether the rollback has been deployed. */

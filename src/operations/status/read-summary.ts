@@ -198,11 +198,13 @@ function readStandingRollback(deps: Dependencies, stack: string): StandingRollba
   const isDone = deps.store.applied(stack)?.revision === to && attempt?.operation !== 'rollback' && !isUnfinished;
   const requester = getRequester(rollback);
   const commitId = findVersionCommit(deps, stack, to);
+  const restored = findRestoredVersion(deps.state, commitId);
   const text = `${isDone ? 'rolled' : 'to be rolled'} back to ${shortenRevision(commitId)}: ${reason}`;
   const hold = isHeld ? '; no commit ends this rollback' : '';
   return {
     to,
     ...(commitId !== to && { commitId }),
+    ...(restored && { restored }),
     isHeld,
     isDone,
     message: nameRestoredVersions(deps.state, `${text}${requester ? ` by ${requester}` : ''}${hold}`),

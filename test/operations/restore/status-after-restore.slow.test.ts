@@ -82,3 +82,20 @@ it('names a commit of git, and its time, for a version that git has taken over f
   await windlass(sim, ['rollback', 'shop', '--yes']);
   expect((await sim.run(readSummary(world.ctx, 'shop'))).holds[0]?.rollback?.commitId).toBe(made);
 });
+
+it('names the archive, and no commit that git lacks, in a rollback to a restored version', async () => {
+  const { world, archive } = await deployShop();
+  const { sim } = world;
+  await run(world, await planned(world, { archive }));
+  const { revision } = sim.deps.store.applied('shop')!;
+  await windlass(sim, ['resume', 'shop']);
+  sim.source.push(declareShop('sleep 88888'));
+  await sim.apply();
+  for (const command of ['rollback shop --yes', 'plan shop', 'get shop', 'get', 'history shop', 'events shop']) {
+    const { out, err } = await windlass(sim, command.split(' '));
+    expect(out + err, command).toContain(archive.slice(0, 12));
+    expect(out + err, command).not.toContain(revision.slice(0, 7));
+  }
+  const { holds } = await sim.run(readSummary(world.ctx, 'shop'));
+  expect(holds[0]?.rollback).toMatchObject({ to: revision, restored: { archive } });
+});

@@ -196,6 +196,10 @@ function RestorePanel({ archive }: { readonly archive: string }) {
               Run this in your clone of the repository. It shows what would be lost and signs a request
               {offer.approves && ' with your own approval'}, which runs once it has its approvals.
             </Text>
+            <Text size="sm">
+              The restore also brings back the archived version. To restore only some volumes or folders, and keep the
+              deployed version, add <code>--only NAME</code>.
+            </Text>
             <TextInput
               label="Reason"
               placeholder="What happened?"

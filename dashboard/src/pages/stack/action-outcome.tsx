@@ -6,6 +6,7 @@ import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { ResumeResult } from '../../../../src/app/stacks/holds.ts';
 import { plural } from '../../../../src/core/plural.ts';
+import { formatRestored } from '../../../../src/core/state/revision.ts';
 import { nameActivity } from '../../../../src/core/status/activity.ts';
 import { describeNextDeploy } from '../../../../src/core/status/describe-resume.ts';
 import type { BackupResult } from '../../../../src/state/records/backup.ts';
@@ -38,13 +39,14 @@ function nameResume({ lifted, endsRollback, remains, deploys }: ResumeResult, st
 function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance | undefined {
   const rollback = status?.summary.holds.find((hold) => hold.rollback?.to === to)?.rollback;
   if (!status || !rollback) return undefined;
-  const commit = `commit ${(rollback.commitId ?? to).slice(0, 7)}`;
-  if (rollback.isDone) return succeed(`Rolled back to ${commit}`);
+  const { restored, commitId = to } = rollback;
+  const version = restored ? formatRestored(restored) : `commit ${commitId.slice(0, 7)}`;
+  if (rollback.isDone) return succeed(`Rolled back to ${version}`);
   if (status.summary.problem?.reason === 'RollbackFailed')
-    return { label: `The rollback to ${commit} failed`, tone: 'bad' };
+    return { label: `The rollback to ${version} failed`, tone: 'bad' };
   return status.attempt?.revision === to
-    ? { label: `Rolling back to ${commit}`, tone: 'busy' }
-    : { label: `Rollback to ${commit} requested`, tone: 'neutral' };
+    ? { label: `Rolling back to ${version}`, tone: 'busy' }
+    : { label: `Rollback to ${version} requested`, tone: 'neutral' };
 }
 
 interface Props {

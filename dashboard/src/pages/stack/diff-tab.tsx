@@ -15,7 +15,7 @@ import { Panel } from '../../components/page.tsx';
 import { QueryView } from '../../components/states.tsx';
 import { ChangeList, Changes, DueHooks, FileChanges } from './changes.tsx';
 import { FailingChangePanel } from './failing-change.tsx';
-import { CommitId } from './parts.tsx';
+import { Version } from './parts.tsx';
 import type { TabProps } from './queries.ts';
 
 function WaitingDiff({ stack }: { readonly stack: string }) {
@@ -55,7 +55,7 @@ function PendingDiff({ stack }: { readonly stack: string }) {
             <Group justify="space-between" gap="xs">
               <Text size="sm" c="dimmed">
                 What is running, compared with {target ? "the rollback's target, " : "git's newest "}
-                <CommitId id={target ?? result.revision} />
+                <Version id={target ?? result.revision} restored={compared?.rollback?.restored} />
               </Text>
               <Button size="xs" variant="default" loading={plan.isFetching} onClick={() => plan.refetch()}>
                 Compare again

@@ -5,6 +5,7 @@ import type { RollbackPlan } from '../../../app/deployments/rollback-plan.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import type { Fault } from '../../../core/fault.ts';
 import { formatStackDiff } from '../../../core/plan/format.ts';
+import { formatVersionId } from '../../../core/state/revision.ts';
 import { describeUndeployedPush } from '../../../core/status/describe-rollback.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, durationFlag, textFlag } from '../../command.ts';
@@ -60,8 +61,10 @@ export const command: Command = {
         onPreview(shown) {
           plan = shown;
           const { from, toChange: to, diff, hooks } = shown;
-          io.log(`from    ${from.id.slice(0, 12)}  ${oneLine(from.subject)}${describeUnfinished(shown)}`);
-          io.log(`back to ${to.id.slice(0, 12)}  ${oneLine(to.subject)}`);
+          io.log(
+            `from    ${formatVersionId(from.id, from.restored, 12)}  ${oneLine(from.subject)}${describeUnfinished(shown)}`,
+          );
+          io.log(`back to ${formatVersionId(to.id, to.restored, 12)}  ${oneLine(to.subject)}`);
           const painter = io.stderrPainter;
           const changes = shown.keepsContainers ? [`${stack}: only its jobs or hooks change`] : formatStackDiff(diff);
           io.log([...paintDiff(painter, changes), ...formatPhases(painter, hooks)].join('\n'));
@@ -75,7 +78,7 @@ export const command: Command = {
     );
     if (json) io.json(result);
     // The revision that was deployed may be about another stack, so people are told the commit that changed this one.
-    const commit = plan?.toChange.id ?? result.to;
+    const version = formatVersionId(plan?.toChange.id ?? result.to, plan?.toChange.restored, 12);
     const imageHint = plan?.replacesImages ? '; the images that it left are skipped until that resume' : '';
     const end = flags['hold'] === true || plan?.staysHeld ? 'only' : 'after its next change in git, or';
     const resumeHint = `it follows git again ${end} after \`windlass resume ${stack}\`${imageHint}`;
@@ -83,12 +86,12 @@ export const command: Command = {
     for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
     const [first] = failures.values();
     if (first) {
-      io.log(`the rollback of ${stack} to ${commit.slice(0, 12)} failed`);
+      io.log(`the rollback of ${stack} to ${version} failed`);
       return toExitCode(first);
     }
     const hold = details === null ? plan?.hold : details.hold;
     if (hold) {
-      io.log(`${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``);
+      io.log(`${stack} is ${hold.kind}; it rolls back to ${version} after \`windlass resume\``);
       return EXIT.done;
     }
     const awaitEnd = async (): Promise<RollbackEnd> => {
@@ -102,9 +105,8 @@ export const command: Command = {
       io.log(`${stack}: ${oneLine(ended.message)}; run \`windlass get ${stack}\` for its state`);
       return EXIT.failed;
     }
-    if (ended.outcome === 'queued')
-      io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
-    else io.log(`${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`);
+    if (ended.outcome === 'queued') io.log(`the controller is rolling ${stack} back to ${version}; ${resumeHint}`);
+    else io.log(`${stack} is back at ${version}; ${resumeHint}`);
     return EXIT.done;
   },
 };
