@@ -30,6 +30,8 @@ it('gives a row the trigger and the time of its newest attempt, and the changes 
 it('has plain words for every reason, and names the most telling trigger', () => {
   for (const reason of REASONS) expect(formatReason(reason)).not.toMatch(/[a-z][A-Z]/);
   expect(formatTrigger('api:ci, engine, rollback')).toBe('after a failed deploy');
+  expect(formatTrigger('schedule', true, 'deploy')).toBe('at a routine check');
+  expect(formatTrigger('schedule', true, 'backup')).toBe('on schedule');
   expect(formatTrigger('nudge, api:anna@example.org')).toBe('requested by anna@example.org');
 });
 

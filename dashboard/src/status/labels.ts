@@ -31,7 +31,9 @@ const TRIGGERS: readonly (readonly [RegExp, string])[] = [
  * Says what started a run. Of several triggers, the one that comes first in `TRIGGERS` explains it best. A push only
  * woke the controller for a run that no commit has caused.
  */
-export function formatTrigger(trigger: string, isByCommit = true): string {
+export function formatTrigger(trigger: string, isByCommit = true, operation = 'job'): string {
+  // A deploy has no schedule of its own, so that trigger is a timer of the controller.
+  if (trigger === 'schedule' && !['backup', 'drill', 'job'].includes(operation)) return 'at a routine check';
   if (!isByCommit && /^(?:(?:webhook|push|poll|new revision)(?:, |$))+$/.test(trigger)) return 'after a fetch';
   for (const [pattern, label] of TRIGGERS) {
     const match = trigger.split(', ').find((part) => pattern.test(part));

@@ -123,7 +123,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
           )}
           <span className="dimmed grow" title={trigger}>
             {runsHooksOnCopy(run) && 'on a copy, '}
-            {formatTrigger(trigger, mayBeByCommit(causes))}
+            {formatTrigger(trigger, mayBeByCommit(causes), run.operation)}
           </span>
           <span className="dimmed">
             started <RelativeTime ms={startedAtMs} />
@@ -181,7 +181,7 @@ function Run({ attempts, isCutOff, onRollBack }: RunProps) {
               {attempts.map((attempt) => (
                 <li key={attempt.id}>
                   <RelativeTime ms={attempt.startedAtMs} />,{' '}
-                  {formatTrigger(attempt.trigger, mayBeByCommit(attempt.causes))}
+                  {formatTrigger(attempt.trigger, mayBeByCommit(attempt.causes), run.operation)}
                   {attempt.message !== message && <Message text={`: ${formatMessage(attempt.message)}`} />}
                 </li>
               ))}
