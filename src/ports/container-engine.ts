@@ -187,7 +187,7 @@ export interface ContainerEngine {
    */
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
   /** Returns the ID of the local image that has this name now, or null. */
-  findImageId(image: string, signal: AbortSignal): Promise<string | null>;
+  findImageId(image: string, signal?: AbortSignal): Promise<string | null>;
   /** Returns the paths that a local image declares with `VOLUME`. */
   listImageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Returns what a container of a local image has, unless it sets its own. */

@@ -10,7 +10,7 @@ import { containerPath } from './state-reader.ts';
 
 const toInspectPath = (image: string): string => `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
 
-export async function findImageId(client: ApiClient, image: string, signal: AbortSignal): Promise<string | null> {
+export async function findImageId(client: ApiClient, image: string, signal?: AbortSignal): Promise<string | null> {
   const found = await client.json<{ Id?: string }>({
     method: 'GET',
     path: toInspectPath(image),

@@ -36,7 +36,7 @@ function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
 }
 
 /** Asks for each tag, because the engine takes longer to list its images the more it has. */
-async function areTagsInPlace(pins: ImagePins, engine: ContainerEngine, signal: AbortSignal): Promise<boolean> {
+async function areTagsInPlace(pins: ImagePins, engine: ContainerEngine, signal?: AbortSignal): Promise<boolean> {
   const byReference = [...Map.groupBy(Object.values(pins), ({ reference }) => reference)];
   const answers = byReference.map(async ([reference, group]) => {
     const current = await engine.findImageId(reference, signal);
