@@ -21,17 +21,18 @@ afterAll(async () => {
 });
 
 /** With start-first, the old task counts against its node, so Swarm would always choose the other one. */
-function push(version: number, constraints: readonly string[] = []): void {
+function push(version: number, constraints: readonly string[] = [], command = 'sleep 1d'): void {
   const db = {
     image: IMAGE,
-    command: 'sleep 1d',
+    command,
     user: '0',
     init: true,
     environment: { VERSION: String(version) },
     volumes: ['data:/data'],
     deploy: {
       endpoint_mode: 'dnsrr',
-      update_config: { monitor: '1s', order: 'start-first' },
+      update_config: { monitor: '5s', order: 'start-first', failure_action: 'rollback' },
+      rollback_config: { monitor: '1s', order: 'start-first' },
       placement: { constraints },
     },
   };
@@ -77,4 +78,26 @@ it('is restarted, healed and rolled back on its node, and its update waits for a
 
   await run('rollback', ID, '--yes');
   await expectData(1);
+});
+
+it('stays on its node when Swarm rolls back the update that brought its constraint', async () => {
+  await run('resume', ID);
+  push(3);
+  await run('reconcile', ID, '--without-data');
+  await expectData(3);
+  const [task] = await swarm.waitForTasks(SERVICE, 1);
+
+  const constraint = `node.hostname == ${task?.node}`;
+  push(4, [constraint], "sh -c 'sleep 2; exit 1'");
+  const failed = await fleet.windlass('apply', '--yes');
+  expect(failed.out + failed.err).toContain('UPDATE_ROLLED_BACK');
+  const format = '{{.Spec.TaskTemplate.Placement.Constraints}}';
+  expect(await swarm.manager.docker('service', 'inspect', '--format', format, SERVICE)).toContain(constraint);
+  const [replacement] = await swarm.waitForTasks(SERVICE, 1);
+  expect(replacement).not.toEqual(task);
+  expect(replacement?.node).toBe(task?.node);
+
+  push(3);
+  await run('apply', '--yes');
+  await expectData(3);
 });

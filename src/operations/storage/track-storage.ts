@@ -5,6 +5,7 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { hasField } from '../../core/state/service-fields.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import type { Health } from '../../core/status/health.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
 import { contains, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import { withEmptyVolume } from '../../core/storage/moved-data.ts';
@@ -20,6 +21,8 @@ import {
 import type { DataFinding } from '../../core/storage/review.ts';
 import { isSameMount, listObservedUses, listOtherUses, mergeUses } from '../../core/storage/stack-uses.ts';
 import type { Use } from '../../core/storage/uses.ts';
+import { assessSwarmHealth } from '../../core/swarm/health.ts';
+import { requireSwarm } from '../../core/swarm/require-swarm.ts';
 import { classifyVolume, listVolumeMounts } from '../../core/swarm/volume-placement.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { listUndoneWrites, releaseUndoneWrites, toUndoneNotice } from '../../state/undone-writes.ts';
@@ -125,13 +128,21 @@ export async function reviewRunningStack(
 
 /** While containers or tasks come and go, a mount that is missing from one observation means nothing. */
 function showsAllMounts({ diff, health, applied, attempt, index, resolved: { desired } }: EvaluatedStack): boolean {
-  if (diff.changes.length > 0 || (attempt ? attempt.digest !== desired.digest : applied === null)) return false;
+  // A service that Swarm has rolled back differs from git for good, and its new task may be on another node.
+  const rolledBack = listRolledBack(health);
+  if (diff.changes.some(({ service }) => !rolledBack.includes(service))) return false;
+  if (attempt ? attempt.digest !== desired.digest : applied === null) return false;
+  if (rolledBack.length > 0)
+    return assessSwarmHealth({ desired, applied, index }, requireSwarm(index.observed)).state === 'healthy';
   if (desired.swarm) return health.state === 'healthy';
   return (
     listProjectContainers(index, desired.project).every(({ detail }) => detail !== null) ||
     !desired.services.some((service) => hasField(service, /\.volume\.subpath$/))
   );
 }
+
+const listRolledBack = ({ problems }: Health): readonly string[] =>
+  problems.flatMap(({ code, service }) => (code === 'UPDATE_ROLLED_BACK' ? service : []));
 
 const isIdle = ({ index, resolved: { desired } }: EvaluatedStack, service: string): boolean =>
   desired.services.some(({ name }) => name === service) &&
@@ -208,10 +219,15 @@ export function storeStorageUpdate(deps: Dependencies, evaluated: EvaluatedStack
 }
 
 /** Throws DATA_LEFT_BEHIND if the containers of a deploy lack data that its plan kept. */
-export function confirmStorage(deps: Dependencies, evaluated: EvaluatedStack): void {
+export function confirmStorage(deps: Dependencies, evaluated: EvaluatedStack, note?: (line: string) => void): void {
   const { name } = evaluated;
   const lost = storeStorageUpdate(deps, evaluated).filter(({ isUnplanned }) => isUnplanned);
   if (lost.length === 0) return;
+  // Swarm's rollback fails the deploy with its own code, which keeps the update from being sent again.
+  if (listRolledBack(evaluated.health).length > 0) {
+    for (const { message } of lost) note?.(message);
+    return;
+  }
   const cure = `bring the data back, or run \`${formatAcknowledge(name)}\``;
   throw new Fault(
     'DATA_LEFT_BEHIND',

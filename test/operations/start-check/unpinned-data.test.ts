@@ -1,6 +1,6 @@
 // Windlass never makes Swarm start a service on another node than that of its local volume.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Fault } from '../../../src/core/fault.ts';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SwarmDataWorld } from '../../sim/swarm-data-world.ts';
@@ -27,6 +27,7 @@ afterEach(() => world.dispose());
 const run = (line: string) => windlass(world.sim, line.split(' '));
 const listPins = (): readonly string[] => listConstraints(world.swarm.service('shop_db').Spec);
 const listTaskIds = (): readonly string[] => world.swarm.liveTasks('shop_db').map(({ ID }) => ID);
+const listLeftBehind = async (): Promise<unknown> => JSON.parse((await run('get -o json')).out)[0].leftBehind ?? [];
 
 function push({ db, web, volume = {}, settings = '' }: Shop = {}): void {
   const services = {
@@ -147,6 +148,54 @@ describe('an update of a running service', () => {
     setAvailability('w2', 'drain');
     await deploy({ db: UPDATE });
     expectKept();
+  });
+});
+
+describe('an update that Swarm rolls back', () => {
+  const ROLLBACK = { update_config: { failure_action: 'rollback' } };
+  const CRASHING = { command: ['false'], deploy: { ...PINNED, ...ROLLBACK } };
+
+  it('stays on its node if the same commit adds the constraint', async () => {
+    await install({ db: { deploy: { ...FREE, ...ROLLBACK } } });
+    push({ db: CRASHING });
+    const { out, err } = await run('apply --yes');
+    expect(out + err).toContain('UPDATE_ROLLED_BACK');
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+    expect(await listLeftBehind()).toEqual([]);
+    const tasks = listTaskIds();
+    await deploy({ db: { deploy: { ...FREE, ...ROLLBACK } } });
+    expect(listTaskIds()).toEqual(tasks);
+    expectKept();
+  });
+
+  it('stays on its node if the deploy was interrupted after it sent the constraint', async () => {
+    await install();
+    const tasks = listTaskIds();
+    const { swarm } = world.sim.deps;
+    const update = swarm.updateService.bind(swarm);
+    const spy = vi.spyOn(swarm, 'updateService');
+    spy.mockImplementationOnce(update).mockRejectedValue(new Fault('ENGINE_UNREACHABLE', 'the manager is gone'));
+    push({ db: CRASHING });
+    expect((await run('apply --yes')).code).not.toBe(0);
+    expect(listPins()).toEqual(PINNED.placement.constraints);
+    expect(listTaskIds()).toEqual(tasks);
+    spy.mockRestore();
+    const { out, err } = await run('apply --yes');
+    expect(out + err).toContain('UPDATE_ROLLED_BACK');
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+  });
+
+  it('names the data that it has left behind, until that is acknowledged', async () => {
+    const settings = 'onDataLeft: warn';
+    await install({ settings });
+    push({ settings, db: { ...CRASHING, deploy: { ...FREE, ...ROLLBACK } } });
+    const { out, err } = await run('apply --yes');
+    expect(out + err).toContain('volume shop_db');
+    expect(out + err).toContain('UPDATE_ROLLED_BACK');
+    expect(world.listHosts('shop_db')).toEqual(['w2']);
+    expect(await listLeftBehind()).toMatchObject([{ location: { name: 'shop_db', swarmNode: 'w1' } }]);
+    await run('stack acknowledge shop');
+    expect(await listLeftBehind()).toEqual([]);
   });
 });
 

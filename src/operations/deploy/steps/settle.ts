@@ -115,7 +115,7 @@ function createSampler(
       if (run.controller?.superseded.get(planned.name)?.aborted) throw createSupersededFault();
       const evaluated = isCurrent ? planned : await refreshHealth(run, ctx, planned.name);
       isCurrent = false;
-      confirmStorage(run.deps, evaluated);
+      confirmStorage(run.deps, evaluated, ctx.note);
       if (await runtime.continueRollout?.(evaluated, ctx)) continue;
       const health = ignoreServices(assessHealth(evaluated), brokenServices);
       const unready = health.problems.map(({ service }) => service);

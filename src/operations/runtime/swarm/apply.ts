@@ -7,6 +7,7 @@ import { formatActivity } from '../../../core/plan/format.ts';
 import type { ImagePin } from '../../../core/state/image-pin.ts';
 import { fitToApi } from '../../../core/swarm/api-fields.ts';
 import { isPredefinedNetwork, withNetworkNames } from '../../../core/swarm/compare-specs.ts';
+import { findPinnedNode, listConstraints } from '../../../core/swarm/constraints.ts';
 import type { DesiredSwarm } from '../../../core/swarm/desired.ts';
 import { formatMissingNetwork } from '../../../core/swarm/diff-networks.ts';
 import { keepEqualConfigs, withFileIds } from '../../../core/swarm/files.ts';
@@ -24,6 +25,8 @@ import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swa
 import { getPlatforms, type Platform, withPlatforms } from '../../../core/swarm/platforms.ts';
 import { listReplicas } from '../../../core/swarm/replicas.ts';
 import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
+import { listLiveTasks } from '../../../core/swarm/stack-objects.ts';
+import { withConstraints } from '../../../core/swarm/stopped.ts';
 import { attempts } from '../../../state/attempts.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isAttemptOf } from '../../images/stack-images.ts';
@@ -114,6 +117,9 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
     }
     beginChange(change);
     if (change.cause === 'update-paused') attempts(deps.store, stack.name).countContinuation(change.service);
+    // Swarm rolls a failed update back to the spec before it, which must keep the service with its data too.
+    if (pinsInPlace(spec, live, observed) && !hasSameTasks(spec, live.Spec, observed))
+      await updateService(swarm, live, ({ Spec }) => withConstraints(Spec, listConstraints(spec)), signal);
     if (mustStopForPorts(spec, live.Spec)) await changeIngressPorts(deps, stack.name, live, spec, ctx);
     const edit = (service: SwarmService): ServiceSpec => {
       recordSentUpdate(deps, stack, change.service, service);
@@ -126,6 +132,19 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
     await swarm.createService(spec, signal);
   }
   if (pauseFault) throw pauseFault;
+}
+
+/**
+ * Whether the spec newly ties a service with mounts to the node on which it runs. Those constraints alone replace no
+ * task, so a deploy that is interrupted after sending them leaves only the rest of the update to do.
+ */
+function pinsInPlace(spec: ServiceSpec, live: SwarmService, observed: ObservedSwarm): boolean {
+  const { Mode, TaskTemplate } = live.Spec;
+  if (!Mode?.Replicated || !TaskTemplate.ContainerSpec.Mounts?.length) return false;
+  if (findPinnedNode(observed.nodes, listConstraints(live.Spec))) return false;
+  const node = findPinnedNode(observed.nodes, listConstraints(spec));
+  const tasks = listLiveTasks(observed, live);
+  return node !== null && tasks.length > 0 && tasks.every(({ NodeID }) => NodeID === node.ID);
 }
 
 /**
