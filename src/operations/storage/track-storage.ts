@@ -7,6 +7,7 @@ import { hasField } from '../../core/state/service-fields.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Health } from '../../core/status/health.ts';
 import { compareStorage } from '../../core/storage/compare-storage.ts';
+import { isExpendable } from '../../core/storage/expendable.ts';
 import { contains, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import { withEmptyVolume } from '../../core/storage/moved-data.ts';
 import {
@@ -154,14 +155,14 @@ function recallNode(use: Use, recorded: readonly Use[]): readonly Use[] {
   return known.length > 0 ? known : [use];
 }
 
-/** Whether the service has certainly started on other storage, although no deploy planned that. */
+/** Whether the service has certainly started on other storage, although no deploy planned that. A cache may move. */
 function isUnplanned(
   { stack, resolved: { desired } }: EvaluatedStack,
   { use, contents }: DataFinding,
   uses: readonly Use[],
   record: StorageRecord,
 ): boolean {
-  if (stack.onDataLeft === 'allow' || (use as RecordedUse).isLeaving) return false;
+  if (stack.onDataLeft === 'allow' || (use as RecordedUse).isLeaving || isExpendable(desired, use)) return false;
   const hasNewStorage = uses.some(
     (other) =>
       other.service === use.service &&

@@ -211,6 +211,18 @@ it.each<[string, Shop]>([
   expect(listTaskIds()).toEqual(tasks);
 });
 
+it('lets an update and a rollback move a service away from its cache', async () => {
+  const db = { volumes: ['cache:/cache'] };
+  await install({ db });
+  world.fill('w1', 'shop_cache', 'pages');
+  await deploy({ db: { ...db, ...UPDATE } });
+  expect(world.listHosts('shop_db')).toEqual(['w2']);
+  world.fill('w2', 'shop_cache', 'pages');
+  world.swarm.nodes.reverse();
+  expect(await run('rollback shop --yes')).toMatchObject({ code: 0 });
+  expect(world.listHosts('shop_db')).toEqual(['w1']);
+});
+
 it('is named by `doctor` until it has a constraint', async () => {
   const countWarnings = async (): Promise<number> =>
     JSON.parse((await run('doctor -o json')).out).filter(({ check }: { check: string }) => check === 'placement')
