@@ -223,6 +223,17 @@ it('lets an update and a rollback move a service away from its cache', async () 
   expect(world.listHosts('shop_db')).toEqual(['w1']);
 });
 
+it.each<[string, Shop, string]>([
+  ['only a cache', { db: { volumes: ['cache:/cache'] } }, 'w2'],
+  ['`onDataLeft: allow`', { settings: 'onDataLeft: allow' }, 'w2'],
+  ['a cache beside its data', { db: { volumes: ['cache:/cache', 'db:/data'] } }, 'w1'],
+])('judges the restart on a paused node of a service with %s', async (_name, shop, host) => {
+  await install(shop);
+  setAvailability('w1', 'pause');
+  expect((await run('stack restart shop')).code).toBe(host === 'w1' ? 1 : 0);
+  expect(world.listHosts('shop_db')).toEqual([host]);
+});
+
 it('is named by `doctor` until it has a constraint', async () => {
   const countWarnings = async (): Promise<number> =>
     JSON.parse((await run('doctor -o json')).out).filter(({ check }: { check: string }) => check === 'placement')

@@ -1,6 +1,8 @@
 // Stops, starts and restarts the services of a Swarm stack, and waits for their tasks to follow.
 import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
+import { isExpendable } from '../../../core/storage/expendable.ts';
+import { listDefinedUses } from '../../../core/storage/stack-uses.ts';
 import type { ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
 import { getNamespace, getTaskName, listActiveTasks, listServices } from '../../../core/swarm/service-report.ts';
 import { getServiceKey } from '../../../core/swarm/stack-objects.ts';
@@ -25,7 +27,7 @@ const isJob = ({ Spec }: SwarmService): boolean => Boolean(Spec.Mode?.Replicated
 
 /** Jobs and completed one-shot services are left alone, because Swarm would run them again. */
 export async function changeSwarmRunState(ctx: OperationContext, request: RunStateRequest): Promise<RunStateChange> {
-  const { store } = ctx.deps;
+  const { store, state } = ctx.deps;
   const swarm = returnServicesToNode(ctx.deps);
   const { stack, action, service: only, signal } = request;
   const before = await ctx.observer.observeSwarm();
@@ -34,13 +36,15 @@ export async function changeSwarmRunState(ctx: OperationContext, request: RunSta
   );
   if (services.length === 0)
     throw new Fault('NOT_FOUND', `stack ${stack} has no ${only === undefined ? 'services' : `service ${only}`}`);
-  const roles = store.applied(stack)?.roles ?? {};
+  const { roles = {}, desired } = store.applied(stack) ?? {};
   const edit = EDITS[action];
   const isOneShot = (service: SwarmService): boolean =>
     isJob(service) || roles[getServiceKey(service, getNamespace(service))] === 'completed';
   const affected = services.filter((service) => !isOneShot(service) && edit(service.Spec) !== null);
-  if (action !== 'stop')
-    for (const service of affected) assertCanReturn(before, service, edit(service.Spec) ?? service.Spec);
+  if (action !== 'stop' && !state.stack.storage.get(stack)?.allowsDeletion) {
+    const expendable = desired ? listDefinedUses(desired).filter((use) => isExpendable(desired, use)) : [];
+    for (const service of affected) assertCanReturn(before, service, edit(service.Spec) ?? service.Spec, expendable);
+  }
   await request.beforeChange(affected.map((service) => getServiceKey(service, getNamespace(service))));
   let after = before;
   for (const service of affected) {

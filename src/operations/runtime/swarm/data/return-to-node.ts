@@ -2,10 +2,12 @@
 // nothing else remembers that node, and on any other the service would start with empty volumes. A restart keeps a
 // service on its node for the same reason.
 import { Fault } from '../../../../core/fault.ts';
+import type { Use } from '../../../../core/storage/uses.ts';
 import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from '../../../../core/swarm/constraints.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmNode, SwarmService } from '../../../../core/swarm/objects.ts';
+import { getNamespace } from '../../../../core/swarm/service-report.ts';
 import { DATA_NODE_LABEL, getReplicas } from '../../../../core/swarm/spec-fields.ts';
-import { listLiveTasks } from '../../../../core/swarm/stack-objects.ts';
+import { getServiceKey, listLiveTasks } from '../../../../core/swarm/stack-objects.ts';
 import { getDataNodeId, withDataNode } from '../../../../core/swarm/stopped.ts';
 import { classifyVolume, isSchedulable, listVolumeMounts } from '../../../../core/swarm/volume-placement.ts';
 import type { Swarm } from '../../../../ports/swarm.ts';
@@ -13,8 +15,8 @@ import type { Dependencies } from '../../../dependencies.ts';
 import { countRestarts } from '../wait-for-tasks.ts';
 import { keepServicesOnNode, overrideSwarm } from './keep-on-node.ts';
 
-const findLocalMount = (spec: ServiceSpec) =>
-  listVolumeMounts(spec.TaskTemplate).find((mount) => classifyVolume(mount) === 'local');
+const listLocalMounts = (spec: ServiceSpec): ReturnType<typeof listVolumeMounts> =>
+  listVolumeMounts(spec.TaskTemplate).filter((mount) => classifyVolume(mount) === 'local');
 
 function findCurrentNodeId(swarm: ObservedSwarm, service: SwarmService): string | undefined {
   if (service.Spec.Mode?.Replicated?.Replicas === 0) return getDataNodeId(service.Spec);
@@ -34,10 +36,17 @@ function findDataNode(swarm: ObservedSwarm, service: SwarmService, started: Serv
   return listEligibleNodes(swarm.nodes, constraints).find(({ ID }) => ID === id) ?? null;
 }
 
-/** Throws VOLUME_AMBIGUOUS if the service would start without its data. */
-export function assertCanReturn(swarm: ObservedSwarm, service: SwarmService, started: ServiceSpec): void {
+/** Throws VOLUME_AMBIGUOUS if the service would start without its data. It can do without the `expendable` mounts. */
+export function assertCanReturn(
+  swarm: ObservedSwarm,
+  service: SwarmService,
+  started: ServiceSpec,
+  expendable: readonly Use[],
+): void {
+  const key = getServiceKey(service, getNamespace(service));
+  const targets = expendable.filter((use) => use.service === key).map(({ target }) => target);
   const node = findDataNode(swarm, service, started);
-  const volume = findLocalMount(started)?.Source;
+  const volume = listLocalMounts(started).find(({ Target }) => !targets.includes(Target))?.Source;
   if (!node || !volume || isSchedulable(node)) return;
   const message = `cannot start service ${started.Name}: its volume ${volume} is on Swarm node ${getHostname(node)}, which is down, paused or drained`;
   const option = getDataNodeId(service.Spec) === undefined ? '--force' : `--label-rm ${DATA_NODE_LABEL}`;
@@ -54,7 +63,7 @@ export function returnServicesToNode(deps: Pick<Dependencies, 'swarm' | 'clock'>
   return overrideSwarm(swarm, {
     async updateService(service, wanted, signal) {
       const spec = withDataNode(wanted, undefined);
-      const observed = findLocalMount(spec) && (await swarm.observe(signal));
+      const observed = listLocalMounts(spec).length > 0 ? await swarm.observe(signal) : undefined;
       const current = observed?.services.find(({ ID }) => ID === service.ID);
       if (!observed || !current) return swarm.updateService(service, spec, signal);
       if (spec.Mode?.Replicated?.Replicas === 0)
