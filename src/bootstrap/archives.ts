@@ -2,6 +2,7 @@
 
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { assertNoBrokenLink } from '../adapters/archive/directory/dir-files.ts';
 import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../adapters/archive/export-import.ts';
 import { openStoreHealth } from '../adapters/archive/health/store-health.ts';
@@ -15,7 +16,7 @@ import {
   readDiskId,
 } from '../adapters/archive/store-losses.ts';
 import { UploadLimit } from '../adapters/archive/upload-limit.ts';
-import { withMemory } from '../adapters/archive/with-memory.ts';
+import { type StoreIdentity, withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
 import { withRepository } from '../adapters/archive/with-repository.ts';
 import { streamRegularFile, writeStreamAtomically } from '../adapters/files/stream-file.ts';
@@ -109,7 +110,13 @@ export function openArchiveBackend(
     if (replica !== undefined) noteReplicaLocation(state, replica, location);
     const diskRoot = replica !== undefined && at.kind === 'dir' ? openFolderFiles(join(location, '/')) : null;
     const isForeign = (signature: string): boolean => !signature.includes(key().publicKey);
-    const identity = { location, replica, isForeign, readDisk: diskRoot ? () => readDiskId(diskRoot) : undefined };
+    const identity: StoreIdentity = {
+      location,
+      replica,
+      isForeign,
+      readDisk: diskRoot ? () => readDiskId(diskRoot) : undefined,
+      confirmEmpty: at.kind === 'dir' ? () => assertNoBrokenLink(join(location, 'manifests')) : undefined,
+    };
     const opened = openArchiveStore(at, {
       ...tools,
       recipients,

@@ -32,6 +32,8 @@ export interface StoreIdentity {
   readonly replica?: string | undefined;
   /** Reads the ID of the disk that answers. Absent where disks cannot take turns. */
   readonly readDisk?: (() => Promise<string>) | undefined;
+  /** Throws if the store may only look empty. It is asked about a store of which no archive is remembered. */
+  readonly confirmEmpty?: (() => Promise<void>) | undefined;
   /** Whether another controller has made the signature. */
   readonly isForeign?: (signature: string) => boolean;
 }
@@ -54,6 +56,7 @@ export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: S
       checkedAtMs = Number.NEGATIVE_INFINITY;
       throw createGoneFault(identity, listed.length);
     }
+    if (listed.length === 0) await identity.confirmEmpty?.();
     try {
       memory.enter(disk, new Set(listed.map(({ id }) => id)));
       memory.putOrder(listed);

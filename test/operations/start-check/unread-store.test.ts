@@ -1,5 +1,9 @@
 // A first install waits while the main store cannot tell whether it has archives of the stack.
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, type MockInstance, onTestFinished, vi } from 'vitest';
+import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
 import { withRecordedListing } from '../../../src/bootstrap/replica-listing.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../../src/ports/archive-store.ts';
@@ -117,6 +121,25 @@ it.each([
 ])('judges a store with a manifest that fails with %s', async (code, hold) => {
   list.mockResolvedValue([{ kind: 'damaged', id: 'a', code, why: 'it cannot be read' }]);
   expect((await findHold())?.code).toBe(hold);
+});
+
+it.each([
+  ['is a link to a missing disk', 'link', HELD],
+  ['is beneath such a link', 'link/archives', HELD],
+  ['does not exist yet', 'new/archives', undefined],
+])('judges a store whose folder %s', async (_name, path, code) => {
+  const root = mkdtempSync(join(tmpdir(), 'wlt-store-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  symlinkSync(join(root, 'disk'), join(root, 'link'));
+  const { deps, clock } = world.sim;
+  const place = { kind: 'dir', directory: join(root, path) } as const;
+  Object.assign(deps.archives!, openArchiveBackend(deps.settings.stateDir, { place }, {} as never, deps.state));
+  const hold = await findHold();
+  expect(hold?.code).toBe(code);
+  if (hold) expect(hold.data['cure']).toContain(`${join(root, 'link')} is a link`);
+  mkdirSync(join(root, 'disk'));
+  await clock.advance(10_000);
+  expect(await findHold()).toBeUndefined();
 });
 
 describe('an earlier listing', () => {

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
-import { type FileHandle, mkdir, open, rename, stat, statfs } from 'node:fs/promises';
+import { type FileHandle, lstat, mkdir, open, rename, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -27,6 +27,17 @@ export async function isFile(path: string, sizeBytes?: number): Promise<boolean>
 
 export async function exists(path: string): Promise<boolean> {
   return (await stat(path).catch(nullIfMissing)) !== null;
+}
+
+/** Throws if `path` is missing because a link on the way leads nowhere, as it does while its disk is not mounted. */
+export function assertNoBrokenLink(path: string): Promise<void> {
+  return withArchiveFault('cannot list archives', async () => {
+    for (let part = path; !(await exists(part)); part = dirname(part))
+      if ((await lstat(part).catch(nullIfMissing))?.isSymbolicLink())
+        throw new Fault('ARCHIVE_FAILED', `cannot list archives: ${part} is a link to a folder that is missing`, {
+          data: { path: part, cure: 'mount the disk that the link leads to, or create that folder' },
+        });
+  });
 }
 
 /** Writes `source` to a new file, syncs it and returns its digest. Each chunk is hashed while it is being written. */
