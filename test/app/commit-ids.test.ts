@@ -25,5 +25,6 @@ it('takes the abbreviated revision and the change of a run in `wait` and `rollba
   for (const id of ids) expect(await findDeployedRevision(sim.ctx, 'shop', id)).toBe(revision);
   expect(await run('rollback shop --to 0000000 --yes')).not.toBe(0);
   expect(await run(`rollback shop --to ${ids[1]} --yes`)).toBe(0);
-  expect(sim.deps.store.applied('shop')?.revision).toBe(change);
+  // The images are recorded under the deployed revision.
+  expect(sim.deps.store.applied('shop')).toMatchObject({ revision, commitId: change });
 });
