@@ -536,3 +536,19 @@ it.each([
   expect([...reasons]).toEqual(['Progressing']);
   await fleet.until({ shop: READY });
 });
+
+it('keeps the age of a crash loop through a commit to another stack', async () => {
+  const fleet = await Shop.deploy();
+  const service = { image: OLD, restart: 'unless-stopped', command: ['sh', '-c', 'exit 3'] };
+  fleet.push(declare('shop', '', JSON.stringify({ services: { web: service } })));
+  await fleet.until({ shop: 'False CrashLoop' });
+  const failedAtMs = fleet.sim.clock.nowMs();
+  await fleet.wait(600_000);
+  const unrelated = fleet.push({ 'README.md': 'Our fleet' });
+  await fleet.wait(120_000);
+  await fleet.until({ shop: 'False CrashLoop' });
+  const { conditions, summary } = await fleet.read();
+  expect(findCondition(conditions, 'Ready')?.revision).toBe(unrelated);
+  expect(findCondition(conditions, 'Ready')?.sinceMs).toBeLessThanOrEqual(failedAtMs);
+  expect(summary.problem?.sinceMs).toBeLessThanOrEqual(failedAtMs);
+});

@@ -8,7 +8,12 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { RestoredVersion } from '../../core/state/revision.ts';
 import { FLEET, getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Activity } from '../../core/status/activity.ts';
-import { computeStatus, withDeployInProgress, withoutIdleRetry } from '../../core/status/compute-status.ts';
+import {
+  computeStatus,
+  withDeployInProgress,
+  withOutageStart,
+  withoutIdleRetry,
+} from '../../core/status/compute-status.ts';
 import { type Condition, findCondition } from '../../core/status/condition.ts';
 import type { CurrentStep } from '../../core/status/current-step.ts';
 import { shortenRevision } from '../../core/status/format-condition.ts';
@@ -258,7 +263,7 @@ export function withLiveState(
     return withoutIdleRetry(
       ctx.deps.store.attempt(stack),
       dropRetriedFailure(ctx.deps, stack, previous) ??
-        withFailedClientHooks(ctx.deps, stack, withRehearsalTime(previous, rehearsals)),
+        withFailedClientHooks(ctx.deps, stack, withRehearsalTime(withOutageStart(previous), rehearsals)),
     );
   if (!failure && !isQuiescedByBackup(ctx.deps, stack))
     return withFailedClientHooks(ctx.deps, stack, withUnfinishedUpdate(ctx, stack, withOutage(previous)));

@@ -98,6 +98,16 @@ export function withoutIdleRetry(attempt: Attempt | null, conditions: readonly C
   );
 }
 
+/** Each new commit makes Ready unknown for a moment, but a service that has failed all along fails since its start. */
+export function withOutageStart(conditions: readonly Condition[]): readonly Condition[] {
+  const healthy = conditions.find(({ type, status }) => type === 'Healthy' && status === 'False');
+  return conditions.map((condition) =>
+    condition.type === 'Ready' && isFailure(condition) && condition.reason === healthy?.reason
+      ? { ...condition, sinceMs: Math.min(condition.sinceMs, healthy.sinceMs) }
+      : condition,
+  );
+}
+
 function applyRules(facts: StatusFacts): RuleResult {
   const rule = STATUS_RULES.find((candidate) => candidate.when(facts));
   if (rule === undefined) throw new Error(`no status rule matches the outcome ${facts.outcome.kind}`);

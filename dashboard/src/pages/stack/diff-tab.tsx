@@ -33,12 +33,12 @@ export function DiffTab({ stack, status: { summary } }: TabProps) {
     <Stack gap="md">
       {waiting && <WaitingDiff key={waiting.commit.id} stack={stack} />}
       <QueryView query={failure}>{(change) => change && <FailingChangePanel change={change} />}</QueryView>
-      {!failure.isPending && <PendingDiff stack={stack} />}
+      {!failure.isPending && <PendingDiff stack={stack} isPending={summary.sync === 'pending'} />}
     </Stack>
   );
 }
 
-function PendingDiff({ stack }: { readonly stack: string }) {
+function PendingDiff({ stack, isPending }: { readonly stack: string; readonly isPending: boolean }) {
   const plan = useApi<PlanResult>(stackPath(stack, 'plan'), { live: stack });
   // A stack that a request created is not in git, and so in no plan.
   if (plan.error instanceof ApiError && plan.error.code === 'NOT_FOUND') return <UnplannedDiff stack={stack} />;
@@ -67,6 +67,11 @@ function PendingDiff({ stack }: { readonly stack: string }) {
               </Banner>
             )}
             <StackPlan stack={stack} plan={result} />
+            {isPending && compared?.changes.length === 0 && (
+              <Text size="sm" c="dimmed">
+                The stack counts as out of sync until a deploy of this commit has succeeded.
+              </Text>
+            )}
           </>
         )}
       </QueryView>
