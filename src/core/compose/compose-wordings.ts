@@ -11,6 +11,8 @@ export const COMPOSE_WORDINGS = {
   volumeChanged: [
     wording(/volume "?(?<volume>[^\s"]+)"? exists but doesn't match configuration/i, V2_SOURCE, V5_SOURCE),
   ],
+  /** Compose advises this for a volume or network with the project's label that the file does not have. */
+  removalAdvice: [wording(/remove it manually if it is no longer needed/, V5)],
   unhealthy: [wording(/container (?<container>\S+) is unhealthy/i, V2, V5)],
   exited: [wording(/container (?<container>\S+) exited \((?<exitCode>\d+)\)/i, V2, V5)],
   oneShotFailed: [wording(/service "(?<service>[^"]+)" didn't complete successfully: exit (?<exitCode>\d+)/i, V2, V5)],

@@ -23,6 +23,8 @@ export function parseProgressLine(line: string): { readonly text: string; readon
   try {
     const event = JSON.parse(line) as Record<string, unknown>;
     if (event['error'] === true) return { text: String(event['message'] ?? ''), isError: true };
+    // Such a volume may hold the data of a restore, which Windlass keeps or removes itself.
+    if (hasWording(COMPOSE_WORDINGS.removalAdvice, String(event['msg']))) return null;
     if (event['level'] !== undefined) return { text: String(event['msg'] ?? ''), isError: false };
     if (event['id'] === undefined) return null;
     const action = PROGRESS_STATES.has(event['status'])

@@ -13,3 +13,11 @@ it.each([
     isError: false,
   });
 });
+
+it('passes on a warning, but no advice to remove a volume', () => {
+  const parseWarning = (msg: string) => parseProgressLine(JSON.stringify({ level: 'warning', msg }));
+  expect(parseWarning('the attribute is obsolete')).toEqual({ text: 'the attribute is obsolete', isError: false });
+  expect(
+    parseWarning('volume "shop_data_g1" is left untouched; remove it manually if it is no longer needed'),
+  ).toBeNull();
+});
