@@ -23,8 +23,12 @@ export interface StackEffects {
   readonly replaced: readonly ReplacedData[];
   /** The data that is not replaced, but that the restored version or its hooks can write. */
   readonly writable: readonly string[];
-  /** `commit` is null if the version is not known to come from git. */
-  readonly version: { readonly source: 'archive' | 'deployed'; readonly commit: string | null };
+  /** `commit` is null if the version is not known to come from git. `commitId` made the version, if it is older. */
+  readonly version: {
+    readonly source: 'archive' | 'deployed';
+    readonly commit: string | null;
+    readonly commitId?: string;
+  };
   readonly ports: readonly { readonly service: string; readonly mapping: string }[];
   /** Set if `ports` lacks those that the version declares itself, because they are unknown. */
   readonly hasUnknownPorts?: true;
@@ -166,7 +170,7 @@ function describeEffects(request: Request, effects: StackEffects): readonly stri
   const { stack, replaced, writable, version, ports, providers, notes } = effects;
   // A partial restore changes no setting, and its details name the parts.
   if (request.kind === 'Restore' && request.only) return [...describeProviders(request, stack, providers), ...notes];
-  const commit = version.commit === null ? '' : ` (revision ${shortenId(version.commit)})`;
+  const commit = version.commit === null ? '' : ` (revision ${shortenId(version.commitId ?? version.commit)})`;
   const gets = [
     `the ${version.source === 'archive' ? 'archived' : 'deployed'} version${commit}`,
     ...describeSecrets(request, effects),

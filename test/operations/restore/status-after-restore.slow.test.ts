@@ -35,7 +35,7 @@ it('names one commit for an archived version, before and after another is deploy
   sim.source.push(declareShop('sleep 88888'));
   await sim.apply();
   expect(await sim.run(listArchivesWithCommits(world.ctx, {}))).toMatchObject([{ commitId: made }]);
-  expect((await planned(world, { archive })).effects?.version.commit).toBe(made);
+  expect((await planned(world, { archive })).effects?.version.commitId).toBe(made);
   expect((await windlass(sim, ['history', 'shop'])).out).toMatch(new RegExp(`deploy +${made.slice(0, 7)} +succeeded`));
 });
 

@@ -70,7 +70,7 @@ export async function readRestoreEffects(ctx: OperationContext, planned: Planned
       (data) => !isKeptWhole(plan.kept, data),
     ),
     writable: [...new Set(writable)],
-    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.stack, manifest.revision?.commit) },
+    version: { source: 'archive', ...(await findGitCommit(ctx, manifest.stack, manifest.revision?.commit)) },
     ports: listPorts(desired),
     secrets: findSecretsOrigin(manifest, request),
     providers: listProviders(evaluated.stack.integrate),
@@ -102,7 +102,7 @@ export async function readDeployedEffects(
     isNew: target !== stack,
     replaced: [],
     writable: [],
-    version: { source: 'deployed', commit: await findGitCommit(ctx, stack, revision) },
+    version: { source: 'deployed', ...(await findGitCommit(ctx, stack, revision)) },
     ports: listPorts(desired, ports),
     secrets: secrets === 'mint' ? 'new' : 'current',
     providers: listProviders(integrate, overrides),
@@ -142,7 +142,7 @@ export async function foreseeRestoreEffects(
     isNew: store.applied(stack) === null,
     replaced: [],
     writable: [],
-    version: { source: 'archive', commit: await findGitCommit(ctx, manifest.stack, manifest.revision?.commit) },
+    version: { source: 'archive', ...(await findGitCommit(ctx, manifest.stack, manifest.revision?.commit)) },
     ports: listPorts(desired, mergePortOverrides(manifest.requestedPorts, request.ports)),
     ...(desired === undefined && { hasUnknownPorts: true }),
     secrets: request.currentSecrets && secrets === 'archived' ? 'current' : secrets,
@@ -225,8 +225,14 @@ async function foreseeUsedDatabases(
 }
 
 /** A restored stack runs a commit that Windlass has built from the archive, and that the repository does not have. */
-async function findGitCommit(ctx: OperationContext, stack: string, commit: string | undefined): Promise<string | null> {
-  const { deps } = ctx;
-  if (commit === undefined || deps.source.variant(commit)) return null;
-  return (await deps.source.commit(commit).catch(ignoreFault)) ? findChangeId(ctx, stack, commit) : null;
+async function findGitCommit(
+  ctx: OperationContext,
+  stack: string,
+  commit: string | undefined,
+): Promise<Omit<StackEffects['version'], 'source'>> {
+  const { source } = ctx.deps;
+  if (commit === undefined || source.variant(commit) || !(await source.commit(commit).catch(ignoreFault)))
+    return { commit: null };
+  const commitId = await findChangeId(ctx, stack, commit);
+  return { commit, ...(commitId !== commit && { commitId }) };
 }
