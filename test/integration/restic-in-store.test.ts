@@ -72,7 +72,7 @@ afterAll(async () => {
 it('lists entries without reading their content', TIMEOUT, async () => {
   const [pack] = listFiles(repositoryOf('main'));
   fs.renameSync(pack!, join(dir, 'pack'));
-  const list = (path: string) => Array.fromAsync(main.trees!.list(first.payload, path, signal));
+  const list = async (path: string) => (await Array.fromAsync(main.trees!.list(first.payload, path, signal))).flat();
   const [all, album, none] = [await list(''), await list('album [1]'), await list('album*')];
   fs.renameSync(join(dir, 'pack'), pack!);
   expect(all).toHaveLength(9);
